@@ -100,7 +100,7 @@ class Bench:
     @property
     def registration_urls(self) -> list[str]:
         """Return the URLs of the registration processes."""
-        return [f"http://{node.endpoint('http')}" for node in self.cluster.plan.of(Kind.REGISTRATION)]
+        return [f"http://{node.endpoint('http')}" for node in self.cluster.plan.nodes_of(Kind.REGISTRATION)]
 
     def snapshot(self) -> Snapshot:
         """Read the metrics and CPU times of all running processes."""
@@ -108,7 +108,7 @@ class Bench:
         for kind in Kind:
             texts = []
             cpu_s[kind] = 0.0
-            for node in self.cluster.plan.of(kind):
+            for node in self.cluster.plan.nodes_of(kind):
                 if self.cluster.registry.find(node.name) is None:
                     continue
                 for process in self.cluster.processes(node):
@@ -132,7 +132,7 @@ class Bench:
         )
         base: dict[str, object] = {
             "url": urls[0],
-            "also": tuple(urls[1:]),
+            "other_urls": tuple(urls[1:]),
             "api_key": self.key,
             "registrants": people,
             "capacity": 2 * people,
@@ -210,7 +210,7 @@ async def run_closed_loop(
         for number in range(events)
     ]
     barrier = asyncio.Barrier(events)
-    reports = await asyncio.gather(*(execute(event_options, together=barrier) for event_options in options))
+    reports = await asyncio.gather(*(execute(event_options, barrier=barrier) for event_options in options))
     after = bench.snapshot()
     began = min(report.history.attempts[0].sent_ns for report in reports)
     ended = max(
@@ -310,7 +310,7 @@ async def pair(bench: Bench, sizes: Sizes) -> None:
     They take turns after a first run that does not count, since brokers and servers are slower until they are
     warm.
     """
-    nodes = bench.cluster.plan.of(Kind.PROCESSING)
+    nodes = bench.cluster.plan.nodes_of(Kind.PROCESSING)
     rates: dict[int, list[float]] = {2: [], 1: []}
     costs_us: dict[int, list[float]] = {2: [], 1: []}
     verdicts: set[str] = set()
@@ -350,7 +350,7 @@ async def connections(bench: Bench) -> None:
     took_ms = []
     for _ in range(CONNECTIONS):
         began_s = time.perf_counter()
-        link = await connect(settings, "bench", primary.address, primary.age)
+        link = await connect(settings, "bench", primary.address, primary.recency)
         took_ms.append((time.perf_counter() - began_s) * 1e3)
         link.drop()
     remark = f"p50 {median(took_ms):.1f}, max {max(took_ms):.1f} ms; goal: mean at most 5 ms"
@@ -407,7 +407,9 @@ def new_cluster(part: str, home: Path, *, has_engine_host: bool) -> LocalCluster
     """Plan a part's cluster. The services stay on the loopback, also if the engines get a test host."""
     profile = Profile.HA if part == "ha" else Profile.SMALL
     processing = 2 if part == "pair" else 0
-    cluster, obstacle = LocalCluster.create(home, Tools.here(), profile, int(has_engine_host), processing)
+    cluster, obstacle = LocalCluster.create(
+        home, Tools.from_environment(), profile, int(has_engine_host), processing
+    )
     if obstacle:
         raise ClusterError(f"--round-trip-ms needs a network namespace: {obstacle}")
     nodes = [
@@ -425,7 +427,7 @@ def running(
 ) -> Iterator[Bench]:
     """Start a cluster for a part and remove it afterwards; or use the one that runs in `--data`."""
     if is_cluster(args.data):
-        existing = LocalCluster.open(args.data, Tools.here())
+        existing = LocalCluster.open(args.data, Tools.from_environment())
         yield Bench(existing, new_key(existing), log)
         return
     home = Path(tempfile.mkdtemp(prefix="veltrix-bench-", dir=args.data or "/var/tmp"))

@@ -29,7 +29,7 @@ from veltrix.lab.load.platform import PlatformError
 from veltrix.ports.journal import Cursor, JournalBatch
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogRecord, Record
-from veltrix.ports.notification.notices import Planned
+from veltrix.ports.notification.notices import PlannedNotices
 from veltrix.processing.batch import Entry, decide_batch, forget_touched
 from veltrix.processing.loading import load_state
 
@@ -150,7 +150,7 @@ async def _move_followers(data: Path, last: NumberedFact) -> None:
     Entries have no rows in the journal.
     """
     notices = await SqliteNotices.open(data / "notices.db")
-    await notices.record(0, await notices.position(0), last.seq, Planned())
+    await notices.record(0, await notices.position(0), last.seq, PlannedNotices())
     await notices.close()
     journal = SqlJournal(await JournalFile.open(data / "journal.db"))
     await journal.append(0, (await journal.cursors()).get(0, Cursor()), cursor_at(last), JournalBatch())

@@ -15,7 +15,7 @@ from benchmarks.servers import Server
 from veltrix.lab.browsers.browser import Step
 from veltrix.lab.browsers.command import execute
 from veltrix.lab.browsers.costs import ProcessTree, can_measure, cpu_s_of_request
-from veltrix.lab.browsers.options import RELOADS, BrowserOptions
+from veltrix.lab.browsers.options import DEFAULT_RELOAD_SHARE, BrowserOptions
 from veltrix.lab.browsers.pages import Result
 from veltrix.lab.browsers.report import BrowserReport
 from veltrix.lab.load.client import HttpClient, Target
@@ -88,7 +88,7 @@ async def measure(
             journey.bare_s.append(mean((before_s, after_s)))
             before_s = after_s
             log(f"round {number}: a ticket takes {journey.cpu_s[_TICKET][-1] / journey.bare_s[-1]:.0f} ×")
-    journey.crowd = await _browse(veltrix, crowd, crowd // 5, RELOADS)
+    journey.crowd = await _browse(veltrix, crowd, crowd // 5, DEFAULT_RELOAD_SHARE)
     return journey
 
 
@@ -116,7 +116,7 @@ async def _browse(
     assert veltrix.platform is not None
     load = LoadOptions(
         url=veltrix.url, api_key=veltrix.key, registrants=people, capacity=capacity, waitlist=None, pools=1,
-        mix=SINGLES_ONLY, timeout_s=_TIMEOUT_S, telling_s=_TIMEOUT_S,
+        mix=SINGLES_ONLY, timeout_s=_TIMEOUT_S, mail_timeout_s=_TIMEOUT_S,
         spools=() if in_lockstep else (veltrix.platform.spool,),
     )  # fmt: skip
     options = BrowserOptions(load=load, payment=Payment.DOOR, reloads=reloads)

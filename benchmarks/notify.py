@@ -38,7 +38,7 @@ from veltrix.notification.mail.composition import SenderIdentity
 from veltrix.notification.mail.renderer import Renderer
 from veltrix.notification.notice_data import NoticeData
 from veltrix.notification.service import NotificationService
-from veltrix.ports.notification.channel import Mail, Post, Sent
+from veltrix.ports.notification.channel import Mail, SendOutcome, WebhookPost
 from veltrix.ports.notification.notices import Notice, NoticeStatus
 from veltrix.ports.notification.settings import Scheme
 
@@ -198,12 +198,12 @@ async def measure_mails(prepared: Stage, target: Sink, count: int) -> list[Row]:
     channel = SmtpChannel("127.0.0.1", target.port, Security.NONE, connections=_CONNECTIONS)
 
     async def send(number: int) -> None:
-        assert (await channel.send(written[number])).sent is Sent.ACCEPTED
+        assert (await channel.send(written[number])).sent is SendOutcome.ACCEPTED
 
     async def assemble_and_send(number: int) -> None:
         assert (
             await channel.send(renderer.mail(notice_data[number % len(notice_data)]))
-        ).sent is Sent.ACCEPTED
+        ).sent is SendOutcome.ACCEPTED
 
     await run_concurrently(min(count, 100), _CONNECTIONS, send)
     sent = await time_work(count, lambda: run_concurrently(count, _CONNECTIONS, send))
@@ -232,8 +232,8 @@ async def measure_webhooks(prepared: Stage, target: Sink, count: int) -> list[Ro
     secret, url = new_secret(Scheme.V1, SystemEntropy()), f"http://127.0.0.1:{target.port}/hook"
 
     async def post(number: int) -> None:
-        request = Post(f"ntc_{number:032x}", "ep_" + "0" * 32, url, body, (secret,), int(time.time()))
-        assert (await poster.post(request)).sent is Sent.ACCEPTED
+        request = WebhookPost(f"ntc_{number:032x}", "ep_" + "0" * 32, url, body, (secret,), int(time.time()))
+        assert (await poster.post(request)).sent is SendOutcome.ACCEPTED
 
     await run_concurrently(min(count, 100), _CONNECTIONS, post)
     posted = await time_work(count, lambda: run_concurrently(count, _CONNECTIONS, post))

@@ -11,7 +11,7 @@ from contextlib import closing
 
 import zstandard
 
-from veltrix.adapters.sqlite.compression import unpacked
+from veltrix.adapters.sqlite.compression import decompress_json
 
 _ROWS_OF_EACH = 400
 _BYTES = 2_048
@@ -24,7 +24,7 @@ def main() -> None:
     for path in paths:
         with closing(sqlite3.connect(path)) as connection:
             for query in ("SELECT data FROM facts", "SELECT snapshot FROM registrations"):
-                rows = [unpacked(cell) for (cell,) in connection.execute(query)]
+                rows = [decompress_json(cell) for (cell,) in connection.execute(query)]
                 samples += rows[:: max(1, len(rows) // _ROWS_OF_EACH)]
     trained = zstandard.train_dictionary(_BYTES, samples, dict_id=int(number), level=1)
     sys.stdout.buffer.write(trained.as_bytes())

@@ -23,13 +23,13 @@ from benchmarks import servers
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
 from veltrix.lab.browsers.command import execute
 from veltrix.lab.browsers.costs import ProcessTree
-from veltrix.lab.browsers.options import RELOADS, BrowserOptions
+from veltrix.lab.browsers.options import DEFAULT_RELOAD_SHARE, BrowserOptions
 from veltrix.lab.calibration.journeys import PEOPLE, Usage, measure_costs
 from veltrix.lab.load.options import LoadOptions, Mix, Payment
 from veltrix.lab.load.platform import LocalPlatform
 from veltrix.planning import inputs
 from veltrix.planning.model import load_of
-from veltrix.planning.prediction import FASTEST, SLOWEST, busiest, predict
+from veltrix.planning.prediction import MAX_SLOWDOWN, MIN_SLOWDOWN, busiest, predict
 from veltrix.planning.results import Prediction
 
 _TIMEOUT_S = 300.0
@@ -53,7 +53,7 @@ class Case:
     questions: int = 0
     events: int = 1
     over_s: float = 0.0
-    reloads: float = RELOADS
+    reloads: float = DEFAULT_RELOAD_SHARE
     processes: int = 1
     is_disturbed: bool = False
 
@@ -154,7 +154,10 @@ def evaluate(trials: Sequence[Trial]) -> Iterator[str]:
         )
     yield f"\nMedian error: {median(abs(1 / ratio - 1) for ratio in ratios):.1%} (goal: below 10%)"
     yield f"Inside the range: {inside} of {len(trials)} (goal: all)"
-    yield f"Measured / predicted: {min(ratios):.2f} to {max(ratios):.2f} (the model: {FASTEST} to {SLOWEST})"
+    yield (
+        f"Measured / predicted: {min(ratios):.2f} to {max(ratios):.2f} "
+        f"(the model: {MIN_SLOWDOWN} to {MAX_SLOWDOWN})"
+    )
     yield f"Disturbed by other programs: {sum(trial.other_cores >= _QUIET_CORES for trial in trials)}"
 
 
@@ -218,7 +221,7 @@ async def _browse(server: servers.Server, case: Case) -> tuple[float, inputs.Cos
         pools=1,
         questions=case.questions,
         timeout_s=_TIMEOUT_S,
-        telling_s=_TIMEOUT_S,
+        mail_timeout_s=_TIMEOUT_S,
     )
     options = BrowserOptions(
         load=load, payment=case.payment, events=case.events, over_s=case.over_s, reloads=case.reloads

@@ -20,7 +20,7 @@ from benchmarks.servers import veltrix
 from tests.payment_doubles.mollie import MollieDouble
 from tests.payment_doubles.stripe import StripeDouble
 from veltrix.app.process import raise_file_limit
-from veltrix.lab.browsers.browser import PATIENCE_S, Browser, Site, Step
+from veltrix.lab.browsers.browser import MAX_WAIT_S, Browser, Site, Step
 from veltrix.lab.browsers.connection import Network
 from veltrix.lab.browsers.costs import ProcessTree
 from veltrix.lab.browsers.pages import Page, Result
@@ -180,9 +180,9 @@ async def sell(shop: Shop, doubles: Doubles, slug: str, buyers: int) -> dict[str
         if request.key and step == "after":  # checks of the account have no idempotency key
             opened_s.append(time.monotonic())
 
-    site = Site(Network([target], PATIENCE_S), _HOST, frozenset({_HOST}), wait_for_start)
+    site = Site(Network([target], MAX_WAIT_S), _HOST, frozenset({_HOST}), wait_for_start)
     habits = VisitorSettings(slug, Random(slug), 0.0, None, None)
-    provider.on_step, provider.asked = note_checkout, []
+    provider.on_step, provider.received_requests = note_checkout, []
 
     async def buy(number: int) -> float:
         visit = Visit(number, event, "en", 1, "std", is_impatient=False)
@@ -195,7 +195,7 @@ async def sell(shop: Shop, doubles: Doubles, slug: str, buyers: int) -> dict[str
             await asyncio.sleep(0.5)
         return mailed_s[visit.person.email] - browser.paid_s
 
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(MAX_WAIT_S):
         waits_s = await asyncio.gather(*map(buy, range(buyers)))
     assert len(opened_s) == buyers, "everybody has one checkout"
     return {
@@ -204,6 +204,6 @@ async def sell(shop: Shop, doubles: Doubles, slug: str, buyers: int) -> dict[str
         "from payment to ticket mail, median, s": median(waits_s),
         "from payment to ticket mail, longest, s": max(waits_s),
         "CPU from order to ticket mail, ms": (shop.cpu_s() - cpu_s) / buyers * 1000,
-        "provider requests for each buyer": len(provider.asked) / buyers,
-        "requests refused with 429": provider.refused_as_too_many,
+        "provider requests for each buyer": len(provider.received_requests) / buyers,
+        "requests refused with 429": provider.rate_limited_count,
     }

@@ -70,9 +70,11 @@ async def _sell(veltrix: Server, slug: str, variant: str, people: int) -> tuple[
     await organizer.close()
     load = LoadOptions(
         url=f"{veltrix.url}/v1/events/{event}", api_key=veltrix.key, registrants=people, mix=_PARTIES,
-        timeout_s=_TIMEOUT_S, telling_s=_TIMEOUT_S,
+        timeout_s=_TIMEOUT_S, mail_timeout_s=_TIMEOUT_S,
     )  # fmt: skip
-    options = BrowserOptions(load=load, reloads=0.0, wishes=_REQUESTED_SEATS if variant == _SAME else ())
+    options = BrowserOptions(
+        load=load, reloads=0.0, preferred_seats=_REQUESTED_SEATS if variant == _SAME else ()
+    )
     report = await execute(options, None, veltrix.platform)
     assert report.verdict.word == "PASS", [finding for finding in report.orders.findings if finding.breaches]
     assert report.server is not None, "this system does not tell the CPU time of other processes"
@@ -82,6 +84,6 @@ async def _sell(veltrix: Server, slug: str, variant: str, people: int) -> tuple[
     orders = [decision["registration"] for decision in decisions if "registration" in decision]
     parties = [[ticket["spot"] for ticket in order["seats"]] for order in orders]
     seats, hall = {seat for party in parties for seat in party}, parse_hall(plan)
-    assert len(seats & hall.spots.keys()) == sum(map(len, parties)), "each ticket has its own seat"
+    assert len(seats & hall.seats.keys()) == sum(map(len, parties)), "each ticket has its own seat"
     apart = mean(len(hall.groups(party)) > 1 for party in parties if len(party) > 1)
     return report.server.cpu_s / people, apart

@@ -37,7 +37,7 @@ class ProviderRequest:
     method: str
     path: str
     secret: str
-    key: str
+    idempotency_key: str
     sent: dict
     port: int = 0
 
@@ -140,15 +140,15 @@ class Double:
         self.payments = {}
         self.faults = deque()
         self.notices = []
-        self.asked = []
-        self.refused_as_too_many = 0
+        self.received_requests = []
+        self.rate_limited_count = 0
         self.duplicate_refunds = 0
         self.prompt = prompt
-        self.moved = []
+        self.balance_transactions = []
         self.payouts = []
         self.has_balance = True
         self.account_currency, self.exchange_rate = "", Decimal(1)
-        self.listed = 100
+        self.page_size = 100
         self.on_step = lambda request, step: None
         self.lock = threading.RLock()
         self._per_second = per_second
@@ -213,7 +213,7 @@ class Double:
 
     def record_transaction(self, kind, amount, fee=0, page=None, refund=None):
         """Record a balance transaction."""
-        self.moved.append(
+        self.balance_transactions.append(
             BalanceTransaction(
                 self.new_id("txn_"), kind, self.converted(amount), fee, page, refund, at_s=int(self.now_s())
             )
@@ -225,7 +225,7 @@ class Double:
             BalanceTransaction(f"txn_{payout.id[3:]}", "payout", -payout.amount, fee=0, at_s=payout.at_s)
             for payout in self.payouts
         ]
-        return sorted([*self.moved, *payouts], key=lambda transaction: transaction.id)
+        return sorted([*self.balance_transactions, *payouts], key=lambda transaction: transaction.id)
 
     @property
     def balance(self):
@@ -254,25 +254,25 @@ class Double:
         """Add funds to the account, which releases the queued refunds."""
         with self.lock:
             self.has_balance = True
-            for page, refund in self._queued():
+            for page, refund in self._queued_refunds():
                 self.record_transaction("refund", -refund.amount, fee=0, page=page, refund=refund)
                 self.settle_refund(refund.id, "succeeded")
 
     def fail_queued_refunds(self):
         """Fail all queued refunds for insufficient funds."""
         with self.lock:
-            for _, refund in self._queued():
+            for _, refund in self._queued_refunds():
                 refund.failure = "insufficient_funds"
                 self.settle_refund(refund.id, "failed")
 
-    def _queued(self):
+    def _queued_refunds(self):
         pages = self.payments.values()
         return [(page, refund) for page in pages for refund in page.refunds if refund.state == "queued"]
 
     def pay_out(self, currency, *, automatic=True):
         """Pay out all transactions that are not yet in a payout, and return the payout."""
         with self.lock:
-            unpaid_transactions = [entry for entry in self.moved if not entry.payout]
+            unpaid_transactions = [entry for entry in self.balance_transactions if not entry.payout]
             amount = sum(transaction.amount - transaction.fee for transaction in unpaid_transactions)
             payout = Payout(self.new_id("po_"), amount, currency, automatic, int(self.now_s()))
             for entry in unpaid_transactions:
@@ -288,7 +288,7 @@ class Double:
         items = list(reversed(items))
         first = next((number for number, item in enumerate(items) if item.id == start), -1 if after else 0)
         first += 1 if after else 0
-        return items[first : first + self.listed], items[first + self.listed :]
+        return items[first : first + self.page_size], items[first + self.page_size :]
 
     def queue_webhook(self, notice):
         """Queue a webhook, given as (URL, headers, body)."""
@@ -299,9 +299,9 @@ class Double:
     def answer(self, request):
         """Return the (status, body) for a request, or None if the response is lost."""
         with self.lock:
-            self.asked.append(request)
+            self.received_requests.append(request)
             if self._is_rate_limited(request):
-                self.refused_as_too_many += 1
+                self.rate_limited_count += 1
                 return 429, {}
             if request.key in self._responses_by_key:
                 sent, response = self._responses_by_key[request.key]
@@ -324,7 +324,7 @@ class Double:
 
     def _process(self, request):
         try:
-            return 200, self.do(request)
+            return 200, self.run_in_thread(request)
         except Refused as refused:
             return refused.args
 

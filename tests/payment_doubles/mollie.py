@@ -10,7 +10,7 @@ from urllib.parse import urlencode, urlsplit
 
 from tests.payment_doubles.double import Double, Payment, Refused
 
-KEY, BOOKS_KEY = "live_1", "access_1"
+KEY, ACCESS_TOKEN = "live_1", "access_1"
 """The API key, and the organization's access token, which can read settlements."""
 SETTLEMENT_PERMISSIONS = {
     "payments": "payments.read",
@@ -38,11 +38,13 @@ _CURRENCIES_BY_DECIMALS = {
     0: "ISK JPY",
     2: "AED AUD BRL CAD CHF CZK DKK EUR GBP HKD HUF ILS MXN MYR NOK NZD PHP PLN RON SEK SGD THB TWD USD ZAR",
 }
-DIGITS = {code: digits for digits, codes in _CURRENCIES_BY_DECIMALS.items() for code in codes.split()}
+DECIMALS_BY_CURRENCY = {
+    code: digits for digits, codes in _CURRENCIES_BY_DECIMALS.items() for code in codes.split()
+}
 """How many decimals Mollie's amounts have."""
 METHODS = {
-    "creditcard": DIGITS,
-    "paypal": DIGITS,
+    "creditcard": DECIMALS_BY_CURRENCY,
+    "paypal": DECIMALS_BY_CURRENCY,
     "ideal": ("EUR",),
     "banktransfer": ("EUR",),
     "twint": ("CHF",),
@@ -86,7 +88,12 @@ class MollieDouble(Double):
     def account(self):
         """The body of `PUT /v1/payment-account`."""
         methods = ["creditcard", "paypal"]
-        return {"provider": self.name, "secret": self.secret, "books_secret": BOOKS_KEY, "methods": methods}
+        return {
+            "provider": self.name,
+            "secret": self.secret,
+            "books_secret": ACCESS_TOKEN,
+            "methods": methods,
+        }
 
     def payment_id(self, page):
         """Return Veltrix's id of a payment."""
@@ -95,7 +102,8 @@ class MollieDouble(Double):
     def minor(self, page, amount=None):
         """Convert `amount`, by default the payment's total, to minor units."""
         return int(
-            (_value(page) if amount is None else amount) * 10 ** DIGITS[page.sent["amount"]["currency"]]
+            (_payment_amount(page) if amount is None else amount)
+            * 10 ** DECIMALS_BY_CURRENCY[page.sent["amount"]["currency"]]
         )
 
     def methods(self, page):
@@ -116,7 +124,7 @@ class MollieDouble(Double):
             if method != "paypal":  # PayPal pays the organizer directly
                 self.record_transaction(
                     "charge",
-                    _value(page),
+                    _payment_amount(page),
                     Decimal("0.01") if "." in page.sent["amount"]["value"] else 1,  # a fee of one minor unit
                     page,
                 )
@@ -128,7 +136,7 @@ class MollieDouble(Double):
         with self.lock:
             self.payments[payment_id].disputed, self.payments[payment_id].dispute_status = True, "lost"
             self.record_transaction(
-                "dispute", -_value(self.payments[payment_id]), fee=0, page=self.payments[payment_id]
+                "dispute", -_payment_amount(self.payments[payment_id]), fee=0, page=self.payments[payment_id]
             )
             self._send_webhook(self.payments[payment_id])
 
@@ -137,7 +145,7 @@ class MollieDouble(Double):
         with self.lock:
             page = self.payments[payment_id]
             page.disputed, page.dispute_status = False, "won"
-            self.record_transaction("dispute_reversal", _value(page), fee=0, page=page)
+            self.record_transaction("dispute_reversal", _payment_amount(page), fee=0, page=page)
             self._send_webhook(page)
 
     def units(self, amount_minor):
@@ -148,7 +156,7 @@ class MollieDouble(Double):
         """Simulate a refund in Mollie's dashboard, where metadata can be any text."""
         with self.lock:
             page = self.payments[payment_id]
-            value = Decimal(amount_minor).scaleb(-DIGITS[page.sent["amount"]["currency"]])
+            value = Decimal(amount_minor).scaleb(-DECIMALS_BY_CURRENCY[page.sent["amount"]["currency"]])
             self._refund(page, {"amount": {"value": value}, "metadata": "goodwill"})
             if self.has_balance:  # Mollie reports a refund only once it is processed
                 self._send_webhook(page)
@@ -169,12 +177,12 @@ class MollieDouble(Double):
 
     def do(self, request):
         """Authorize a request and return its response body, or raise `Refused`."""
-        if request.secret == BOOKS_KEY and request.path_segments in (["payments"], ["refunds"]):
+        if request.secret == ACCESS_TOKEN and request.path_segments in (["payments"], ["refunds"]):
             if f"{request.path_segments[0]}.read" not in self.token_permissions:
                 raise Refused(403, {"title": "Forbidden"})
             return self._list_response(request.path_segments[0], [], request, None)
         if request.secret != (
-            BOOKS_KEY if request.path_segments[0] in ("settlements", "balances") else self.secret
+            ACCESS_TOKEN if request.path_segments[0] in ("settlements", "balances") else self.secret
         ):
             raise Refused(401, {"title": "Unauthorized Request"})
         if request.path_segments[0] == "balances":
@@ -206,7 +214,7 @@ class MollieDouble(Double):
                 kind = _KIND_BY_SETTLEMENT_LIST[part]
                 transactions = [
                     transaction
-                    for transaction in self.moved
+                    for transaction in self.balance_transactions
                     if (transaction.payout, transaction.kind) == (payout, kind)
                 ]
                 return self._list_response(part, transactions, request, self._settlement_item)
@@ -284,7 +292,7 @@ class MollieDouble(Double):
 
     def _create_payment(self, fields):
         amount = fields["amount"]
-        if len(amount["value"].partition(".")[2]) != DIGITS.get(amount["currency"]):
+        if len(amount["value"].partition(".")[2]) != DECIMALS_BY_CURRENCY.get(amount["currency"]):
             raise Refused(422, {"field": "amount"})
         if any(amount["currency"] not in self.activated.get(name, ()) for name in fields.get("method", ())):
             raise Refused(422, {"title": "Unprocessable Entity", "field": "method"})
@@ -348,7 +356,9 @@ class MollieDouble(Double):
 
     def _settlement(self, payout):
         fees = [
-            transaction for transaction in self.moved if transaction.payout == payout.id and transaction.fee
+            transaction
+            for transaction in self.balance_transactions
+            if transaction.payout == payout.id and transaction.fee
         ]
         costs = [_cost(_money(transaction.fee, payout.currency)) for transaction in fees]
         return {
@@ -367,7 +377,7 @@ class MollieDouble(Double):
         """Serialize a transaction as a settlement's payment, refund or chargeback."""
         currency = transaction.page.sent["amount"]["currency"]
         amount = _money(
-            transaction.refund.amount if transaction.refund else _value(transaction.page), currency
+            transaction.refund.amount if transaction.refund else _payment_amount(transaction.page), currency
         )
         body = {"id": transaction.id, "amount": amount, "createdAt": FIXED_TIMESTAMP, "mode": "live"}
         body["settlementAmount"] = _money(transaction.amount, self.account_currency or currency)
@@ -426,12 +436,12 @@ class MollieDouble(Double):
             self.queue_webhook((url, headers, urlencode({"id": page.id}).encode()))
 
 
-def _value(page):
+def _payment_amount(page):
     return Decimal(page.sent["amount"]["value"])
 
 
 def _money(value, currency):
-    return {"currency": currency, "value": f"{value:.{DIGITS[currency]}f}"}
+    return {"currency": currency, "value": f"{value:.{DECIMALS_BY_CURRENCY[currency]}f}"}
 
 
 def _cost(amount):

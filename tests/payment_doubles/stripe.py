@@ -23,11 +23,18 @@ _CURRENCIES_BY_DECIMALS = {
     ),
     3: "BHD JOD KWD OMR TND",
 }
-DIGITS = {code: digits for digits, codes in _CURRENCIES_BY_DECIMALS.items() for code in codes.split()}
+DECIMALS_BY_CURRENCY = {
+    code: digits for digits, codes in _CURRENCIES_BY_DECIMALS.items() for code in codes.split()
+}
 """How many decimals Stripe's amounts have."""
-STEPS = {"ISK": 100, "UGX": 100} | dict.fromkeys(_CURRENCIES_BY_DECIMALS[3].split(), 10)
+AMOUNT_MULTIPLES = {"ISK": 100, "UGX": 100} | dict.fromkeys(_CURRENCIES_BY_DECIMALS[3].split(), 10)
 """The number by which an amount must be divisible, by currency."""
-METHODS = {"card": DIGITS, "paypal": ("CHF", "EUR", "GBP", "USD"), "ideal": ("EUR",), "twint": ("CHF",)}
+METHODS = {
+    "card": DECIMALS_BY_CURRENCY,
+    "paypal": ("CHF", "EUR", "GBP", "USD"),
+    "ideal": ("EUR",),
+    "twint": ("CHF",),
+}
 """The activated payment methods, with their currencies."""
 LOCALES = {"auto", "da", "de", "en", "es", "fr", "it", "ja", "nl", "pl", "pt"}
 DISPUTE_FEE = 1500
@@ -137,7 +144,7 @@ class StripeDouble(Double):
         with self.lock:
             page = self.payments[session]
             self._send_webhook("refund.created", self._refund_object(self.add_refund(page, amount, {})))
-            self._send_webhook("charge.refunded", self._intent(page, whole=False) | {"object": "charge"})
+            self._send_webhook("charge.refunded", self._intent(page, expand=False) | {"object": "charge"})
 
     def settle_refund(self, refund, state):
         """Set the final state of a refund, as Stripe does days later."""
@@ -172,10 +179,10 @@ class StripeDouble(Double):
                 page, remaining = self.paginate(
                     self.payments.values(), request.sent.get("starting_after"), after=True
                 )
-                sessions = [self._session(item, whole="expand[]" in request.sent) for item in page]
+                sessions = [self._session(item, expand="expand[]" in request.sent) for item in page]
                 return {"data": sessions, "has_more": bool(remaining)}
             case "GET", "checkout", "sessions", session:
-                return self._session(self._get_session(session), whole="expand[]" in request.sent)
+                return self._session(self._get_session(session), expand="expand[]" in request.sent)
             case "POST", "checkout", "sessions", session, "expire":
                 stored = self._get_session(session)
                 if stored.state != "open":
@@ -197,7 +204,7 @@ class StripeDouble(Double):
                     "has_more": bool(remaining),
                 }
             case "GET", "payment_intents", intent:
-                return self._intent(self._get_session(intent.removeprefix("pi_")), whole=False)
+                return self._intent(self._get_session(intent.removeprefix("pi_")), expand=False)
             case "GET", "account":
                 return {"id": self.account_id, "business_profile": {"name": "Acme"}}
         return (
@@ -256,7 +263,7 @@ class StripeDouble(Double):
                 payout = next(item for item in self.payouts if item.id == request.sent["payout"])
                 if not payout.automatic:
                     raise Refused(400, {"error": {"message": "Only automatic payouts can be filtered on."}})
-                transactions = [item for item in self.moved if item.payout == payout.id]
+                transactions = [item for item in self.balance_transactions if item.payout == payout.id]
                 page_items, remaining = self.paginate(
                     transactions, request.sent.get("starting_after"), after=True
                 )
@@ -279,8 +286,8 @@ class StripeDouble(Double):
         methods = [name for field, name in sent.items() if field.startswith("payment_method_types")]
         invalid_params = {
             "payment_method_types": any(currency not in self.activated.get(name, ()) for name in methods),
-            "currency": currency not in DIGITS,
-            "unit_amount": amount % STEPS.get(currency, 1),
+            "currency": currency not in DECIMALS_BY_CURRENCY,
+            "unit_amount": amount % AMOUNT_MULTIPLES.get(currency, 1),
             "expires_at": not 30 * MINUTE_S <= lifetime_s <= 24 * 60 * MINUTE_S,
             "locale": sent["locale"] not in LOCALES,
             "customer_email": not re.fullmatch(r"[!-~]+@[!-~]+", sent.get("customer_email", "a@b")),
@@ -332,7 +339,7 @@ class StripeDouble(Double):
         """
         transactions = [
             self._transaction(transaction)
-            for transaction in self.moved
+            for transaction in self.balance_transactions
             if transaction.kind.startswith("dispute") and transaction.page is page
         ]
         currency = _currency(page.sent).lower()
@@ -359,7 +366,7 @@ class StripeDouble(Double):
     def _balance_currency(self, page):
         return (self.account_currency or _currency(page.sent)).lower()
 
-    def _session(self, page, *, whole=False):
+    def _session(self, page, *, expand=False):
         paid = page.state == "complete"
         return {
             "id": page.id,
@@ -374,7 +381,7 @@ class StripeDouble(Double):
             "currency": _currency(page.sent).lower(),
             "amount_total": _amount(page),
             "url": f"{self.url}/pay/{page.id}" if page.state == "open" else None,
-            "payment_intent": (self._intent(page, whole=True) if whole else f"pi_{page.id}")
+            "payment_intent": (self._intent(page, expand=True) if expand else f"pi_{page.id}")
             if paid
             else None,
         }
@@ -387,7 +394,7 @@ class StripeDouble(Double):
         elif transaction.kind.startswith("dispute"):
             source = {"object": "dispute", "payment_intent": f"pi_{transaction.page.id}"}
         elif transaction.page is not None:
-            source["metadata"] = self._intent(transaction.page, whole=False)["metadata"]
+            source["metadata"] = self._intent(transaction.page, expand=False)["metadata"]
         return {
             "id": transaction.id,
             "type": "adjustment" if transaction.kind.startswith("dispute") else transaction.kind,
@@ -399,16 +406,21 @@ class StripeDouble(Double):
             "source": source,
         }
 
-    def _intent(self, page, *, whole):
+    def _intent(self, page, *, expand):
         balance = next(
-            (self._transaction(transaction) for transaction in self.moved if transaction.page is page), None
+            (
+                self._transaction(transaction)
+                for transaction in self.balance_transactions
+                if transaction.page is page
+            ),
+            None,
         )
         charge = {"balance_transaction": balance, "disputed": page.disputed, "amount_refunded": page.refunded}
         return {
             "id": f"pi_{page.id}",
             "metadata": {"payment": page.sent["payment_intent_data[metadata][payment]"]},
             "description": page.sent["payment_intent_data[description]"],
-            "latest_charge": charge if whole else "ch_1",
+            "latest_charge": charge if expand else "ch_1",
         }
 
     def _send_webhook(self, kind, subject):

@@ -136,14 +136,14 @@ class BrowserProcess:
     process: subprocess.Popen[bytes]
     write_fd: int
     read_fd: int
-    _number: int = 0
+    _last_message_id: int = 0
     _buffer: bytes = b""
 
     def send(self, message: dict[str, Any]) -> int:
         """Send a message and return its id."""
-        self._number += 1
-        os.write(self.write_fd, json.dumps(message | {"id": self._number}).encode() + b"\0")
-        return self._number
+        self._last_message_id += 1
+        os.write(self.write_fd, json.dumps(message | {"id": self._last_message_id}).encode() + b"\0")
+        return self._last_message_id
 
     def has_message(self, within_s: float) -> bool:
         poller = select.poll()
@@ -166,17 +166,17 @@ class Browser:
     test's loop can serve the pages."""
 
     def __init__(self, process: BrowserProcess) -> None:
-        self._running = process
+        self._process = process
         self._session = ""
         self._workers: dict[str, str] = {}
         """The DevTools sessions of service workers, whose network is emulated separately."""
         self._events: list[dict[str, Any]] = []
         self.errors: list[str] = []
         """The pages' console errors and uncaught exceptions."""
-        self._profile = self._call("Target.createBrowserContext", {}, session=None)
-        target = self._call("Target.createTarget", {"url": "about:blank"} | self._profile, session=None)[
-            "targetId"
-        ]
+        self._context_params = self._call("Target.createBrowserContext", {}, session=None)
+        target = self._call(
+            "Target.createTarget", {"url": "about:blank"} | self._context_params, session=None
+        )["targetId"]
         self._session = self._call(
             "Target.attachToTarget", {"targetId": target, "flatten": True}, session=None
         )["sessionId"]
@@ -225,7 +225,7 @@ class Browser:
         conditions = {"offline": is_offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1}
 
         def run() -> None:
-            tab_session, context = self._session, self._profile["browserContextId"]
+            tab_session, context = self._session, self._context_params["browserContextId"]
             self._call("Network.emulateNetworkConditions", conditions)
             for target in self._call("Target.getTargets", {}, session=None)["targetInfos"]:
                 if target["type"] != "service_worker" or target.get("browserContextId") != context:
@@ -280,11 +280,11 @@ class Browser:
 
     async def click(self, name: str, group: str = "") -> None:
         """Click the element with this label, without waiting for a navigation."""
-        await self.run(self._click(name, group))
+        await self.run(self._click_script(name, group))
 
     async def follow(self, name: str, group: str = "") -> None:
         """Click a link or button that leads to another page, and wait until that is loaded."""
-        await self.leave(self._click(name, group, "a, button, summary"))
+        await self.leave(self._click_script(name, group, "a, button, summary"))
 
     async def open_dialog(self, name: str, group: str = "") -> None:
         """Click a link or button that loads a dialog, and wait until the dialog is open."""
@@ -314,8 +314,8 @@ class Browser:
         await asyncio.to_thread(self._call, "Emulation.setScriptExecutionDisabled", {"value": not allowed})
 
     @staticmethod
-    def _click(name: str, group: str, kinds: str = "a, button, summary, [type=checkbox]") -> str:
-        params = f"{json.dumps(kinds)}, {json.dumps(name)}, {json.dumps(group)}"
+    def _click_script(name: str, group: str, selector: str = "a, button, summary, [type=checkbox]") -> str:
+        params = f"{json.dumps(selector)}, {json.dumps(name)}, {json.dumps(group)}"
         return f"({_FIND_BY_LABEL})({params}).click()"
 
     async def press(self, key: str, *, leaves: bool = False) -> None:
@@ -335,15 +335,19 @@ class Browser:
     async def deny(self, permission: str) -> None:
         """Refuse pages a permission, as people do when the browser asks."""
         refused = {"permission": {"name": permission}, "setting": "denied"}
-        await asyncio.to_thread(self._call, "Browser.setPermission", refused | self._profile, session=None)
+        await asyncio.to_thread(
+            self._call, "Browser.setPermission", refused | self._context_params, session=None
+        )
 
     def close(self) -> None:
         """Close the tab and its browser context.
 
         Chromium does not always confirm this, so the wait is limited.
         """
-        message_id = self._running.send({"method": "Target.disposeBrowserContext", "params": self._profile})
-        while self._running.has_message(_CLOSE_TIMEOUT_S) and self._running.receive().get("id") != message_id:
+        message_id = self._process.send(
+            {"method": "Target.disposeBrowserContext", "params": self._context_params}
+        )
+        while self._process.has_message(_CLOSE_TIMEOUT_S) and self._process.receive().get("id") != message_id:
             pass
 
     async def type(self, text: str) -> None:
@@ -400,9 +404,9 @@ class Browser:
         message = {"method": method, "params": params}
         if session is not None:
             message["sessionId"] = self._session
-        message_id = self._running.send(message)
+        message_id = self._process.send(message)
         while True:
-            response = self._next()
+            response = self._next_message()
             if response.get("id") == message_id:
                 if "navigated" in response.get("error", {}).get("message", ""):
                     raise Interrupted
@@ -417,12 +421,12 @@ class Browser:
             message.get("method") == event and params.items() <= message["params"].items()
             for message in self._events
         ):
-            self._events.append(self._next())
+            self._events.append(self._next_message())
 
-    def _next(self) -> dict[str, Any]:
-        message = self._running.receive()
+    def _next_message(self) -> dict[str, Any]:
+        message = self._process.receive()
         while message.get("sessionId", self._session) != self._session:  # it is about another tab
-            message = self._running.receive()
+            message = self._process.receive()
         params = message.get("params", {})
         match message.get("method"):
             case "Runtime.exceptionThrown":

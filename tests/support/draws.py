@@ -13,8 +13,8 @@ from typing import Any
 import httpx
 
 from tests.support.clock import wall_clock
-from tests.support.domain.partition import NOW_MS, Partition, event_spec, under_rules
-from tests.support.platform import POLL_S, Platform, person
+from tests.support.domain.partition import NOW_MS, Partition, event_spec, partition_with_rules
+from tests.support.platform import POLL_S, Platform, order_body
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
@@ -42,7 +42,7 @@ class PlatformDraw:
 
     async def request(self, name: str = "Ada", **overrides: Any) -> dict[str, Any]:
         """Submit an entry without verifying its email address."""
-        response = await self.platform.register(self.event, person(name, **overrides))
+        response = await self.platform.register(self.event, order_body(name, **overrides))
         assert response.status_code == 201, response.text
         return response.json()
 
@@ -67,14 +67,14 @@ class PlatformDraw:
     async def stored_event(self) -> Event:
         return (await self.platform.ledger.event(self.event)).event
 
-    async def fix_list(self) -> Event:
+    async def freeze_entry_list(self) -> Event:
         """Advance to the closing time, and wait until the list of entries is frozen."""
         self.advance_clock(self.closes_ms)
         return await self._until(lambda event: event.draw is not None)
 
     async def close(self) -> Event:
         """Close the draw, and wait until its list is published and its beacon round is chosen."""
-        await self.fix_list()
+        await self.freeze_entry_list()
         return await self._until(lambda event: not (event.draw.awaits_relay or event.draw.awaits_publication))
 
     async def make_beacon_overdue(self) -> Event:
@@ -97,7 +97,7 @@ class PlatformDraw:
 
     async def _until(self, condition: Any) -> Event:
         """Wait until the event meets `condition` in the service's cache, which pages read."""
-        cache = self.platform.service.base.event_cache
+        cache = self.platform.service.foundation.event_cache
         async with asyncio.timeout(30):
             while not condition((await cache.find(self.event)).event):  # noqa: ASYNC110 - it has no signal
                 await asyncio.sleep(POLL_S)
@@ -131,7 +131,7 @@ class PartitionDraw:
     """An open event of `draw_spec` in a partition of its own. Entries are registration ids."""
 
     def __init__(self, capacity: int = 3, *, rules: int = limits.NEWEST_RULES, **changes: Any) -> None:
-        self.partition: Partition = under_rules(rules)
+        self.partition: Partition = partition_with_rules(rules)
         self.event = self.partition.create(draw_spec(capacity, **changes))
 
     def submit(self, body: commands.Command, actor: Actor = Actor.SYSTEM) -> Judgement:
@@ -169,7 +169,7 @@ class PartitionDraw:
         """Close, reveal and complete the draw. Return the facts that follow the reveal."""
         self.close()
         judgement, facts = self.reveal(), []
-        while judgement.more:
+        while judgement.needs_continuation:
             judgement = self.submit(commands.ContinuePromotions())
             facts += judgement.facts
         return facts

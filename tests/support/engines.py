@@ -185,7 +185,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 @pytest.fixture(scope="session")
 def engine_tools() -> Tools:
     """Return the locations of the engines' executables."""
-    return Tools.here()
+    return Tools.from_environment()
 
 
 def listens(host: str, port: int) -> bool:

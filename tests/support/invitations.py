@@ -10,13 +10,13 @@ from typing import Any
 from tests.support.messaging.harness import MessageHarness
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import simulated_platform
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import fast_settings, person
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import fast_settings, order_body
 from veltrix.ports.notification.notices import OPEN, NoticeFilter
 
 ADA, GRACE = "Ada Lovelace <ada@example.org>", "grace@example.org"
 FREE = {"key": "std", "title": "Dinner"}
-PAID = {"categories": [FREE | {"price": {"amount_minor": 6500, "currency": "EUR"}}], **TERMS}
+PAID = {"categories": [FREE | {"price": {"amount_minor": 6500, "currency": "EUR"}}], **TRANSFER_PAYMENT}
 
 
 class InvitingOrganizer(MessageHarness):
@@ -24,7 +24,7 @@ class InvitingOrganizer(MessageHarness):
 
     def __init__(self, platform: Any, event: str) -> None:
         super().__init__(platform, event)
-        self.base = f"/v1/events/{event}"
+        self.event_path = f"/v1/events/{event}"
 
     async def until(self, condition: Any) -> None:
         async with asyncio.timeout(600):
@@ -33,7 +33,7 @@ class InvitingOrganizer(MessageHarness):
 
     async def preview(self, addresses: str = "", **body: Any) -> dict[str, Any]:
         response = await self.platform.organizer.post(
-            f"{self.base}/invitation-preview", json={"addresses": addresses, **body}
+            f"{self.event_path}/invitation-preview", json={"addresses": addresses, **body}
         )
         assert response.status_code == 200, response.text
         return response.json()
@@ -41,7 +41,7 @@ class InvitingOrganizer(MessageHarness):
     async def start_inviting(self, addresses: str = "", **body: Any) -> str:
         """Invite people, and return the id of the job."""
         response = await self.platform.organizer.post(
-            f"{self.base}/invitations", json={"addresses": addresses, **body}
+            f"{self.event_path}/invitations", json={"addresses": addresses, **body}
         )
         assert response.status_code == 201, response.text
         return response.json()["id"]
@@ -52,7 +52,7 @@ class InvitingOrganizer(MessageHarness):
         return (await self.list_invitations())["items"][0]["url"].rpartition("/")[2]
 
     async def remind(self) -> dict[str, Any]:
-        response = await self.platform.organizer.post(f"{self.base}/invitation-reminders")
+        response = await self.platform.organizer.post(f"{self.event_path}/invitation-reminders")
         return await self.wait_for_job(response.json()["id"])
 
     async def job(self, job: str) -> dict[str, Any]:
@@ -78,7 +78,7 @@ class InvitingOrganizer(MessageHarness):
         await self.until(is_idle)
 
     async def list_invitations(self, **query: Any) -> dict[str, Any]:
-        return (await self.platform.organizer.get(f"{self.base}/invitations", params=query)).json()
+        return (await self.platform.organizer.get(f"{self.event_path}/invitations", params=query)).json()
 
     async def answers(self) -> dict[str, str]:
         """Return each invitee's answer, keyed by the local part of their address."""
@@ -88,7 +88,7 @@ class InvitingOrganizer(MessageHarness):
         }
 
     async def accept(self, link: str, name: str = "Ada", **overrides: Any) -> Any:
-        return await self.platform.register(self.event, person(name, invitation=link, **overrides))
+        return await self.platform.register(self.event, order_body(name, invitation=link, **overrides))
 
     async def decline(self, link: str) -> Any:
         return await self.platform.public.post(f"/v1/invitations/{link}/decline")

@@ -9,7 +9,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 from tests.support.domain.conference import TRANSFER
-from tests.support.domain.partition import ORGANIZER, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import ORGANIZER, event_spec, make_ticket_type, partition_with_rules
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain.accounts.account import MoneySource
@@ -43,7 +43,7 @@ class FactList:
         self.reads += len(page)
         return page
 
-    async def barrier(self):
+    async def sync_reads(self):
         pass
 
 
@@ -96,7 +96,7 @@ class Sale:
     """An event with a ticket for 100.00 at 19 % VAT and a free one, whose facts go to `ledger`."""
 
     def __init__(self, rules=NEWEST_RULES):
-        self.partition, self.ledger = under_rules(rules), FactList()
+        self.partition, self.ledger = partition_with_rules(rules), FactList()
         judge = self.partition.judge
 
         def record(envelope):

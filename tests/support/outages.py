@@ -13,7 +13,7 @@ from veltrix.adapters.memory import MemoryLog
 from veltrix.domain import limits
 from veltrix.lab.simulator.loop import SimulatedLoop
 
-RESUMES_S = 30
+RECOVERY_S = 30
 """The time within which background work resumes after an outage."""
 _TEST_MAX_S = 1000 * 24 * 3600
 
@@ -47,11 +47,11 @@ async def advance_hours(hours, retries=4):
     """Advance time in jumps with retries in between, until failing work counts as stalled."""
     for _ in range(retries):
         asyncio.get_running_loop().now_s += hours * 3600 / retries
-        await asyncio.sleep(RESUMES_S)
+        await asyncio.sleep(RECOVERY_S)
     await asyncio.sleep(limits.STALLED_AFTER_S + limits.WAIT_MAX_S)
 
 
 async def stalled_kinds(platform):
     """Return the kinds of work that the operator sees as stalled."""
-    ages_s = await platform.service.base.stores.stalls.oldest_ages_s()
+    ages_s = await platform.service.foundation.stores.stalls.oldest_ages_s()
     return {kind for kind, age_s in ages_s.items() if age_s >= limits.STALLED_AFTER_S}

@@ -51,7 +51,7 @@ from veltrix.observability.tracing import OFF
 from veltrix.ports.access import Scope
 from veltrix.ports.log import Appended, LogRecord, Record
 from veltrix.ports.notification.accounts import InboxPage, InboxPosition
-from veltrix.ports.notification.channel import Attempt, Sent, UrlRejection, UrlRejectionReason
+from veltrix.ports.notification.channel import Attempt, SendOutcome, UrlRejection, UrlRejectionReason
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.processing.service import ProcessingService
 from veltrix.server.service import RegistrationService
@@ -73,7 +73,7 @@ EVENT: dict[str, Any] = {
     "waitlist": {"size": 2, "mode": "strict"},
 }
 FAST_SETTINGS = Settings(
-    key_block=50, keys_reserved_low=50, line_shown_after_s=5.0, wait_default_s=5.0, stop_timeout_s=5.0
+    key_block=50, keys_reserved_low=50, queue_shown_after_s=5.0, wait_default_s=5.0, stop_timeout_s=5.0
 )
 
 SPINS_BEFORE_SLEEP = 1_000
@@ -94,7 +94,7 @@ def new_idempotency_key() -> str:
     return f"key-{next(_numbers):032d}"
 
 
-def person(name: str = "Ada", seats: int = 1, category: str = "std", **overrides: Any) -> dict[str, Any]:
+def order_body(name: str = "Ada", seats: int = 1, category: str = "std", **overrides: Any) -> dict[str, Any]:
     """Return the request body for an order of `seats` tickets of the ticket type `category`."""
     return {
         "contact": {"name": name, "email": f"{name.lower()}@example.org"},
@@ -126,7 +126,7 @@ class FastPollingLog(MemoryLog):
 class FakeDestinations:
     """A webhook URL validator that rejects only 127.0.0.1."""
 
-    async def judge(self, url: str) -> UrlRejection | None:
+    async def validate_url(self, url: str) -> UrlRejection | None:
         return (
             UrlRejection(UrlRejectionReason.NOT_PUBLIC, "127.0.0.1 (loopback)")
             if "127.0.0.1" in url
@@ -138,7 +138,7 @@ class AcceptingMailServers:
     """Mail servers that accept every account and mail, without connecting anywhere."""
 
     async def send(self, account: Any, mail: Any) -> Attempt:
-        return Attempt(Sent.ACCEPTED)
+        return Attempt(SendOutcome.ACCEPTED)
 
     async def check(self, account: Any, mail: Any = None) -> None:
         return None
@@ -273,7 +273,7 @@ class Platform:
         await self.start_processing()
         await self.wait_for_rules_adoption()
 
-    async def appended(self) -> int:
+    async def log_length(self) -> int:
         """Return the number of records in the first log partition, decided or not."""
         _, end = await self.log.bounds(0)
         return int(end)
@@ -281,7 +281,7 @@ class Platform:
     async def until_appended(self, count: int) -> None:
         """Wait until at least this many records were appended to the first partition."""
         async with asyncio.timeout(30):
-            while await self.appended() < count:  # noqa: ASYNC110 - the log signals only its readers
+            while await self.log_length() < count:  # noqa: ASYNC110 - the log signals only its readers
                 await asyncio.sleep(POLL_S)
 
     async def stop_processing(self) -> None:
@@ -306,7 +306,7 @@ class Platform:
             name.replace("_", "-"): value for name, value in headers.items()
         }
         return await self.public.post(
-            f"/v1/events/{event}/registrations", json=body or person(), headers=all_headers
+            f"/v1/events/{event}/registrations", json=body or order_body(), headers=all_headers
         )
 
 
@@ -355,6 +355,6 @@ async def notices_of(platform: Platform) -> Counter[NoticeKind]:
     return Counter(addressee.kind for numbered in facts for addressee in addressees(numbered.fact))
 
 
-def lines(text: str) -> list[Any]:
+def parse_ndjson(text: str) -> list[Any]:
     """Parse newline-delimited JSON."""
     return [json.loads(line) for line in text.splitlines() if line]

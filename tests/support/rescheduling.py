@@ -5,15 +5,15 @@ from contextlib import asynccontextmanager
 from email import message_from_bytes, policy
 
 from tests.support.invitations import InvitingOrganizer
-from tests.support.platform import FAST_SETTINGS, new_idempotency_key, person, running_platform
-from tests.support.slots import EVENING, item
+from tests.support.platform import FAST_SETTINGS, new_idempotency_key, order_body, running_platform
+from tests.support.slots import EVENING, programme_item
 
 PRICED_EVENT = EVENING | {
     "categories": [{"key": "std", "price": {"amount_minor": 2000}}],
     "payment": {"at_door": True},
     "returning": False,
 }
-EVENT_WITH_SLOTS = EVENING | {"programme": [item("visit", "19:00", "std", count=6, capacity=4)]}
+EVENT_WITH_SLOTS = EVENING | {"programme": [programme_item("visit", "19:00", "std", count=6, capacity=4)]}
 TRANSFER = {"account_holder": "Example Society", "iban": "DE89370400440532013000", "days": 30}
 
 
@@ -41,7 +41,7 @@ class EventClient:
 
     async def order(self, name="Ada", seats=({"category": "std"},), **fields):
         """Place an order, and return the registration with its `link`."""
-        response = await self.platform.register(self.id, person(name, **fields) | {"seats": list(seats)})
+        response = await self.platform.register(self.id, order_body(name, **fields) | {"seats": list(seats)})
         assert response.is_success, response.text
         return response.json()["registration"] | {"link": response.json()["link"]}
 

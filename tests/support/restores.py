@@ -13,7 +13,7 @@ from veltrix.ops.restoring.precautions import take_precautions
 async def simulate_restore(platform, rules_version=NEWEST_RULES, after_ms=1):
     """Advance the clock past all earlier activity, and apply a restore's safety measures."""
     wall_clock.advance(after_ms)
-    await take_precautions(platform.service.base, rules_version)
+    await take_precautions(platform.service.foundation, rules_version)
 
 
 async def simulate_restore_and_pause(platform, *, all_sales=False):

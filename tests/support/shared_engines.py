@@ -36,8 +36,8 @@ from tests.support.engines import (
     unavailable,
 )
 from veltrix.lab.cluster import etcd, kafka, postgres
-from veltrix.lab.cluster.tools import EngineMissing, Tools, unprivileged
-from veltrix.ops.cluster_files.generator import assignments
+from veltrix.lab.cluster.tools import EngineMissing, Tools, unprivileged_account
+from veltrix.ops.cluster_files.generator import format_assignments
 from veltrix.ops.cluster_files.kafka import KafkaNode
 from veltrix.ops.cluster_files.kafka import properties as kafka_properties
 
@@ -54,7 +54,7 @@ failed_starts: list[str] = []
 def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[RunningProcess, int]:
     node = KafkaNode(id=1, host=HOST, port=free_port(), controller_port=free_port(), directory=directory)
     configuration = directory / "server.properties"
-    configuration.write_text(assignments(kafka_properties(node, [node])))
+    configuration.write_text(format_assignments(kafka_properties(node, [node])))
     with configuration.open("a", encoding="utf-8") as file:  # so that a test can restrict its clients
         file.write("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n")
         file.write("allow.everyone.if.no.acl.found=true\n")
@@ -67,7 +67,7 @@ def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[RunningProc
 
 def _postgres(tools: Tools, directory: Path, stack: ExitStack) -> tuple[RunningProcess, int]:
     node = postgres.PostgresNode("postgres", HOST, free_port(), directory)
-    account = unprivileged()
+    account = unprivileged_account()
     account.chown(directory)
     initialize = [*postgres.init_command(tools, node), "--no-sync"]
     # A test's data need not outlive a power cut.
@@ -142,7 +142,14 @@ def _kafka_ready(port: int) -> bool:
 
 
 def _postgres_ready(port: int) -> bool:
-    probe = [str(Tools.here().postgres("pg_isready")), "--quiet", "--host", HOST, "--port", str(port)]
+    probe = [
+        str(Tools.from_environment().postgres("pg_isready")),
+        "--quiet",
+        "--host",
+        HOST,
+        "--port",
+        str(port),
+    ]
     return subprocess.run([*probe, "-U", "postgres", "-d", "postgres"], check=False).returncode == 0
 
 
@@ -217,7 +224,7 @@ def _start(name: str, directory: Path, stack: ExitStack, finished: threading.Eve
     for attempt in range(1, ATTEMPTS + 1):
         data = directory / f"{name}-{attempt}"
         data.mkdir()
-        process, port = engine.start(Tools.here(), data, stack)
+        process, port = engine.start(Tools.from_environment(), data, stack)
         failure = process.start_failure(lambda port=port: finished.is_set() or engine.ready(port))
         if failure is None:
             return {"port": port}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 
-def item(key: str, time: str, category: str = "tour", **row: Any) -> dict[str, Any]:
+def programme_item(key: str, time: str, category: str = "tour", **row: Any) -> dict[str, Any]:
     """Build a programme item with three slots of half an hour."""
     slots = {"key": key, "minutes": 30, "count": 3, "capacity": 1, "categories": [category]}
     return {"time": time, "title": key.title(), "slots": slots | row}
@@ -22,9 +22,9 @@ EVENING: dict[str, Any] = {
 MUSEUM: dict[str, Any] = EVENING | {
     "categories": [{"key": "std"}, {"key": "tour", "addon_to": []}],
     "programme": [
-        item("entry", "19:00", "std", capacity=3),
-        item("tour", "19:00", place="Gate"),
-        item("roof", "19:15", once=True),
+        programme_item("entry", "19:00", "std", capacity=3),
+        programme_item("tour", "19:00", place="Gate"),
+        programme_item("roof", "19:15", once=True),
     ],
 }
 EXAM: dict[str, Any] = EVENING | {
@@ -32,14 +32,14 @@ EXAM: dict[str, Any] = EVENING | {
         {"key": "std", "days": [], "price": {"amount_minor": 12_000}},
         {"key": "tour", "addon_to": []},
     ],
-    "programme": [item("oral", "19:00")],
+    "programme": [programme_item("oral", "19:00")],
     "payment": {"at_door": True},
     "refund_steps": [{"hours": 0, "percent": 75}],
 }
 """An event whose priced ticket is valid only during its booked slots."""
 
 
-def visit(name: str, entry: str, *tours: str, tickets: int = 1) -> dict[str, Any]:
+def slot_order_body(name: str, entry: str, *tours: str, tickets: int = 1) -> dict[str, Any]:
     """Build a registration body with an entry slot and tour slots."""
     addons = [{"category": "tour", "slot": slot} for slot in tours]
     seat = {"category": "std", "timed_addons": addons} | ({"slot": entry} if entry else {})

@@ -14,7 +14,7 @@ from veltrix.ports.errors import Mismatch
 from veltrix.ports.log import Appended, Log, LogIdentity, LogRecord, Record
 
 
-def renumbered(log: Log) -> Log:
+def with_generation_offsets(log: Log) -> Log:
     """Wrap the log so that it uses the offsets of its generation. The first generation needs no wrapper."""
     return OffsetLog(log, first_offset(log.identity.generation)) if log.identity.generation else log
 

@@ -11,7 +11,7 @@ from typing import Final
 
 from veltrix.ports.errors import Mismatch, Unavailable
 
-_SIZE: Final = 32
+_KEY_BYTES: Final = 32
 
 
 def read_master_key(path: Path) -> bytes:
@@ -30,8 +30,8 @@ def read_master_key(path: Path) -> bytes:
         raise Unavailable(
             f"{path} cannot be read by this user; run this as its owner, the user that Veltrix runs as"
         ) from error
-    if len(key) != _SIZE:
-        raise Mismatch(f"{path} has {len(key)} bytes instead of {_SIZE}; put it back from a backup")
+    if len(key) != _KEY_BYTES:
+        raise Mismatch(f"{path} has {len(key)} bytes instead of {_KEY_BYTES}; put it back from a backup")
     return key
 
 
@@ -40,7 +40,7 @@ def create_master_key(path: Path, key: bytes = b"") -> bytes:
 
     Returns the key that the file has, because another process may have created it at the same time.
     """
-    key = key or os.urandom(_SIZE)
+    key = key or os.urandom(_KEY_BYTES)
     temporary = path.with_name(f".{path.name}.{os.getpid()}")
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -63,10 +63,10 @@ def key_as_text(key: bytes) -> str:
 
 def parse_key(saved: bytes) -> bytes:
     """Read a copy of the key file, or the key as text. Raises `Mismatch`."""
-    if len(saved) == _SIZE:
+    if len(saved) == _KEY_BYTES:
         return saved
     with suppress(ValueError):
-        if len(key := bytes.fromhex(saved.decode("utf-8-sig").replace("-", ""))) == _SIZE:
+        if len(key := bytes.fromhex(saved.decode("utf-8-sig").replace("-", ""))) == _KEY_BYTES:
             return key
     raise Mismatch("this is not a master key; give all eight groups that `veltrix vault save-key` showed")
 
@@ -96,4 +96,6 @@ def _publish(temporary: Path, path: Path) -> None:
 
 def derive(master: bytes, purpose: str) -> bytes:
     """Derive the key for one purpose (BLAKE2b with key and personalization; RFC 7693)."""
-    return hashlib.blake2b(purpose.encode(), key=master, digest_size=_SIZE, person=b"veltrix-derive").digest()
+    return hashlib.blake2b(
+        purpose.encode(), key=master, digest_size=_KEY_BYTES, person=b"veltrix-derive"
+    ).digest()

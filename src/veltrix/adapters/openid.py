@@ -18,10 +18,10 @@ from veltrix.ports.system import Clock
 _CACHE_S: Final = 3_600.0
 _LEEWAY_S: Final = 60
 _SCOPE: Final = "openid email profile"
-_KINDS: Final = ("RS", "PS", "ES")
-_ALGORITHMS: Final = [f"{kind}{bits}" for kind in _KINDS for bits in (256, 384, 512)]
+_ALGORITHM_FAMILIES: Final = ("RS", "PS", "ES")
+_ALGORITHMS: Final = [f"{kind}{bits}" for kind in _ALGORITHM_FAMILIES for bits in (256, 384, 512)]
 """The accepted algorithms: only asymmetric ones, whose signing key only the provider has."""
-_TENANT: Final = "{tenantid}"
+_TENANT_PLACEHOLDER: Final = "{tenantid}"
 """The placeholder in the issuer that Microsoft Entra's multi-tenant endpoints report."""
 
 
@@ -77,7 +77,9 @@ class OpenIdProvider:
         claims = await self._claims(token, request.nonce)
         name = claims.get("email") or claims.get("name") or claims["sub"]
         issuer = metadata["issuer"]
-        return Identity(claims["iss"] if _TENANT in issuer else issuer, str(claims["sub"]), str(name))
+        return Identity(
+            claims["iss"] if _TENANT_PLACEHOLDER in issuer else issuer, str(claims["sub"]), str(name)
+        )
 
     async def close(self) -> None:
         """Do nothing, since no connection is kept open."""
@@ -129,7 +131,7 @@ class OpenIdProvider:
 
     def _matches_issuer(self, issuer: str) -> bool:
         """Return whether the issuer that the provider reports is the configured one."""
-        before, placeholder, after = issuer.partition(_TENANT)
+        before, placeholder, after = issuer.partition(_TENANT_PLACEHOLDER)
         tenant_aliases = ("common", "organizations", "consumers") if placeholder else ("",)
         return self._issuer in [f"{before}{alias}{after}" for alias in tenant_aliases]
 
@@ -184,4 +186,4 @@ def _usable_keys(jwks: dict[str, Any]) -> list[Any]:
 
 def _expected_issuer(issuer: str, claims: dict[str, Any]) -> str:
     """Return the issuer that a token with these claims must have."""
-    return issuer.replace(_TENANT, str(claims.get("tid", "")))
+    return issuer.replace(_TENANT_PLACEHOLDER, str(claims.get("tid", "")))

@@ -26,7 +26,7 @@ _log = logging.getLogger(__name__)
 
 _EXPORT_INTERVAL_S: Final = 1.0
 _TIMEOUT_S: Final = 5
-_CLOSE_S: Final = 8.0
+_CLOSE_TIMEOUT_S: Final = 8.0
 SCOPE: Final = "veltrix"
 
 
@@ -80,7 +80,7 @@ class OtlpSpans:
         self._closing = True
         self._wake.set()
         if self._thread.is_alive():
-            self._thread.join(_CLOSE_S)
+            self._thread.join(_CLOSE_TIMEOUT_S)
 
     def _run(self) -> None:
         while not self._closing:
@@ -102,7 +102,7 @@ class OtlpSpans:
         from opentelemetry.sdk.trace.export import SpanExportResult
 
         try:
-            sent = self._exporter.export(_readable(spans, self._resource)) is SpanExportResult.SUCCESS
+            sent = self._exporter.export(_to_otel_spans(spans, self._resource)) is SpanExportResult.SUCCESS
         except Exception as error:  # an unexpected answer must not end the thread
             _log.debug("spans could not be sent: %s", error)
             sent = False
@@ -115,7 +115,7 @@ class OtlpSpans:
         return sent
 
 
-def _readable(spans: Iterable[Span], resource: Resource) -> list[ReadableSpan]:
+def _to_otel_spans(spans: Iterable[Span], resource: Resource) -> list[ReadableSpan]:
     """Convert spans to OpenTelemetry's objects."""
     from opentelemetry.sdk.trace import ReadableSpan
     from opentelemetry.sdk.util.instrumentation import InstrumentationScope

@@ -24,14 +24,14 @@ from pathlib import Path
 from typing import Final
 
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 from veltrix.ports.notification.notices import EMAIL, WRITTEN_TO_FILE
 
 SUFFIX: Final = ".eml"
-_PARTIAL: Final = ".partial"
+_TEMPORARY_SUFFIX: Final = ".partial"
 _GROUP_MAX: Final = 256
 _FILE_NAME: Final = re.compile(r"[A-Za-z0-9_-]{1,100}")
-_ACCEPTED: Final = Attempt(Sent.ACCEPTED, WRITTEN_TO_FILE)
+_ACCEPTED: Final = Attempt(SendOutcome.ACCEPTED, WRITTEN_TO_FILE)
 
 
 class Spool:
@@ -41,11 +41,11 @@ class Spool:
         self._directory = directory
         self._sync = sync
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        for temporary in directory.glob(f".*{_PARTIAL}"):
+        for temporary in directory.glob(f".*{_TEMPORARY_SUFFIX}"):
             temporary.unlink(missing_ok=True)  # left by a process that ended while it wrote
         self._writer = ThreadPoolExecutor(1, thread_name_prefix="spool")
         self._waiting: list[tuple[Mail, asyncio.Future[Attempt]]] = []
-        self._writing: asyncio.Task[None] | None = None
+        self._write_task: asyncio.Task[None] | None = None
         self._closed = False
 
     @property
@@ -59,13 +59,13 @@ class Spool:
     async def send(self, mail: Mail) -> Attempt:
         """Write the mail's file. A full disk gives the outcome `not_sent`."""
         if self._closed:
-            return Attempt(Sent.NOT_SENT, "the spool is closed")
+            return Attempt(SendOutcome.NOT_SENT, "the spool is closed")
         if not _FILE_NAME.fullmatch(mail.notice):
-            return Attempt(Sent.REFUSED, "the notice's id cannot name a file")
+            return Attempt(SendOutcome.REFUSED, "the notice's id cannot name a file")
         result: asyncio.Future[Attempt] = asyncio.get_running_loop().create_future()
         self._waiting.append((mail, result))
-        if self._writing is None:
-            self._writing = asyncio.create_task(self._write_all(), name="spool")
+        if self._write_task is None:
+            self._write_task = asyncio.create_task(self._write_all(), name="spool")
         return await result
 
     async def forget(self, notices: list[str]) -> None:
@@ -76,7 +76,7 @@ class Spool:
         forgotten = set(notices)
         for mail, result in self._waiting:
             if mail.notice in forgotten and not result.done():
-                result.set_result(Attempt(Sent.NOT_SENT, "forgotten before it was written"))
+                result.set_result(Attempt(SendOutcome.NOT_SENT, "forgotten before it was written"))
         self._waiting = [item for item in self._waiting if item[0].notice not in forgotten]
         paths = [str(self.path(notice)) for notice in notices if _FILE_NAME.fullmatch(notice)]
         loop = asyncio.get_running_loop()
@@ -88,8 +88,8 @@ class Spool:
     async def close(self) -> None:
         """Finish the pending writes and stop the thread."""
         self._closed = True
-        if self._writing is not None:
-            await asyncio.gather(self._writing, return_exceptions=True)
+        if self._write_task is not None:
+            await asyncio.gather(self._write_task, return_exceptions=True)
         self._writer.shutdown(wait=True)
 
     async def _write_all(self) -> None:
@@ -106,7 +106,7 @@ class Spool:
                     if not result.done():
                         result.set_result(attempt)
         finally:
-            self._writing = None
+            self._write_task = None
 
 
 def _write_group(directory: str, mails: Sequence[tuple[str, bytes]], sync: bool) -> list[Attempt]:
@@ -114,7 +114,7 @@ def _write_group(directory: str, mails: Sequence[tuple[str, bytes]], sync: bool)
     open_files: list[tuple[int, str, str]] = []
     attempts: list[Attempt] = []
     for index, (path, content) in enumerate(mails):
-        temporary = f"{directory}/.{os.getpid()}-{index if sync else 0}{_PARTIAL}"
+        temporary = f"{directory}/.{os.getpid()}-{index if sync else 0}{_TEMPORARY_SUFFIX}"
         try:
             descriptor = _write(directory, temporary, content)
             if sync:
@@ -123,14 +123,14 @@ def _write_group(directory: str, mails: Sequence[tuple[str, bytes]], sync: bool)
                 os.close(descriptor)
                 os.replace(temporary, path)  # noqa: PTH105 - a Path would cost more than the call
         except OSError as error:
-            attempts.append(Attempt(Sent.NOT_SENT, f"cannot be written: {error.strerror}"))
+            attempts.append(Attempt(SendOutcome.NOT_SENT, f"cannot be written: {error.strerror}"))
         else:
             attempts.append(_ACCEPTED)
     if sync and open_files:
         try:
             _sync_and_rename(directory, open_files)
         except OSError as error:
-            return [Attempt(Sent.UNKNOWN, f"may not be on the disk: {error.strerror}") for _ in mails]
+            return [Attempt(SendOutcome.UNKNOWN, f"may not be on the disk: {error.strerror}") for _ in mails]
     return attempts
 
 

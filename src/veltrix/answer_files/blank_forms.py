@@ -47,7 +47,7 @@ class BlankForms:
         scope=Scope.WRITE,
         upload_max_bytes=limits.BLANK_FORM_MAX_BYTES,
         replay="upload",
-        by_event=True,
+        filters_by_event=True,
         query=(QueryParam("name", "The file's name.", {"type": "string"}),),
         body=(BodySchema(None, "application/octet-stream", "The file"),),
         returns="What to put into the question",

@@ -36,7 +36,7 @@ class AnswerFileCleanup:
         file, now_ms = record.value, self._ports.clock.now_ms()
         retention_ms = 0 if file.was_used else limits.UNUSED_UPLOAD_KEPT_MS
         # Make the following reads current: a stale read could miss a reference to the file.
-        await self._ports.queries.barrier()
+        await self._ports.queries.sync_reads()
         registrations = list(file.registrations)
         for command in file.commands:
             decided = await self._ports.queries.decision(command)

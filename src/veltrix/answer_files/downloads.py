@@ -28,7 +28,14 @@ from veltrix.records.answer_files import AnswerFileStore
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.web.authorization import Audience
-from veltrix.web.operations import BY_REF, ORGANIZER, PUBLIC, BodySchema, Operation, QueryParam
+from veltrix.web.operations import (
+    ORGANIZER,
+    PUBLIC,
+    REGISTRATION_READ_ERRORS,
+    BodySchema,
+    Operation,
+    QueryParam,
+)
 from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import Headers, HttpResponse, StreamingResponse
 from veltrix.web.signatures import Query
@@ -72,7 +79,7 @@ class AnswerDownloads:
             QueryParam("seat", "The seat's number, for a question about each seat.", {"type": "string"}),
         ),
         answers={200: BodySchema(None, _BINARY, "The file")},
-        problems=(*BY_REF, "not_found"),
+        problems=(*REGISTRATION_READ_ERRORS, "not_found"),
     )
     async def download(self, access: RegistrationAccess, query: Query) -> HttpResponse:
         if "question" not in query:

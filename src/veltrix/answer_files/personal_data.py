@@ -62,13 +62,13 @@ class AnswerFileData(PersonalDataStore):
         files, and keeps the files of other people in the same orders.
         """
         for file_id in sorted(await self._files_of(subject)):
-            await self._files.review_soon(subject.organizer, file_id)
+            await self._files.schedule_review(subject.organizer, file_id)
 
     async def _files_of(self, subject: DataSubject) -> dict[str, str]:
         """Return the upload tokens in the person's orders, by file id."""
         files: dict[str, str] = {}
         for presence in subject.presences:
-            orders = [*presence.held, *presence.guest_in]
+            orders = [*presence.own_registrations, *presence.guest_registrations]
             for order, personal_data in zip(
                 orders, await decrypt_registrations(self._vault, orders), strict=True
             ):

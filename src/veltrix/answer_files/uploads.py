@@ -66,7 +66,9 @@ class AnswerUploads:
         if event.status is EventStatus.DRAFT or (request.key and request.key.organizer != event.organizer):
             raise Problem("unknown_event")
         content = await request.file(limits.ANSWER_FILE_MAX_BYTES)
-        token = await self.save(request, event, request.derive("file", 32), query.get("name", ""), content)
+        token = await self.save(
+            request, event, request.derive_bytes("file", 32), query.get("name", ""), content
+        )
         if token is None:
             raise invalid_body(FieldFault("", "answer_file"))
         return UploadedFile(token)

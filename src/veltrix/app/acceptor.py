@@ -31,7 +31,7 @@ class Acceptor:
         self._listener = listener
         self._backlog = backlog
         self._new_protocol = new_protocol
-        self._room = free_slots
+        self._free_slots = free_slots
         self._loop = asyncio.get_running_loop()
         self._connecting: set[asyncio.Task[None]] = set()
         self._retry: asyncio.TimerHandle | None = None
@@ -54,7 +54,7 @@ class Acceptor:
         self._loop.add_reader(self._listener.fileno(), self._accept)
 
     def _accept(self) -> None:
-        for _ in range(max(1, min(self._backlog, self._room() - len(self._connecting)))):
+        for _ in range(max(1, min(self._backlog, self._free_slots() - len(self._connecting)))):
             try:
                 client, _ = self._listener.accept()
             except (BlockingIOError, ConnectionAbortedError):

@@ -14,7 +14,7 @@ from typing import Final
 
 from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
-from veltrix.observability.diagnosis import Diagnosis, partitions_of
+from veltrix.observability.diagnosis import Diagnosis, format_partitions
 from veltrix.observability.logging import get_logger
 from veltrix.observability.metrics import Metrics
 from veltrix.ports.errors import PortError
@@ -40,7 +40,7 @@ def _offset_s() -> float:
 class JumpWatch:
     """Logs when this machine's clock is set, and calls `on_jump`."""
 
-    jumped: Callable[[], None]
+    on_jump: Callable[[], None]
     _last_jump: tuple[float, float] | None = None  # when, by the monotonic clock, and by how many seconds
 
     async def run(self, interval_s: float = limits.CLOCK_CHECK_S) -> None:
@@ -52,12 +52,12 @@ class JumpWatch:
             if abs(offset_s - previous_offset_s) > _JUMP_S:
                 self._last_jump = time.monotonic(), offset_s - previous_offset_s
                 _log.warning("clock_jumped", by_s=round(offset_s - previous_offset_s, 1))
-                self.jumped()
+                self.on_jump()
             previous_offset_s = offset_s
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Report a clock jump within the last hour."""
-        if self._last_jump is None or time.monotonic() - self._last_jump[0] > limits.CLOCK_TOLD_S:
+        if self._last_jump is None or time.monotonic() - self._last_jump[0] > limits.CLOCK_JUMP_REPORTED_S:
             return
         ago_min, by_s = (time.monotonic() - self._last_jump[0]) / 60, self._last_jump[1]
         moved = f"{abs(by_s):,.0f} s {'forward' if by_s > 0 else 'back'}"
@@ -104,16 +104,16 @@ class ClockComparison:
 
     clock: ClusterClock
     metrics: Metrics
-    ledger_ms: Callable[[], Awaitable[int]]
+    fetch_ledger_ms: Callable[[], Awaitable[int]]
     """Fetches the current time from PostgreSQL."""
-    tell: Callable[[int], Sequence[int]]
+    exchange_offsets: Callable[[int], Sequence[int]]
     """Publishes this process's offset from PostgreSQL in seconds, and returns the other processes'
     offsets.
     """
 
     async def run(self) -> None:
         """Compare every few seconds until cancelled."""
-        failure_log = _log.trouble("clocks_not_compared", limits.CLOCK_CHECK_S, limits.CLOCK_RETRY_S)
+        failure_log = _log.backoff("clocks_not_compared", limits.CLOCK_CHECK_S, limits.CLOCK_RETRY_S)
         while True:
             try:
                 await self.compare()
@@ -125,12 +125,12 @@ class ClockComparison:
     async def compare(self) -> None:
         """Compare the clocks once. A slow round trip is too imprecise, and is ignored."""
         sent_s, began_s = time.time_ns() / 1e9, time.monotonic()
-        ledger_ms = await self.ledger_ms()
+        ledger_ms = await self.fetch_ledger_ms()
         round_trip_s = time.monotonic() - began_s
         if round_trip_s > _MAX_ROUND_TRIP_S:
             return
         ahead_s = round(sent_s + round_trip_s / 2 - ledger_ms / 1000)
-        majority_s = majority_offset([ahead_s, *self.tell(ahead_s)])
+        majority_s = majority_offset([ahead_s, *self.exchange_offsets(ahead_s)])
         self.metrics.clock_ahead(ahead_s - majority_s)
         self._apply_offsets(_ignore_small_offset(ahead_s - majority_s), _ignore_small_offset(-majority_s))
 
@@ -187,7 +187,8 @@ class TimedLog:
         """Report the partitions whose leader has a wrong clock."""
         if self._skew_s:
             message = (
-                f"{partitions_of(sorted(self._skew_s))}: the clock of the Kafka broker that leads is wrong"
+                f"{format_partitions(sorted(self._skew_s))}: the clock of the "
+                "Kafka broker that leads is wrong"
             )
             worst_s = max(self._skew_s.values(), key=abs)
             difference = f"{abs(worst_s):,} s {'ahead' if worst_s > 0 else 'behind'}"

@@ -38,8 +38,8 @@ from veltrix.app.connections import Connections
 from veltrix.app.engines import (
     EngineChecks,
     EngineSetup,
-    Kind,
     Probe,
+    ServiceKind,
     shared_signer,
     watch_engines,
 )
@@ -55,7 +55,7 @@ from veltrix.app.registration import RegistrationPorts, build_registration_servi
 from veltrix.app.reply_slots import SlotReplies
 from veltrix.app.runtime_settings import apply_logging, following_settings
 from veltrix.app.service_settings import (
-    channel_of,
+    mail_transport_of,
     notification_config,
     registration_settings,
 )
@@ -86,13 +86,13 @@ _log = get_logger("cluster")
 
 
 @dataclass(frozen=True, slots=True)
-class Running:
+class RunningProcess:
     """The description of a started process, which `run` passes to its `ready` callback."""
 
-    kind: Kind
+    kind: ServiceKind
     member: str
     """The id of this process within the cluster."""
-    watch: str
+    operations_url: str
     """The base URL of /readyz and /metrics."""
     url: str
     """The public URL of a registration process; empty for other services."""
@@ -118,7 +118,7 @@ class _Process:
     app: ASGIApp | None = None
     """The application that serves HTTP after startup, if the service has one."""
     background: Sequence[Callable[[], Awaitable[None]]] = ()
-    apply: Callable[[Config], None] = apply_logging
+    apply_config: Callable[[Config], None] = apply_logging
     """Applies changed cluster settings."""
     diagnose: Callable[[], Iterable[Diagnosis]] = tuple
     """Lists the current problems."""
@@ -178,7 +178,7 @@ async def _build_registration(setup: EngineSetup, port: int, connections: Connec
             port,
             metrics,
             log_check.halted,
-            log_problem=lambda: log_check.shortage,
+            log_problem=lambda: log_check.outage_reason,
             diagnose=diagnose,
             ready_checks={"reply_slot_held": lambda: replies.held},
         )
@@ -254,7 +254,7 @@ async def _build_processing(setup: EngineSetup) -> _Process:
         apply_logging(config)
         service.reconfigure(config.processing.batch_max, config.processing.tick_interval_s)
 
-    return replace(process, background=background, apply=apply)
+    return replace(process, background=background, apply_config=apply)
 
 
 async def _build_ticker(setup: EngineSetup) -> _Process:
@@ -286,7 +286,7 @@ async def _build_ticker(setup: EngineSetup) -> _Process:
         ticker.interval_s = config.processing.tick_interval_s
         ticker.rules_version = config.processing.rules_version
 
-    return replace(process, background=background, apply=apply)
+    return replace(process, background=background, apply_config=apply)
 
 
 async def _build_notification(setup: EngineSetup) -> _Process:
@@ -295,7 +295,10 @@ async def _build_notification(setup: EngineSetup) -> _Process:
     postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
     ledger, keys = PostgresLedger(postgres), PostgresVault(vault)
     await require_erased_keys_destroyed(ledger, keys, setup.config.log.partitions)
-    channel, notices = channel_of(setup.config), PostgresNotices(postgres, lambda: setup.clock.ledger_ahead_s)
+    channel, notices = (
+        mail_transport_of(setup.config),
+        PostgresNotices(postgres, lambda: setup.clock.ledger_ahead_s),
+    )
     setup.stack.push_async_callback(channel.close)
     documents = SqlDocuments(PostgresTables(postgres))
     brandings = BrandingStore(documents, signer, setup.entropy, setup.clock)
@@ -376,16 +379,18 @@ def _with_engines(
 
 
 async def _build_process(setup: EngineSetup, port: int, connections: Connections) -> _Process:
-    if setup.kind is Kind.REGISTRATION:
+    if setup.kind is ServiceKind.REGISTRATION:
         return await _build_registration(setup, port, connections)
-    if setup.kind is Kind.PROCESSING:
+    if setup.kind is ServiceKind.PROCESSING:
         return await _build_processing(setup)
-    if setup.kind is Kind.NOTIFICATION:
+    if setup.kind is ServiceKind.NOTIFICATION:
         return await _build_notification(setup)
     return await _build_ticker(setup)
 
 
-async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | None = None) -> None:
+async def run(
+    kind: ServiceKind, config: Config, *, ready: Callable[[RunningProcess], None] | None = None
+) -> None:
     """Run a process of this kind until cancelled, then shut down gracefully and return.
 
     Waits for engines that are not up yet, then calls `ready`. Raises `Unavailable` if an engine does not come
@@ -396,7 +401,7 @@ async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | 
             f"`veltrix run {kind}` needs a cluster, but none is configured; set "
             "kafka.bootstrap_servers, postgres.hosts and etcd.endpoints, or run `veltrix serve`"
         )
-    is_api = kind is Kind.REGISTRATION
+    is_api = kind is ServiceKind.REGISTRATION
     section = config.http if is_api else config.operations
     backlog = config.http.backlog if is_api else limits.OPERATIONS_BACKLOG
     clock = ClusterClock()
@@ -419,13 +424,13 @@ async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | 
             process = await _build_process(setup, port, connections)
             await stack.enter_async_context(
                 following_settings(
-                    await setup.cluster_settings(), config, process.apply, metrics.settings_applied
+                    await setup.cluster_settings(), config, process.apply_config, metrics.settings_applied
                 )
             )
             operations.set_status(_status(State.STARTING, process, setup))
             await process.service.start()
             background = [
-                asyncio.ensure_future(run_task()) for run_task in (*process.background, setup.jumps.run)
+                asyncio.ensure_future(run_task()) for run_task in (*process.background, setup.clock_jumps.run)
             ]
             operations.set_status(_status(State.RUNNING, process, setup))
             try:
@@ -448,14 +453,16 @@ def _status(state: State, process: _Process, setup: EngineSetup) -> Status:
     return Status(state, process.checks, lambda: [*process.diagnose(), *setup.diagnose_clocks()], api)
 
 
-def _describe_process(kind: Kind, config: Config, process: _Process, host: str, port: int) -> Running:
+def _describe_process(
+    kind: ServiceKind, config: Config, process: _Process, host: str, port: int
+) -> RunningProcess:
     local_host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)  # noqa: S104 - compares only
     operations_url = f"http://[{local_host}]:{port}" if ":" in local_host else f"http://{local_host}:{port}"
-    return Running(
+    return RunningProcess(
         kind,
         process.member,
         operations_url,
-        config.http.url(port) if kind is Kind.REGISTRATION else "",
+        config.http.url(port) if kind is ServiceKind.REGISTRATION else "",
         {
             "kafka": ", ".join(config.kafka.bootstrap_servers),
             "postgres": ", ".join(config.postgres.hosts),

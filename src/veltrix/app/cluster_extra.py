@@ -16,7 +16,7 @@ CLIENTS: Final = {
 """The package that provides each required module."""
 
 
-def require_extra() -> None:
+def require_cluster_libraries() -> None:
     """Raise `Unavailable`, with the installation command, if a client library is missing."""
     missing = [package for module, package in CLIENTS.items() if not _is_installed(module)]
     if missing:

@@ -21,9 +21,9 @@ _log = get_logger("http")
 
 _SWEEP_BATCH: Final = 1_000
 """How many connections are checked before yielding to the event loop."""
-_CLOSED_SHARE: Final = 0.05  # of the limit; evicted at once, because finding idle ones is slow
+_EVICTION_FRACTION: Final = 0.05  # of the limit; evicted at once, because finding idle ones is slow
 # How long to skip the search for idle connections after it has found none.
-_ALL_IN_USE_S: Final = 0.1
+_EVICTION_PAUSE_S: Final = 0.1
 _REFUSED_IDLE_S: Final = 5.0
 _DIAGNOSES: Final = {
     "full": (
@@ -48,10 +48,10 @@ REFUSED: Final = "refused"
 class ConnectionLimits:
     """A server's connection limits and timeouts."""
 
-    most: int
+    total: int
     """The maximum number of open connections."""
     per_address: int
-    trusted: Iterable[str] = ()
+    trusted_proxies: Iterable[str] = ()
     """The networks of trusted proxies, which are exempt from `per_address`."""
     headers_s: float = limits.HEADERS_TIMEOUT_S
     """How long a client may take to send its request headers."""
@@ -63,7 +63,7 @@ class ConnectionLimits:
     """The interval between checks of these timeouts."""
 
     @classmethod
-    def of_files(
+    def from_file_limit(
         cls,
         files: int | None,
         per_address: int | None = None,
@@ -88,11 +88,11 @@ class Connection(HttpProtocol):
     """A connection that `Connections` polls every two seconds, so that requests have no extra cost."""
 
     watched_by: Connections
-    since_s = 0.0
+    last_progress_s = 0.0
     """The monotonic time of the connection's last progress."""
-    seen = 0
+    requests_seen = 0
     """The number of requests begun as of the last check."""
-    unsent = 0
+    unsent_bytes = 0
     """The size of the write buffer in bytes, as of the last check."""
     refused = False
 
@@ -114,26 +114,28 @@ class Connections:
 
     def __init__(self, connection_limits: ConnectionLimits, metrics: Metrics) -> None:
         self._limits = connection_limits
-        self._trusted = [ipaddress.ip_network(network, strict=False) for network in connection_limits.trusted]
+        self._trusted = [
+            ipaddress.ip_network(network, strict=False) for network in connection_limits.trusted_proxies
+        ]
         self._metrics = metrics
         self._open: dict[Connection, str] = {}  # the client network of each connection
         self._count_by_address: Counter[str] = Counter()
-        self._refused = 0
+        self._refused_count = 0
         # When to search for idle connections again, by client network ("" stands for all networks).
-        self._in_use_until_s: dict[str, float] = {}
+        self._eviction_paused_until_s: dict[str, float] = {}
         self._reporters = {reason: _LimitReporter(reason) for reason in _DIAGNOSES}
-        metrics.bound("connections", lambda: len(self._open), connection_limits.most)
+        metrics.bound("connections", lambda: len(self._open), connection_limits.total)
         metrics.connections_limited(
             lambda: any(reporter.is_reported for reporter in self._reporters.values())
         )
 
-    def room(self) -> int:
+    def free_slots(self) -> int:
         """Return how many more connections are allowed."""
-        return self._limits.most - len(self._open)
+        return self._limits.total - len(self._open)
 
     def opened(self, connection: Connection) -> None:
         """Count a new connection, and refuse it if there are too many."""
-        connection.since_s = monotonic()
+        connection.last_progress_s = monotonic()
         address = connection.client[0] if connection.client else ""
         self._open[connection] = network = client_network(address)
         self._count_by_address[network] += 1
@@ -142,7 +144,9 @@ class Connections:
         ):
             if not self._evict_idle(connection, "address", network):
                 self._refuse(connection, "address", "too_many_requests")
-        elif len(self._open) - self._refused > self._limits.most and not self._evict_idle(connection, "full"):
+        elif len(self._open) - self._refused_count > self._limits.total and not self._evict_idle(
+            connection, "full"
+        ):
             self._refuse(connection, "full", "overloaded")
 
     def closed(self, connection: Connection) -> None:
@@ -150,7 +154,7 @@ class Connections:
         network = self._open.pop(connection, None)
         if network is None:
             return
-        self._refused -= connection.refused
+        self._refused_count -= connection.refused
         self._count_by_address[network] -= 1
         if not self._count_by_address[network]:
             del self._count_by_address[network]
@@ -174,46 +178,50 @@ class Connections:
 
     def _refuse(self, connection: Connection, reason: str, problem: str) -> None:
         self._count(reason)
-        if self._refused >= limits.CONNECTIONS_REFUSED_MAX:
+        if self._refused_count >= limits.CONNECTIONS_REFUSED_MAX:
             self.closed(connection)
             connection.transport.abort()
             return
-        self._refused += 1
+        self._refused_count += 1
         connection.refused = True
         connection.app_state = {REFUSED: problem}
 
-    def _evict_idle(self, newest: Connection, reason: str, key: str = "") -> bool:
+    def _evict_idle(self, newest: Connection, reason: str, only_network: str = "") -> bool:
         """Close the longest-idle connections, and return whether any was closed.
 
-        If `key` is given, only connections from that client network are considered.
+        If `only_network` is given, only connections from that client network are considered.
         """
         now_s = monotonic()
-        if now_s < self._in_use_until_s.get(key, 0.0):
+        if now_s < self._eviction_paused_until_s.get(only_network, 0.0):
             return False
         idle = []
         for connection, network in self._open.items():
-            if connection is not newest and (not key or network == key) and not connection.answering():
+            if (
+                connection is not newest
+                and (not only_network or network == only_network)
+                and not connection.is_responding()
+            ):
                 self._stalled_s(connection, now_s)  # updates `last_progress_s` for the sort below
                 idle.append(connection)
         if not idle:
-            if len(self._in_use_until_s) > _SWEEP_BATCH:
-                self._in_use_until_s.clear()
-            self._in_use_until_s[key] = now_s + _ALL_IN_USE_S
+            if len(self._eviction_paused_until_s) > _SWEEP_BATCH:
+                self._eviction_paused_until_s.clear()
+            self._eviction_paused_until_s[only_network] = now_s + _EVICTION_PAUSE_S
             return False
-        idle.sort(key=lambda candidate: candidate.since_s)
-        limit = self._limits.per_address if key else self._limits.most
-        for connection in idle[: max(1, int(limit * _CLOSED_SHARE))]:
+        idle.sort(key=lambda candidate: candidate.last_progress_s)
+        limit = self._limits.per_address if only_network else self._limits.total
+        for connection in idle[: max(1, int(limit * _EVICTION_FRACTION))]:
             self._close(connection, reason)
         return True
 
     def _enforce_timeouts(self, connection: Connection) -> None:
         waited_s = self._stalled_s(connection, monotonic())
-        if connection.unsent:
+        if connection.unsent_bytes:
             if waited_s > self._limits.unread_s:
                 self._close(connection, "slow", at_once=True)
-        elif connection.answering():
+        elif connection.is_responding():
             return
-        elif connection.receives_headers() and waited_s > self._limits.headers_s:
+        elif connection.is_receiving_headers() and waited_s > self._limits.headers_s:
             self._close(connection, "slow", refusal(408))
         elif waited_s > (_REFUSED_IDLE_S if connection.refused else self._limits.idle_s) and (
             waited_s > self._limits.proxy_idle_s or connection.refused or not self._is_from_proxy(connection)
@@ -227,18 +235,18 @@ class Connections:
     def _stalled_s(self, connection: Connection, now_s: float) -> float:
         """Return the time since the last progress: a new request, bytes sent, or a running handler."""
         unsent = connection.transport.get_write_buffer_size()
-        stuck = unsent and unsent == connection.unsent
+        stuck = unsent and unsent == connection.unsent_bytes
         if (
-            connection.requests_started != connection.seen
-            or unsent != connection.unsent
-            or (connection.answering() and not stuck)
+            connection.requests_started != connection.requests_seen
+            or unsent != connection.unsent_bytes
+            or (connection.is_responding() and not stuck)
         ):
-            connection.since_s, connection.seen, connection.unsent = (
+            connection.last_progress_s, connection.requests_seen, connection.unsent_bytes = (
                 now_s,
                 connection.requests_started,
                 unsent,
             )
-        return now_s - connection.since_s
+        return now_s - connection.last_progress_s
 
     def _close(
         self, connection: Connection, reason: str = "", final_response: bytes = b"", *, at_once: bool = False
@@ -256,7 +264,7 @@ class Connections:
 
     def _count(self, reason: str) -> None:
         self._metrics.connection_closed(reason)
-        self._reporters[reason].count(monotonic(), len(self._open), self._limits.most)
+        self._reporters[reason].count(monotonic(), len(self._open), self._limits.total)
 
 
 class _LimitReporter:
@@ -265,7 +273,7 @@ class _LimitReporter:
     def __init__(self, reason: str) -> None:
         self._reason = reason
         # A few slow clients are normal, and cause no warning.
-        self._threshold = limits.SLOW_CLIENTS_TOLD if reason == "slow" else 1
+        self._threshold = limits.SLOW_CLIENTS_REPORT_MIN if reason == "slow" else 1
         self._count = 0
         self._last_s = 0.0
         self.is_reported = False

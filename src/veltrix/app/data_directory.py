@@ -93,7 +93,7 @@ class DataDirectory:
             return None
         return msgspec.json.decode(text, type=Restoring) if text.strip() else Restoring()
 
-    def mark(self, state: Restoring) -> None:
+    def mark_restoring(self, state: Restoring) -> None:
         """Write the `restoring` marker."""
         write_durably(self.marker, msgspec.json.encode(state) if state != Restoring() else b"")
 
@@ -178,9 +178,9 @@ class DataDirectory:
                 "is missing from the latest backup; if it is lost, run: "
                 f"{self.command('restore', '--new-keys')}"
             )
-        self.refuse_another_key()
+        self.refuse_wrong_key()
 
-    def refuse_another_key(self) -> None:
+    def refuse_wrong_key(self) -> None:
         """Raise `Mismatch` if the data was created with a different master key."""
         if self.vault.is_file() and not self._key_matches():
             raise Mismatch(
@@ -229,7 +229,7 @@ class DataDirectory:
         Raises `Mismatch` if it is lost or wrong.
         """
         if self.key_file.exists():
-            self.refuse_another_key()
+            self.refuse_wrong_key()
             return read_master_key(self.key_file)
         self.refuse_unusable()
         self.refuse_lost_files()
@@ -240,10 +240,10 @@ class DataDirectory:
         await vault.remember_master_key(self._key_fingerprint())
 
     def _key_matches(self) -> bool:
-        from veltrix.adapters.sqlite.vault import master_key_mark  # imported only if needed
+        from veltrix.adapters.sqlite.vault import master_key_fingerprint  # imported only if needed
         from veltrix.app.known_key import master_key_may_match
 
-        fingerprint = master_key_mark(self.vault)
+        fingerprint = master_key_fingerprint(self.vault)
         if fingerprint is None:
             return master_key_may_match(self.path, read_master_key(self.key_file))
         return fingerprint == self._key_fingerprint()

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from veltrix.adapters.sqlite.faults import REASONS
+from veltrix.adapters.sqlite.faults import DISK_PROBLEMS
 from veltrix.domain import limits
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
@@ -60,7 +60,7 @@ class DiskCheck:
             with tempfile.TemporaryFile(dir=self.directory, buffering=0) as file:
                 file.write(b"\1" * _PROBE_BYTES)
         except OSError as error:
-            reason, self.remedy = REASONS.get(
+            reason, self.remedy = DISK_PROBLEMS.get(
                 error.errno or 0,
                 (f"cannot be written: {error.strerror}", "check the disk and its permissions"),
             )

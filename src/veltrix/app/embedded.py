@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from veltrix.adapters.generations import renumbered
+from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.memory import MemoryFeed, MemoryReplies
 from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sql.documents import SqlDocuments
@@ -50,7 +50,7 @@ from veltrix.app.notification import NoticePorts, build_notification_service
 from veltrix.app.people_search import people_search
 from veltrix.app.problems.wiring import operator_alerts
 from veltrix.app.registration import RegistrationPorts, build_registration_service
-from veltrix.app.service_settings import channel_of, passes_of, registration_settings
+from veltrix.app.service_settings import mail_transport_of, registration_settings, wallet_pass_builders
 from veltrix.app.sqlite_documents import SqliteDocuments
 from veltrix.app.telemetry import embedded_metrics, tracer_of, watch_bounds, watch_registration, watch_storage
 from veltrix.config import Config
@@ -106,7 +106,7 @@ class Platform:
             return ""
         return await SignIns(
             ports.members, ports.signer, ports.clock, ports.entropy, series_reader=None
-        ).link("")
+        ).create_link("")
 
     async def stop(self) -> None:
         """Stop in the reverse order: answer open requests, decide accepted commands, finish deliveries."""
@@ -169,7 +169,8 @@ class _Stores:
     async def append_all(self, partition: int, records: Sequence[Record]) -> Appended:
         """Append some records to the log, and return the position of the first one."""
         appended = await self.log.append_all(partition, records)
-        # Shift the offset as `renumbered` does: each replacement of the log starts at a higher base.
+        # Shift the offset as `with_generation_offsets` does: each replacement of the log starts at a higher
+        # base.
         base = first_offset(self.log.identity.generation)
         return Appended(partition, base + appended.offset, appended.append_ms)
 
@@ -219,9 +220,9 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
     """
     directory = config.data.directory
     async with AsyncExitStack() as stack:
-        mail_transport = channel_of(config)
+        mail_transport = mail_transport_of(config)
         stack.push_async_callback(mail_transport.close)
-        passes_of(config)  # validates the wallet credentials now, rather than in each HTTP process
+        wallet_pass_builders(config)  # validates the wallet credentials now, rather than in each HTTP process
         signer = signer_of(config)
         clock, entropy = SystemClock(), SystemEntropy()
         metrics = embedded_metrics(clock)
@@ -230,9 +231,9 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         stores = await _Stores.open(stack, config, clock)
         await DataDirectory.of(config).remember_master_key(stores.vault)
         await stores.vault.scrub()  # wipes traces of destroyed keys that a crash may have left
-        log = renumbered(stores.log)  # keeps offsets rising after a lost log was replaced
+        log = with_generation_offsets(stores.log)  # keeps offsets rising after a lost log was replaced
         inboxes: dict[str, MemoryReplies] = {}  # receive the replies to commands, by process name
-        feed, replies = MemoryFeed(), MemoryReplies(switchboard=inboxes)
+        feed, replies = MemoryFeed(), MemoryReplies(peers=inboxes)
         metrics.bound("feed_queue_batches", lambda: feed.waiting, limits.FEED_QUEUE_MAX_BATCHES)
         processing = _build_processing(config, stores, log, feed, replies, clock, metrics, tracer)
         disk = DiskCheck(directory)
@@ -256,16 +257,18 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
             )
         else:
             registration = http
-            http.offer(ParentResources(config, port, ports, stores.append_all, inboxes, metrics, status))
+            http.provide_resources(
+                ParentResources(config, port, ports, stores.append_all, inboxes, metrics, status)
+            )
         notification: NotificationService | NoticeProcess
-        if http is None or http.notices is None:
+        if http is None or http.notice_process is None:
             notice_ports = stores.notice_ports(ports, mail_transport)
             notification = build_notification_service(
                 config, port, notice_ports, lambda: registration.held, metrics, tracer, stack
             )
         else:
-            notification = http.notices
-            notification.offer(config, port, ports)
+            notification = http.notice_process
+            notification.provide_resources(config, port, ports)
         erasure_check = ErasureCheck(log, stores.ledger, stores.vault, processing)
         yield Platform(
             registration, processing, notification, metrics, connections, erasure_check, background, ports

@@ -15,7 +15,7 @@ from enum import StrEnum
 from typing import Final, Literal, TypeVar, cast
 
 from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator, EtcdSettings
-from veltrix.adapters.generations import renumbered
+from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.kafka import KafkaFeed, KafkaLog, KafkaSettings
 from veltrix.adapters.kafka.appender import QUEUE_MAX_BYTES, QUEUE_MAX_RECORDS
 from veltrix.adapters.kafka.statistics import KafkaMeters
@@ -38,11 +38,11 @@ from veltrix.config import Config, Secret
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import generation_of
-from veltrix.observability.diagnosis import EXPLAINED, Diagnosis, of_error
+from veltrix.observability.diagnosis import CHECK_EXPLANATIONS, Diagnosis, diagnosis_from_error
 from veltrix.observability.logging import get_logger
 from veltrix.observability.metrics import Metrics
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, PortError, Unavailable
-from veltrix.ports.ledger import MOVING
+from veltrix.ports.ledger import MOVING_TOPIC_PREFIX
 from veltrix.ports.log import Log
 from veltrix.ports.system import Clock
 
@@ -168,7 +168,7 @@ class StartupWait:
         """Report the engine that the process is waiting for, if any."""
         if self.waiting is not None:
             engine, error = self.waiting
-            yield of_error(
+            yield diagnosis_from_error(
                 "started",
                 f"the process waits for {engine}",
                 error,
@@ -188,7 +188,9 @@ async def log_of_ledger(postgres: Postgres) -> tuple[str | None, int]:
     ledger.
     """
     head = max(await PostgresLedger(postgres).heads(), key=lambda head: head.next_offset, default=None)
-    if head is None or head.topic_id.startswith(MOVING):  # MOVING marks an unfinished `veltrix move`
+    if head is None or head.topic_id.startswith(
+        MOVING_TOPIC_PREFIX
+    ):  # MOVING marks an unfinished `veltrix move`
         return None, 0
     return head.topic_id, generation_of(head.next_offset)
 
@@ -218,7 +220,7 @@ async def open_log(
     if metrics is not None and write:
         metrics.bound("append_queue_records", lambda: log.waiting[0], QUEUE_MAX_RECORDS)
         metrics.bound("append_queue_bytes", lambda: log.waiting[1], QUEUE_MAX_BYTES)
-    return renumbered(log), log
+    return with_generation_offsets(log), log
 
 
 async def open_postgres(
@@ -261,17 +263,17 @@ async def open_for_audit(config: Config, stack: AsyncExitStack) -> tuple[Log, Po
     return log, PostgresLedger(postgres)
 
 
-async def opened_api_keys(config: Config, stack: AsyncExitStack) -> SqlAccess:
+async def open_api_keys(config: Config, stack: AsyncExitStack) -> SqlAccess:
     return SqlAccess(PostgresTables(await open_postgres(config, "veltrix-keys", REGISTRATION_ROLE, stack)))
 
 
-async def opened_members(config: Config, stack: AsyncExitStack) -> SqlMembers:
+async def open_members(config: Config, stack: AsyncExitStack) -> SqlMembers:
     return SqlMembers(
         PostgresTables(await open_postgres(config, "veltrix-members", REGISTRATION_ROLE, stack))
     )
 
 
-async def opened_documents(config: Config, stack: AsyncExitStack) -> SqlDocuments:
+async def open_documents(config: Config, stack: AsyncExitStack) -> SqlDocuments:
     return SqlDocuments(
         PostgresTables(await open_postgres(config, "veltrix-documents", REGISTRATION_ROLE, stack))
     )
@@ -325,14 +327,14 @@ class EngineChecks:
         yield from map(self._diagnosis, self.errors)
 
     def _diagnosis(self, name: str) -> Diagnosis:
-        problem, remedy = EXPLAINED[_READINESS_CHECKS[name]]
-        return of_error(_READINESS_CHECKS[name], problem, self.errors[name], remedy)
+        problem, remedy = CHECK_EXPLANATIONS[_READINESS_CHECKS[name]]
+        return diagnosis_from_error(_READINESS_CHECKS[name], problem, self.errors[name], remedy)
 
 
 _RETRY_S: Final = 5.0
 
 
-class Kind(StrEnum):
+class ServiceKind(StrEnum):
     """The kinds of processes in a cluster."""
 
     REGISTRATION = "registration"
@@ -342,10 +344,10 @@ class Kind(StrEnum):
 
 
 ROLES: Final = {
-    Kind.REGISTRATION: REGISTRATION_ROLE,
-    Kind.PROCESSING: "veltrix_processing",
-    Kind.TICKER: "veltrix_processing",
-    Kind.NOTIFICATION: "veltrix_notification",
+    ServiceKind.REGISTRATION: REGISTRATION_ROLE,
+    ServiceKind.PROCESSING: "veltrix_processing",
+    ServiceKind.TICKER: "veltrix_processing",
+    ServiceKind.NOTIFICATION: "veltrix_notification",
 }
 """The PostgreSQL role of each kind of process."""
 
@@ -354,7 +356,7 @@ class EngineSetup:
     """Connects one process to its engines, waiting for each; `stack` closes them in reverse order."""
 
     def __init__(
-        self, kind: Kind, config: Config, metrics: Metrics, clock: ClusterClock, stack: AsyncExitStack
+        self, kind: ServiceKind, config: Config, metrics: Metrics, clock: ClusterClock, stack: AsyncExitStack
     ) -> None:
         self.kind = kind
         self.config = config
@@ -362,7 +364,7 @@ class EngineSetup:
         self.stack = stack
         self.name = f"veltrix-{kind}"
         self.clock = clock
-        self.jumps = JumpWatch(metrics.clock_jumped)
+        self.clock_jumps = JumpWatch(metrics.clock_jumped)
         self.entropy = SystemEntropy()
         self.tracer = tracer_of(config, kind.value, clock, self.entropy, metrics, stack)
         self.startup_wait = StartupWait(self.clock, config.operations.start_wait_s)
@@ -409,7 +411,7 @@ class EngineSetup:
     def diagnose_clocks(self) -> Iterator[Diagnosis]:
         """Report clocks that are wrong or have jumped."""
         yield from self.clock.diagnose()
-        yield from self.jumps.diagnose()
+        yield from self.clock_jumps.diagnose()
         if self._timed_log is not None:
             yield from self._timed_log.diagnose()
 

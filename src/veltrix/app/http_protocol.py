@@ -29,11 +29,11 @@ _STATUS_LINES: Final = {
 _WITHOUT_BODY: Final = frozenset({204, 304})
 _CONTINUE: Final = b"HTTP/1.1 100 Continue\r\n\r\n"
 _UNREAD_MAX_BYTES: Final = 64 * 1024
-_TARGETS_CACHED: Final = 512
+_URL_CACHE_SIZE: Final = 512
 _EXTENSIONS: Final[dict[str, object]] = {REPEATABLE: {}}
 """The ASGI extension with which the application marks a response as cacheable."""
 _TRACE_ID: Final = re.compile(rb"(?<=\r\nx-trace-id: )\w+")
-_SLASH: Final = re.compile("%2f", re.IGNORECASE)
+_ENCODED_SLASH: Final = re.compile("%2f", re.IGNORECASE)
 
 
 def refusal(status: int) -> bytes:
@@ -42,7 +42,7 @@ def refusal(status: int) -> bytes:
     return _STATUS_LINES[status] + b"date: %b\r\nconnection: close\r\ncontent-length: 0\r\n\r\n" % date
 
 
-@lru_cache(maxsize=_TARGETS_CACHED)
+@lru_cache(maxsize=_URL_CACHE_SIZE)
 def _parse_target(url: bytes) -> tuple[str, bytes, bytes]:
     """Return a URL's decoded path, raw path and query. Cached, because most requests share a few URLs.
 
@@ -52,7 +52,7 @@ def _parse_target(url: bytes) -> tuple[str, bytes, bytes]:
     parsed = httptools.parse_url(url)
     path = parsed.path.decode("ascii")
     if "%" in path:
-        path = "%2F".join(map(unquote, _SLASH.split(path)))
+        path = "%2F".join(map(unquote, _ENCODED_SLASH.split(path)))
     return path, parsed.path, parsed.query or b""
 
 
@@ -93,7 +93,7 @@ class Exchange:
         self._repeat: Repeat | None = None
         self._chunked = self._bodiless = False
 
-    def add(self, body: bytes, *, whole: bool = False) -> int:
+    def add_body(self, body: bytes, *, whole: bool = False) -> int:
         """Buffer a chunk of the request body, and return the number of buffered bytes."""
         self._body = self._body + body if self._body else body
         self.request_complete = whole
@@ -153,7 +153,7 @@ class Exchange:
             parts.append(b"0\r\n\r\n")
         self._start, rest = None, b"".join(parts)
         if self._repeat is not None and self.keep_alive:
-            connection.files.keep(self.scope, rest, self._repeat, connection.server.default_headers)
+            connection.files.store(self.scope, rest, self._repeat, connection.server.default_headers)
         connection.outbox.add(self, rest)
 
     def is_streaming(self) -> bool:
@@ -227,7 +227,7 @@ class StaticResponseCache:
         self._server_headers: object = None
         self._responses: dict[object, tuple[list[bytes], Repeat]] = {}
 
-    def keep(self, scope: Scope, response: bytes, new_trace_id: Repeat, server_headers: object) -> None:
+    def store(self, scope: Scope, response: bytes, new_trace_id: Repeat, server_headers: object) -> None:
         """Cache a response, split at its trace id so that `find` can insert a new one."""
         if server_headers != self._server_headers or len(self._responses) >= limits.FINISHED_FILES_MAX:
             self._server_headers, self._responses = server_headers, {}
@@ -281,8 +281,8 @@ class HttpProtocol(asyncio.Protocol):
         self._url = b""
         self._headers: list[tuple[bytes, bytes]] | None = None
         self._head_bytes = 0
-        self._newest: Exchange | None = None
-        self._waiting: list[Exchange] = []  # a deque would cost 0.7 KB per connection
+        self._last_exchange: Exchange | None = None
+        self._pipelined: list[Exchange] = []  # a deque would cost 0.7 KB per connection
         self._paused = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -294,9 +294,9 @@ class HttpProtocol(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self.lost = True
         self.server.connections.discard(cast("Any", self))
-        self._waiting.clear()
+        self._pipelined.clear()
         self.resume_writing()
-        newest, self._newest, self._parser = self._newest, None, None  # break reference cycles
+        newest, self._last_exchange, self._parser = self._last_exchange, None, None  # break reference cycles
         if newest is not None:
             newest.wake()
 
@@ -318,7 +318,7 @@ class HttpProtocol(asyncio.Protocol):
 
     def eof_received(self) -> bool:
         """Keep a half-closed connection open if a complete request still awaits its response."""
-        newest = self._newest
+        newest = self._last_exchange
         if newest is None or newest.answered or newest.is_streaming() or not newest.request_complete:
             return False
         newest.keep_alive = False
@@ -356,7 +356,7 @@ class HttpProtocol(asyncio.Protocol):
         if parser.should_upgrade():  # `data_received` parses the request again without the upgrade
             return
         self._headers = None
-        is_idle, keep_alive = not self.answering(), version == "1.1" and parser.should_keep_alive()
+        is_idle, keep_alive = not self.is_responding(), version == "1.1" and parser.should_keep_alive()
         is_cacheable = (
             is_idle
             and keep_alive
@@ -384,45 +384,45 @@ class HttpProtocol(asyncio.Protocol):
             self.server.total_requests += 1
             self.transport.write(cached_response)
             return
-        self._newest = exchange = Exchange(self, scope, keep_alive)
+        self._last_exchange = exchange = Exchange(self, scope, keep_alive)
         if is_idle:
             self._begin(exchange)
         else:
-            self._waiting.append(exchange)
+            self._pipelined.append(exchange)
             self._pause()
 
     def on_body(self, body: bytes) -> None:
-        exchange = self._newest
-        if exchange is not None and not exchange.answered and exchange.add(body) > _UNREAD_MAX_BYTES:
+        exchange = self._last_exchange
+        if exchange is not None and not exchange.answered and exchange.add_body(body) > _UNREAD_MAX_BYTES:
             self._pause()
 
     def on_message_complete(self) -> None:
-        if self._newest is not None and self._headers is None:
-            self._newest.add(b"", whole=True)
+        if self._last_exchange is not None and self._headers is None:
+            self._last_exchange.add_body(b"", whole=True)
 
     def on_response_complete(self, exchange: Exchange) -> None:
         """Start the next queued request, or close the connection if keep-alive is off."""
         self.server.total_requests += 1
         if not exchange.keep_alive:
-            self._close_gracefully(whole=exchange.request_complete)
-        elif self._waiting:
-            self._begin(self._waiting.pop(0))
+            self._close_gracefully(immediately=exchange.request_complete)
+        elif self._pipelined:
+            self._begin(self._pipelined.pop(0))
         self.resume_reading()
 
-    def answering(self) -> bool:
+    def is_responding(self) -> bool:
         """Whether a request is being answered. Its body may still be on its way."""
-        return self._newest is not None and not self._newest.answered
+        return self._last_exchange is not None and not self._last_exchange.answered
 
-    def receives_headers(self) -> bool:
+    def is_receiving_headers(self) -> bool:
         """Whether only a part of a request's headers has arrived."""
         return self._headers is not None
 
     def shutdown(self) -> None:
         """Close the connection once its requests are answered. Called by Uvicorn's server."""
-        if self._newest is None or self._newest.answered:
+        if self._last_exchange is None or self._last_exchange.answered:
             self.transport.close()
         else:
-            self._newest.keep_alive = False
+            self._last_exchange.keep_alive = False
 
     def pause_writing(self) -> None:
         self.drain_waiter = self._loop.create_future()
@@ -434,7 +434,7 @@ class HttpProtocol(asyncio.Protocol):
 
     def resume_reading(self) -> None:
         """Resume reading unless pipelined requests are queued."""
-        if self._paused and not self._waiting and not self.transport.is_closing():
+        if self._paused and not self._pipelined and not self.transport.is_closing():
             self._paused = False
             self.transport.resume_reading()
 
@@ -460,25 +460,25 @@ class HttpProtocol(asyncio.Protocol):
 
     def _refuse(self, status: int) -> None:
         """Stop parsing and reject the request. Earlier complete requests still get their responses."""
-        self._parser, newest = None, self._newest
+        self._parser, newest = None, self._last_exchange
         if newest is not None and not newest.answered:
             newest.keep_alive = False
             if newest.request_complete:
                 return
         if newest is None or newest.answered or not newest.response_started:
             self.transport.write(refusal(status))
-        self._close_gracefully(whole=newest is not None and not newest.answered)
+        self._close_gracefully(immediately=newest is not None and not newest.answered)
 
-    def _close_gracefully(self, *, whole: bool) -> None:
+    def _close_gracefully(self, *, immediately: bool) -> None:
         """Close the connection. Unless `immediately` is set, first discard input for a short time.
 
         A client that sends data to a closed connection may lose its response (RFC 9112, 9.6).
         """
-        if whole or self.lost or self.transport.is_closing():
+        if immediately or self.lost or self.transport.is_closing():
             self.transport.close()
             return
         self._parser = self._headers = None  # discard further input
-        self._waiting.clear()
+        self._pipelined.clear()
         self.transport.write_eof()
         self.resume_reading()
         self._loop.call_later(limits.CONNECTION_LINGER_S, self.transport.close)

@@ -58,7 +58,7 @@ class _Server(uvicorn.Server):
         self.servers = [
             cast(
                 "asyncio.Server",
-                Acceptor(listener, self.config.backlog, new_protocol, self._connections.room),
+                Acceptor(listener, self.config.backlog, new_protocol, self._connections.free_slots),
             )
             for listener in sockets or ()
         ]
@@ -157,9 +157,9 @@ async def monitored_event_loop(metrics: Metrics) -> AsyncIterator[None]:
 def connections_of(http: Http | None, metrics: Metrics) -> Connections:
     """Create a server's connection tracker, with limits from `http` and the open-file limit."""
     if http is None:
-        return Connections(ConnectionLimits.of_files(file_limit()), metrics)
+        return Connections(ConnectionLimits.from_file_limit(file_limit()), metrics)
     return Connections(
-        ConnectionLimits.of_files(
+        ConnectionLimits.from_file_limit(
             file_limit(), http.connections_per_address, http.trusted_proxies, http.headers_timeout_s
         ),
         metrics,

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from veltrix.adapters.master_key import derive
-from veltrix.adapters.sqlite.database import rows_of
+from veltrix.adapters.sqlite.database import query_file
 from veltrix.adapters.sqlite.tables import MembersFile, OutreachFile
 from veltrix.encoding.encryption import DecryptionError, decrypt_secret, members_key
 
@@ -22,8 +22,8 @@ SELECT organizer, id, sealed FROM members WHERE sealed <> x'' ORDER BY created_m
 
 def master_key_may_match(directory: Path, master_key: bytes) -> bool:
     """Return whether the key decrypts any stored secret or member, or there is nothing to decrypt."""
-    secrets = rows_of(directory / "outreach.db", OutreachFile.kind, "secrets", _SECRETS)
-    members = rows_of(directory / "members.db", MembersFile.kind, "members", _MEMBERS)
+    secrets = query_file(directory / "outreach.db", OutreachFile.kind, "secrets", _SECRETS)
+    members = query_file(directory / "members.db", MembersFile.kind, "members", _MEMBERS)
     if not secrets and not members:
         return True
     # "outreach" and "links" are the fixed labels from which the two keys are derived.

@@ -4,8 +4,8 @@ They can differ after one of them was restored or replaced. The registration ser
 partitions, so that it accepts no commands that cannot be processed. The processing service runs the same
 check when it takes over a partition.
 
-A partition's `Head` is the ledger's position: the next log offset to decide (process), and the number of the
-next fact (published change). Its `term` changes whenever the partition gets a new owner.
+A partition's `PartitionHead` is the ledger's position: the next log offset to decide (process), and the
+number of the next fact (published change). Its `term` changes whenever the partition gets a new owner.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Mismatch, PortError
 from veltrix.ports.feed import Feed
-from veltrix.ports.ledger import MOVING, Head, Term
+from veltrix.ports.ledger import MOVING_TOPIC_PREFIX, PartitionHead, Term
 from veltrix.ports.log import Log
 from veltrix.processing.batch import record_hash
 
@@ -33,7 +33,7 @@ _RESTORE_ADVICE: Final = "they do not belong together. Restore both from the sam
 class Heads(Protocol):
     """The part of the ledger interface that `LogCheck` needs."""
 
-    async def head(self, partition: int) -> Head | None:
+    async def head(self, partition: int) -> PartitionHead | None:
         """Return the ledger's position in a partition, or None if it has none yet."""
 
 
@@ -57,14 +57,14 @@ class LogCheck:
     state: LogState | None = None
     attempts: int = _ATTEMPTS
     """Reads of the log's end before it counts as too short. In a cluster, the end may lag briefly."""
-    shortage: str = ""
+    outage_reason: str = ""
     """Why no partition can take commands, although the log is the right one; empty if some can."""
     halted: dict[int, str] = field(default_factory=dict)
-    _compared: dict[int, tuple[Term, str]] = field(default_factory=dict)
+    _record_checks: dict[int, tuple[Term, str]] = field(default_factory=dict)
     """The cached result of `_record_differs` for each partition, with the term in which it is valid."""
-    _ends: dict[int, int] = field(default_factory=dict)
+    _end_offsets: dict[int, int] = field(default_factory=dict)
     """The last known end offset of each partition."""
-    _feed_checked: dict[int, tuple[Term, str]] = field(default_factory=dict)
+    _feed_checks: dict[int, tuple[Term, str]] = field(default_factory=dict)
     """The cached result of `_published_ahead` for each partition, with the term in which it is valid."""
 
     async def check(self) -> None:
@@ -103,7 +103,7 @@ class LogCheck:
         except PortError:
             outage_reason = await self.state.shortage()
         finally:
-            self.shortage = outage_reason
+            self.outage_reason = outage_reason
         return ""
 
     async def _halt_reason(self, partition: int) -> str:
@@ -111,7 +111,7 @@ class LogCheck:
         head = await self.queries.head(partition)
         if head is None:
             return ""
-        if head.topic_id.startswith(MOVING):
+        if head.topic_id.startswith(MOVING_TOPIC_PREFIX):
             return f"partition {partition}: `veltrix move` has not finished; run it to the end"
         if head.topic_id and head.topic_id != self.log.identity.topic_id:
             return (
@@ -128,9 +128,9 @@ class LogCheck:
         except Mismatch as error:
             return str(error)
 
-    async def _log_too_short(self, head: Head) -> str:
+    async def _log_too_short(self, head: PartitionHead) -> str:
         """Return an error message if the log ends before the ledger's offset, otherwise ""."""
-        end_offset = self._ends.get(head.partition, 0)  # a log only grows
+        end_offset = self._end_offsets.get(head.partition, 0)  # a log only grows
         if head.next_offset <= end_offset:
             return ""
         for attempt in range(self.attempts):
@@ -138,19 +138,19 @@ class LogCheck:
                 await asyncio.sleep(_RETRY_S)
             _, end_offset = await self.log.bounds(head.partition)
             if head.next_offset <= end_offset:
-                self._ends[head.partition] = end_offset
+                self._end_offsets[head.partition] = end_offset
                 return ""
         return (
             f"partition {head.partition}: the ledger is at offset {head.next_offset}, but the log ends at "
             f"{end_offset}; {_RESTORE_ADVICE}"
         )
 
-    async def _published_ahead(self, head: Head) -> str:
+    async def _published_ahead(self, head: PartitionHead) -> str:
         """Return an error message if the ledger lacks published facts. Checked once per ownership term."""
         if self.feed is None:
             return ""
         partition = head.partition
-        cached = self._feed_checked.get(partition)
+        cached = self._feed_checks.get(partition)
         if cached is not None and cached[0] == head.term:
             return cached[1]
         published = await self.feed.last_seq(partition)
@@ -164,16 +164,16 @@ class LogCheck:
                 f"{current_head.next_seq - 1}: it was restored from an older backup. "
                 "Stop all services and run: veltrix restore"
             )
-        self._feed_checked[partition] = (head.term, reason)
+        self._feed_checks[partition] = (head.term, reason)
         return reason
 
-    async def _record_differs(self, head: Head) -> str:
+    async def _record_differs(self, head: PartitionHead) -> str:
         """Return an error message if the last processed record has changed in the log.
 
         Checked once per term.
         """
         partition = head.partition
-        cached = self._compared.get(partition)
+        cached = self._record_checks.get(partition)
         if not head.last_hash:  # no record of this log is decided
             return ""
         if cached is not None and cached[0] == head.term:
@@ -189,5 +189,5 @@ class LogCheck:
                 f"partition {partition}: record {head.next_offset - 1} of the log is not the one that was "
                 f"decided; {_RESTORE_ADVICE}"
             )
-        self._compared[partition] = (head.term, reason)
+        self._record_checks[partition] = (head.term, reason)
         return reason

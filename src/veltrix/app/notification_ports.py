@@ -15,7 +15,7 @@ from veltrix.adapters.smtp import AccountServers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
 from veltrix.adapters.webhook import WebhookDestinations, WebhookPoster
-from veltrix.app.cluster_extra import require_extra
+from veltrix.app.cluster_extra import require_cluster_libraries
 from veltrix.app.data_directory import DataDirectory, master_key_of, signer_of
 from veltrix.app.service_settings import microsoft_login, notification_config, route_of
 from veltrix.config import Config
@@ -49,7 +49,7 @@ async def open_notification_ports(config: Config) -> AsyncIterator[NotificationP
     async with AsyncExitStack() as stack:
         notices: NoticeReads
         if config.clustered:
-            require_extra()
+            require_cluster_libraries()
             from veltrix.adapters.postgres import PostgresNotices, PostgresTables
             from veltrix.app.engines import REGISTRATION_ROLE, open_postgres, shared_signer
 

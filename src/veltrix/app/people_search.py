@@ -17,7 +17,7 @@ import msgspec
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sqlite import DocumentsFile, SqliteLedger, SqliteVault
 from veltrix.adapters.system import SystemEntropy
-from veltrix.app.cluster_extra import require_extra
+from veltrix.app.cluster_extra import require_cluster_libraries
 from veltrix.app.data_directory import signer_of
 from veltrix.app.process import child_environment
 from veltrix.config import Config
@@ -203,7 +203,7 @@ def _read_exactly(size: int) -> bytes:
 async def _open_stores(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault, NoteStore]:
     signer = signer_of(config)
     if config.clustered:
-        require_extra()
+        require_cluster_libraries()
         from veltrix.adapters.postgres import PostgresLedger, PostgresTables, PostgresVault
         from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 

@@ -32,7 +32,7 @@ from veltrix.ports.errors import Rejected
 from veltrix.ports.identity import IdentityProvider
 from veltrix.ports.notification.accounts import MicrosoftApp
 from veltrix.ports.notification.channel import MailTransport
-from veltrix.ports.payment_books import BookedProvider
+from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import RateLimit
 from veltrix.ports.system import Clock
 from veltrix.ports.wallets import PassObjects, PassPushes
@@ -69,7 +69,7 @@ def registration_settings(
     command log cannot be written, or "". `diagnose` lists the current problems for /readyz.
     """
     http, imports = config.http, config.imports
-    apple, google = passes_of(config)
+    apple, google = wallet_pass_builders(config)
     apple_client, google_client = _wallet_update_clients(config, apple)
 
     async def hot_events() -> Mapping[str, object]:
@@ -115,7 +115,7 @@ def registration_settings(
     )
 
 
-def passes_of(config: Config) -> tuple[WalletPassFiles | None, WalletPassLinks | None]:
+def wallet_pass_builders(config: Config) -> tuple[WalletPassFiles | None, WalletPassLinks | None]:
     """Return the Apple and Google Wallet pass builders, each None if not configured. Raises `Rejected`."""
     wallet = config.wallet
     apple = google = None
@@ -223,7 +223,7 @@ def identity_provider_of(config: Config, clock: Clock) -> IdentityProvider | Non
     )
 
 
-def payment_providers_of(config: Config, metrics: Metrics | None = None) -> dict[str, BookedProvider]:
+def payment_providers_of(config: Config, metrics: Metrics | None = None) -> dict[str, FullPaymentProvider]:
     """The payment providers that organizers may have accounts at, by name."""
     return {
         "stripe": Stripe(config.payments.stripe_url, metrics, route_of(config)),
@@ -231,7 +231,7 @@ def payment_providers_of(config: Config, metrics: Metrics | None = None) -> dict
     }
 
 
-def channel_of(config: Config) -> MailTransport:
+def mail_transport_of(config: Config) -> MailTransport:
     """The mail channel: SMTP, or files in the spool directory."""
     if config.notification.channel == "spool":
         return Spool(config.notification.spool_directory)

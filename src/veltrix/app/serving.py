@@ -42,7 +42,7 @@ class Started:
     data: Path
     channel: str
     """How mail is delivered: `smtp`, or `spool` for files in a directory."""
-    sign_in: str
+    sign_in_url: str
     """The sign-in link that creates the first owner account; empty if an account exists."""
 
 
@@ -53,7 +53,7 @@ async def _serving(
     """Serve HTTP while the block runs, in this process or in child processes."""
     if isinstance(platform.registration, HttpProcesses):
         async with monitored_event_loop(platform.metrics):
-            yield asyncio.create_task(platform.registration.ended(), name="http")
+            yield asyncio.create_task(platform.registration.wait_until_ended(), name="http")
         return
     assert platform.connections is not None, "this process serves HTTP"
     app = with_cors(platform.registration.app, config.http.allowed_origins)

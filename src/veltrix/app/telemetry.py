@@ -31,19 +31,19 @@ _TLS_SECTIONS: Final = ("kafka", "postgres", "etcd", "smtp", "openid", "wallet")
 
 def metrics_of(service: str, clock: Clock) -> Metrics:
     """Create the metrics of a cluster process that runs `service`."""
-    return _metrics(service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS, clock)
+    return _metrics(service, catalogue.GROUPS_BY_SERVICE[service] | catalogue.CLUSTER_GROUPS, clock)
 
 
 def embedded_metrics(clock: Clock) -> Metrics:
     """Create the metrics of `veltrix serve`, which runs all services on one machine."""
-    groups = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.EMBEDDED_GROUPS
+    groups = frozenset().union(*catalogue.GROUPS_BY_SERVICE.values()) | catalogue.EMBEDDED_GROUPS
     groups -= {catalogue.COORDINATE}
     return _metrics("embedded", groups, clock)
 
 
 def _metrics(service: str, groups: frozenset[str], clock: Clock) -> Metrics:
     metrics = Metrics(__version__, service, groups, clock.monotonic_s)
-    metrics.lines(line_counts)  # exports the number of log lines
+    metrics.register_log_line_counts(line_counts)  # exports the number of log lines
     return metrics
 
 
@@ -51,8 +51,8 @@ def watch_registration(metrics: Metrics, service: RegistrationService) -> None:
     """Register the registration service's gauges: waiting requests, spare encryption keys, limits,
     readiness.
     """
-    metrics.reads("held_requests", lambda: service.base.submitter.gateway.held)
-    metrics.reads("keys_reserved", lambda: len(service.base.submitter.reserve))
+    metrics.register_gauge("held_requests", lambda: service.foundation.submitter.gateway.waiting_requests)
+    metrics.register_gauge("keys_reserved", lambda: len(service.foundation.submitter.reserve))
     metrics.readiness(service.readiness)
     watch_bounds(metrics, service.bounded())
 

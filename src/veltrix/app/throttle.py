@@ -31,7 +31,7 @@ class MailThrottle:
         self, clock: Clock, open_requests: Callable[[], int], max_delay_s: float = limits.RUSH_DELAY_S
     ) -> None:
         self._clock = clock
-        self._held = open_requests
+        self._open_requests = open_requests
         self._max_delay_s = max_delay_s
         self._busy_since_s: float | None = None
         self._last_busy_s = float("-inf")
@@ -58,7 +58,7 @@ class MailThrottle:
     def requests_first(self) -> bool:
         """Return whether requests have priority over mail, as in the first `max_delay_s` of a rush."""
         now_s = self._clock.monotonic_s()
-        if self._held() >= limits.CROWD_HELD:  # enough waiting requests to count as a rush
+        if self._open_requests() >= limits.RUSH_OPEN_REQUESTS:  # enough waiting requests to count as a rush
             self._last_busy_s = now_s
         elif now_s - self._last_busy_s >= CALM_S:
             self._busy_since_s = None

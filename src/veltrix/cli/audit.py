@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
 
 if TYPE_CHECKING:
     from veltrix.ops.audit import AuditReport
@@ -24,7 +24,7 @@ def audit(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
 
     The platform may run. Exit code 1 if a check fails; the first problems are shown.
     """
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
     from veltrix.cli.common.failures import no_data
     from veltrix.cli.common.output import print_json
 
@@ -81,12 +81,15 @@ def _print(report: AuditReport, seconds: float) -> None:
     if report.vault is not None:
         out.print(Text(summary(report.vault)), soft_wrap=True)
     if report.passed:
-        out.print(Text(f"VERDICT PASS: {'; '.join(_claims(report))}", style="bold green"), soft_wrap=True)
+        out.print(
+            Text(f"VERDICT PASS: {'; '.join(_verified_statements(report))}", style="bold green"),
+            soft_wrap=True,
+        )
     else:
         out.print(Text(f"VERDICT FAIL: {report.reason}", style="bold red"), soft_wrap=True)
 
 
-def _claims(report: AuditReport) -> Iterator[str]:
+def _verified_statements(report: AuditReport) -> Iterator[str]:
     """Yield the statements that a passed audit has verified."""
     yield "the ledger matches the log"
     # A log that replaces a lost one begins with a checkpoint of the state. Earlier commands cannot be

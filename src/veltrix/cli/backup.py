@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
 
 if TYPE_CHECKING:
     from veltrix.ops.backup import BackupReport
 
-_NICE = 10
+_NICENESS = 10
 """The niceness of the backup process, which leaves CPU priority to the running platform."""
 
 
@@ -46,7 +46,7 @@ def backup(
 
     Exit code 1 if the audit finds a difference; then no older backup is removed.
     """
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
     from veltrix.cli.common.failures import Failure, no_data
     from veltrix.manual import MANUAL
 
@@ -62,17 +62,17 @@ def backup(
     from veltrix.cli.common.output import Progress, print_json
     from veltrix.ops.backup import back_up
 
-    os.nice(_NICE)
+    os.nice(_NICENESS)
     with Progress("Copying", quiet=as_json) as progress:
         report = run_on_fast_loop(back_up(config, directory, keys, keep, progress.step, audited=audited))
     if as_json:
         print_json(report.to_json())
     else:
-        _print(report)
+        _print_report(report)
     raise typer.Exit(ExitCode.OK if report.passed else ExitCode.NEGATIVE)
 
 
-def _print(report: BackupReport) -> None:
+def _print_report(report: BackupReport) -> None:
     from rich.text import Text
 
     from veltrix.cli.common.output import console

@@ -16,7 +16,7 @@ import typer
 
 from veltrix.cli import cluster_hosts, cluster_settings
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, Json, PasswordsFile, configured, read_passwords
+from veltrix.cli.common.options import ConfigFile, Json, PasswordsFile, load_config, read_passwords
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -86,11 +86,16 @@ def open_or_create_cluster(
 
     if not (directory / "cluster.json").exists():
         return LocalCluster.create(
-            directory, Tools.here(), Profile(profile or default_profile), hosts, processing, services
+            directory,
+            Tools.from_environment(),
+            Profile(profile or default_profile),
+            hosts,
+            processing,
+            services,
         )
     no_hosts_reason = unavailable_reason() if hosts else ""
     return LocalCluster.open(
-        directory, Tools.here(), profile and profile.value, 0 if no_hosts_reason else hosts
+        directory, Tools.from_environment(), profile and profile.value, 0 if no_hosts_reason else hosts
     ), no_hosts_reason
 
 
@@ -201,19 +206,23 @@ def kill(
                 raise typer.BadParameter(f"{node.name} is not a PostgreSQL node", param_hint="--server")
             local_cluster.kill_server(node)
 
-    _apply_to(names, directory, as_json, "killed", kill_nodes)
+    _apply_to_nodes(names, directory, as_json, "killed", kill_nodes)
 
 
 @app.command("pause")
 def pause(names: Names, directory: Directory = DEFAULT_DIRECTORY, as_json: Json = False) -> None:
     """Suspend processes (SIGSTOP) until `resume`."""
-    _apply_to(names, directory, as_json, "paused", lambda local_cluster, nodes: local_cluster.pause(nodes))
+    _apply_to_nodes(
+        names, directory, as_json, "paused", lambda local_cluster, nodes: local_cluster.pause(nodes)
+    )
 
 
 @app.command("resume")
 def resume(names: Names, directory: Directory = DEFAULT_DIRECTORY, as_json: Json = False) -> None:
     """Continue suspended processes."""
-    _apply_to(names, directory, as_json, "resumed", lambda local_cluster, nodes: local_cluster.resume(nodes))
+    _apply_to_nodes(
+        names, directory, as_json, "resumed", lambda local_cluster, nodes: local_cluster.resume(nodes)
+    )
 
 
 @app.command("restart")
@@ -224,7 +233,7 @@ def restart(names: Names, directory: Directory = DEFAULT_DIRECTORY, as_json: Jso
         with _step_reporter() as report_step:
             local_cluster.restart(nodes, report_step)
 
-    _apply_to(names, directory, as_json, "restarted", restart_nodes)
+    _apply_to_nodes(names, directory, as_json, "restarted", restart_nodes)
 
 
 @app.command("cut")
@@ -308,7 +317,7 @@ def _open_cluster(directory: Path) -> Iterator[LocalCluster]:
     from veltrix.lab.cluster.tools import Tools
 
     with cluster_errors_as_failures():
-        yield LocalCluster.open(directory.resolve(), Tools.here())
+        yield LocalCluster.open(directory.resolve(), Tools.from_environment())
 
 
 @contextmanager
@@ -334,7 +343,7 @@ def _step_reporter() -> Iterator[Callable[[str, int, int], None]]:
     yield report_step
 
 
-def _apply_to(
+def _apply_to_nodes(
     names: Sequence[str],
     directory: Path,
     as_json: bool,
@@ -348,7 +357,7 @@ def _apply_to(
         nodes: list[Node] = []
         for name in names:
             try:
-                nodes += [node for node in local_cluster.plan.named(name) if node not in nodes]
+                nodes += [node for node in local_cluster.plan.nodes_matching(name) if node not in nodes]
             except KeyError:
                 known = ", ".join(node.name for node in local_cluster.plan.nodes)
                 raise typer.BadParameter(
@@ -381,7 +390,7 @@ def _print_status(local_cluster: LocalCluster, statuses: Sequence[Status], as_js
     from veltrix.ops.cluster_files.topology import Kind
 
     watchers = Monitoring(local_cluster).status()
-    urls = [f"http://{node.endpoint('http')}" for node in local_cluster.plan.of(Kind.REGISTRATION)]
+    urls = [f"http://{node.endpoint('http')}" for node in local_cluster.plan.nodes_of(Kind.REGISTRATION)]
     if as_json:
         print_json(
             {
@@ -465,8 +474,8 @@ def prepare(
     Can be repeated while the cluster runs: adds missing parts, partitions after log.partitions was raised,
     and schema upgrades.
     """
-    config = configured(file).config
-    from veltrix.app.cluster_extra import require_extra
+    config = load_config(file).config
+    from veltrix.app.cluster_extra import require_cluster_libraries
     from veltrix.cli.common.exit_codes import ExitCode
     from veltrix.cli.common.failures import Failure
     from veltrix.cli.common.output import console, print_json
@@ -478,8 +487,8 @@ def prepare(
             ExitCode.USAGE,
         )
     passwords_by_role = read_passwords(passwords) if passwords else {}
-    require_extra()
-    steps_by_engine = _run(config, passwords_by_role, roles)
+    require_cluster_libraries()
+    steps_by_engine = _prepare_engines(config, passwords_by_role, roles)
     if as_json:
         print_json(steps_by_engine)
         return
@@ -488,7 +497,7 @@ def prepare(
             console().print(f"{engine:<10}{step}", markup=False, soft_wrap=True)
 
 
-def _run(config: Config, passwords: dict[str, str], roles: bool) -> dict[str, Any]:
+def _prepare_engines(config: Config, passwords: dict[str, str], roles: bool) -> dict[str, Any]:
     import asyncio
 
     from veltrix.app.prepare import prepare as run

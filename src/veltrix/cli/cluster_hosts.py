@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from veltrix.cli.common.options import ConfigFile, Json, configured
+from veltrix.cli.common.options import ConfigFile, Json, load_config
 
 
 def generate(
@@ -53,13 +53,13 @@ def grant(file: ConfigFile = None, as_json: Json = False) -> None:
     """Create Kafka's ACLs for the users of the four services."""
     import asyncio
 
-    from veltrix.app.cluster_extra import require_extra
+    from veltrix.app.cluster_extra import require_cluster_libraries
     from veltrix.cli.common.output import console, print_json
 
-    config = configured(file).config
+    config = load_config(file).config
     if not config.clustered:
         raise typer.BadParameter("no engines are configured", param_hint="--config")
-    require_extra()
+    require_cluster_libraries()
     from veltrix.adapters.kafka.acls import create_acls
     from veltrix.adapters.system import SystemClock
     from veltrix.app.engines import StartupWait, kafka_settings

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, Json, configured
+from veltrix.cli.common.options import ConfigFile, Json, load_config
 
 if TYPE_CHECKING:
     from veltrix.adapters.etcd import EtcdClient
@@ -42,17 +42,17 @@ def get(
     as_json: Json = False,
 ) -> None:
     """Print the cluster settings with value and source."""
-    config = configured(file).config
+    config = load_config(file).config
 
     async def read(settings: ClusterSettings) -> SettingsDocument:
         return await settings.get()
 
     document = _with_settings(config, read)
     from veltrix.cli.common.output import console, escape, print_json, print_table
-    from veltrix.config.runtime import CHANGEABLE
+    from veltrix.config.runtime import CLUSTER_SETTING_KEYS
 
-    _refuse_unknown(keys or [])
-    rows = [_row(config, document, key) for key in CHANGEABLE if not keys or key in keys]
+    _reject_unknown_keys(keys or [])
+    rows = [_setting_row(config, document, key) for key in CLUSTER_SETTING_KEYS if not keys or key in keys]
     if as_json:
         print_json({**_metadata(document), "settings": rows})
         return
@@ -84,15 +84,15 @@ def set_(
     as_json: Json = False,
 ) -> None:
     """Change settings, all or none. Processes apply them within two seconds."""
-    config = configured(file).config
+    config = load_config(file).config
     from veltrix.config.runtime import apply_assignments
 
     async def change(settings: ClusterSettings) -> SettingsDocument:
         current = await settings.get()
         _require_version(current, version)
-        with _checked_values():
+        with _config_errors_as_failures():
             values = apply_assignments(config, current.values, assignments)
-        return await _put(settings, current, values, note)
+        return await _write_next_version(settings, current, values, note)
 
     _print_version(_with_settings(config, change), as_json)
 
@@ -100,7 +100,7 @@ def set_(
 @app.command("history")
 def history(file: ConfigFile = None, as_json: Json = False) -> None:
     """Print the latest versions, newest first."""
-    config = configured(file).config
+    config = load_config(file).config
 
     async def read(settings: ClusterSettings) -> list[SettingsDocument]:
         return await settings.history()
@@ -139,7 +139,7 @@ def rollback(
     as_json: Json = False,
 ) -> None:
     """Restore the values of an older version as a new version; 0 removes all values."""
-    config = configured(file).config
+    config = load_config(file).config
     from veltrix.config.runtime import apply_all
 
     async def roll_back(settings: ClusterSettings) -> SettingsDocument:
@@ -154,9 +154,9 @@ def rollback(
                 ExitCode.NEGATIVE,
             )
         values = {} if target is None else dict(target.values)
-        with _checked_values():
+        with _config_errors_as_failures():
             apply_all(config, values)
-        return await _put(settings, current, values, f"rolled back to version {version}")
+        return await _write_next_version(settings, current, values, f"rolled back to version {version}")
 
     _print_version(_with_settings(config, roll_back), as_json)
 
@@ -164,7 +164,7 @@ def rollback(
 @epoch.command("show")
 def show_epoch(file: ConfigFile = None, as_json: Json = False) -> None:
     """Print the epoch and the newest term."""
-    config = configured(file).config
+    config = load_config(file).config
     from veltrix.cli.common.output import print_json, print_text
 
     async def read(client: EtcdClient) -> Term:
@@ -191,7 +191,7 @@ def raise_(
     as_json: Json = False,
 ) -> None:
     """Raise the epoch after etcd was restored or replaced. Running processes continue."""
-    config = configured(file).config
+    config = load_config(file).config
     from veltrix.cli.common.output import print_json, print_text
 
     async def advance_epoch(client: EtcdClient) -> int:
@@ -206,7 +206,7 @@ def raise_(
         print_text(f"The epoch is now {new_epoch}: new terms are newer than all previous ones.")
 
 
-def _row(config: Config, document: SettingsDocument, key: str) -> dict[str, Any]:
+def _setting_row(config: Config, document: SettingsDocument, key: str) -> dict[str, Any]:
     """Return a table row with the setting's current value and source."""
     from veltrix.config.model import SETTINGS
 
@@ -217,16 +217,18 @@ def _row(config: Config, document: SettingsDocument, key: str) -> dict[str, Any]
     return {"key": key, "value": setting.kind.show(value), "source": "configuration"}
 
 
-def _refuse_unknown(keys: list[str]) -> None:
-    from veltrix.config.runtime import CHANGEABLE
+def _reject_unknown_keys(keys: list[str]) -> None:
+    from veltrix.config.runtime import CLUSTER_SETTING_KEYS
 
     for key in keys:
-        if key not in CHANGEABLE:
-            raise typer.BadParameter(f"{key} is not a cluster setting; they are {', '.join(CHANGEABLE)}")
+        if key not in CLUSTER_SETTING_KEYS:
+            raise typer.BadParameter(
+                f"{key} is not a cluster setting; they are {', '.join(CLUSTER_SETTING_KEYS)}"
+            )
 
 
 @contextmanager
-def _checked_values() -> Iterator[None]:
+def _config_errors_as_failures() -> Iterator[None]:
     """Report invalid values as a `Failure`."""
     from veltrix.cli.common.failures import Failure
     from veltrix.config import ConfigError
@@ -250,7 +252,7 @@ def _require_version(current: SettingsDocument, version: int | None) -> None:
         )
 
 
-async def _put(
+async def _write_next_version(
     settings: ClusterSettings, current: SettingsDocument, values: dict[str, Any], note: str
 ) -> SettingsDocument:
     """Write the next version. A concurrent change is an error."""
@@ -358,9 +360,9 @@ def _with_etcd(config: Config, operation: Callable[[EtcdClient], Awaitable[T]]) 
             'set its members in the configuration: [etcd] endpoints = ["host:2379", …]',
             ExitCode.USAGE,
         )
-    from veltrix.app.cluster_extra import require_extra
+    from veltrix.app.cluster_extra import require_cluster_libraries
 
-    require_extra()
+    require_cluster_libraries()
     from veltrix.adapters.etcd import EtcdClient
     from veltrix.app.engines import etcd_settings
 

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, Json, configured
+from veltrix.cli.common.options import ConfigFile, Json, load_config
 
 if TYPE_CHECKING:
-    from veltrix.config import Loaded
+    from veltrix.config import LoadedConfig
     from veltrix.ops.preflight import Verdict
 
 Production = Annotated[
@@ -35,7 +35,7 @@ _COLOURS: Final = {"danger": "bold red", "unknown": "bold yellow", "advice": "cy
 app = typer.Typer(help="Show and check the configuration.", no_args_is_help=True)
 
 
-def _values(loaded: Loaded) -> list[dict[str, Any]]:
+def _setting_rows(loaded: LoadedConfig) -> list[dict[str, Any]]:
     """Return each setting's key, value and source as a JSON-compatible row."""
     from veltrix.config.model import SETTINGS
 
@@ -54,8 +54,8 @@ def show(file: ConfigFile = None, as_json: Json = False) -> None:
     from veltrix.cli.common.output import console, escape, print_json, print_table, warn
     from veltrix.config.model import SETTINGS
 
-    loaded = configured(file)
-    rows = _values(loaded)
+    loaded = load_config(file)
+    rows = _setting_rows(loaded)
     if as_json:
         print_json(
             {"file": str(loaded.file) if loaded.file else None, "settings": rows, "remarks": loaded.remarks}
@@ -105,7 +105,7 @@ def check(
     from veltrix.config import ConfigError
 
     try:
-        loaded = configured(file)
+        loaded = load_config(file)
     except ConfigError as error:
         if as_json:
             print_json({"ok": False, "problems": [asdict(problem) for problem in error.problems]})
@@ -125,7 +125,7 @@ def check(
         warn(remark)
 
 
-def _run_preflight(loaded: Loaded, processes: int | None, *, as_json: bool) -> None:
+def _run_preflight(loaded: LoadedConfig, processes: int | None, *, as_json: bool) -> None:
     """Run and print the preflight checks."""
     import asyncio
     from dataclasses import asdict
@@ -137,14 +137,16 @@ def _run_preflight(loaded: Loaded, processes: int | None, *, as_json: bool) -> N
     if as_json:
         findings = [asdict(finding) for finding in verdict.findings]
         file = str(loaded.file) if loaded.file else None
-        print_json({"ok": verdict.good, "file": file, "findings": findings, "remarks": loaded.remarks})
+        print_json(
+            {"ok": verdict.is_production_ready, "file": file, "findings": findings, "remarks": loaded.remarks}
+        )
     else:
         _print_verdict(verdict, loaded)
-    if not verdict.good:
+    if not verdict.is_production_ready:
         raise typer.Exit(ExitCode.NEGATIVE)
 
 
-def _print_verdict(verdict: Verdict, loaded: Loaded) -> None:
+def _print_verdict(verdict: Verdict, loaded: LoadedConfig) -> None:
     from rich.table import Table
 
     from veltrix.cli.common.output import escape, print_table, print_text
@@ -160,7 +162,7 @@ def _print_verdict(verdict: Verdict, loaded: Loaded) -> None:
         print_table(table)
     counts = Counter(finding.level.value for finding in verdict.findings)
     summary = ", ".join(f"{counts[level]} {level}" for level in _COLOURS if counts[level]) or "no findings"
-    fit = "fit" if verdict.good else "not fit"
+    fit = "fit" if verdict.is_production_ready else "not fit"
     print_text(f"The deployment is {fit} for production: {summary} ({loaded.file or 'no file'}).")
 
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
 
 if TYPE_CHECKING:
     from veltrix.ops.findings import CheckResult
@@ -53,7 +53,7 @@ def doctor(
     Then it creates a test event of the organizer `veltrix-doctor`, registers for it, waits for the mail, and
     cancels the event. Exit code 1 if a check fails.
     """
-    loaded = configured(file, data=data)
+    loaded = load_config(file, data=data)
     import asyncio
     from dataclasses import asdict
 
@@ -62,7 +62,7 @@ def doctor(
     from veltrix.ops.findings import State
 
     options = DoctorOptions(url.rstrip("/"), canary=not no_canary, mail_to=mail_to, test_alerts=test_alerts)
-    results = asyncio.run(examine_all(loaded, options, _quiet if as_json else _print))
+    results = asyncio.run(examine_all(loaded, options, _ignore_result if as_json else _print_result))
     passed = all(result.state is not State.FAILED for result in results)
     if as_json:
         print_json({"ok": passed, "looks": [asdict(result) for result in results]})
@@ -72,11 +72,11 @@ def doctor(
         raise typer.Exit(ExitCode.NEGATIVE)
 
 
-def _quiet(result: CheckResult) -> None:
+def _ignore_result(result: CheckResult) -> None:
     """Print nothing."""
 
 
-def _print(result: CheckResult) -> None:
+def _print_result(result: CheckResult) -> None:
     from rich.text import Text
 
     from veltrix.cli.common.output import console

@@ -89,7 +89,7 @@ def verify(
         }
         findings |= {
             "seats": result.seats,
-            "outside": result.outside,
+            "outside": result.seats_outside_draw,
             "removals": proof.removals,
             "counts": Counter(outcome.value for outcome in result.outcomes.values()),
             "outcomes": {match: result.outcomes.get(match) for match in matches},
@@ -98,7 +98,7 @@ def verify(
             {"verdict": verdict, **findings, "seed": result.seed, "places": ranks, "file_hash": file_hash}
         )
     else:
-        _print(proof, result, ranks, verdict, file_hash)
+        _print_report(proof, result, ranks, verdict, file_hash)
     raise typer.Exit(ExitCode.OK if verdict in ("pass", "weaker") else ExitCode.NEGATIVE)
 
 
@@ -112,7 +112,7 @@ def _verdict(result: Verification, *, is_missing: bool) -> str:
     return "weaker" if result.weaknesses else "pass"
 
 
-def _print(
+def _print_report(
     proof: DrawProof, result: Verification, ranks: dict[str, int | None], verdict: str, file_hash: str
 ) -> None:
     from veltrix.cli.common.output import print_text
@@ -136,7 +136,9 @@ def _print(
         print_text(f"FAILED  {check}: {reason}")
     for weakness in result.weaknesses:
         print_text(f"WEAKER  {_WEAKNESSES[weakness].format(late_s=result.late_ms // 1000)}")
-    for pool, (seats, seats_outside_draw) in enumerate(zip(result.seats, result.outside, strict=True), 1):
+    for pool, (seats, seats_outside_draw) in enumerate(
+        zip(result.seats, result.seats_outside_draw, strict=True), 1
+    ):
         print_text(f"Seats of pool {pool}: {seats:,} in the draw, {seats_outside_draw:,} given outside it.")
     removals = [f"{count:,} {name.replace('_', ' ')}" for name, count in (proof.removals or {}).items()]
     print_text(f"Before closing: {', '.join(removals) or 'this protocol does not publish removed entries'}.")

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, platform_config
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
 from veltrix.cli.common.stores import CLI_AUTHOR, request_body, store_exists, with_notification_ports
 from veltrix.cli.keys import check_organizer
 from veltrix.ports.notification.admin_actions import AdminActionKind
@@ -22,14 +22,14 @@ if TYPE_CHECKING:
     from veltrix.ports.notification.settings import Endpoint
     from veltrix.ports.registration import NotificationPorts
 
-Name = Annotated[
+EndpointIdArgument = Annotated[
     str, typer.Argument(metavar="ID", help="The endpoint's id, as `veltrix endpoint list` shows it.")
 ]
 KindOption = Annotated[
     list[str] | None,
     typer.Option("--kind", metavar="KIND", help="Only this kind; may be repeated.  [default: all facts]"),
 ]
-Unknown = Annotated[
+OnUnknownOption = Annotated[
     OnUnknown | None,
     typer.Option(
         "--on-unknown",
@@ -48,7 +48,7 @@ def create(
     ordered: Annotated[
         bool, typer.Option("--ordered", help="Send the facts of an event one at a time, in order.")
     ] = False,
-    on_unknown: Unknown = None,
+    on_unknown: OnUnknownOption = None,
     scheme: Annotated[
         Scheme,
         typer.Option(help="v1: HMAC-SHA256; v2a: ed25519 for the official libraries; v1a: ed25519."),
@@ -90,7 +90,7 @@ def list_(
     as_json: Json = False,
 ) -> None:
     """List endpoints with their state."""
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
 
     async def read(ports: NotificationPorts) -> list[dict[str, Any]]:
         endpoints = await ports.notification_settings.endpoints(organizer)
@@ -122,21 +122,23 @@ def list_(
 
 
 @app.command("show")
-def show(endpoint: Name, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
+def show(
+    endpoint: EndpointIdArgument, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False
+) -> None:
     """Show an endpoint with its state and ids of secrets, as JSON."""
     _print(_with_endpoint(endpoint, file, data, _endpoint_json))
 
 
 @app.command("change")
 def change(
-    endpoint: Name,
+    endpoint: EndpointIdArgument,
     url: Annotated[str | None, typer.Option(metavar="URL", help="New URL.")] = None,
     kind: KindOption = None,
     ordered: Annotated[
         bool | None,
         typer.Option("--ordered/--unordered", help="Whether facts of an event are sent in order."),
     ] = None,
-    on_unknown: Unknown = None,
+    on_unknown: OnUnknownOption = None,
     enabled: Annotated[
         bool | None,
         typer.Option(
@@ -168,7 +170,7 @@ def change(
 
 @app.command("delete")
 def delete(
-    endpoint: Name, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False
+    endpoint: EndpointIdArgument, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False
 ) -> None:
     """Delete an endpoint and its secrets. Pending webhooks are not sent."""
 
@@ -185,7 +187,7 @@ def delete(
 
 @app.command("rotate")
 def rotate(
-    endpoint: Name,
+    endpoint: EndpointIdArgument,
     overlap: Annotated[str, typer.Option(metavar="TIME", help="How long old secrets remain valid.")] = "1 d",
     scheme: Annotated[Scheme | None, typer.Option(help="Change to this signature scheme.")] = None,
     file: ConfigFile = None,
@@ -216,7 +218,9 @@ def rotate(
 
 
 @app.command("ping")
-def ping(endpoint: Name, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
+def ping(
+    endpoint: EndpointIdArgument, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False
+) -> None:
     """Send a test webhook."""
     result = _with_endpoint(
         endpoint, file, data, lambda service, stored: _queue_action(service, stored, AdminActionKind.PING)
@@ -228,7 +232,7 @@ def ping(endpoint: Name, file: ConfigFile = None, data: DataDirectory = None, as
 
 @app.command("enable")
 def enable(
-    endpoint: Name, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False
+    endpoint: EndpointIdArgument, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False
 ) -> None:
     """Re-enable a disabled or paused endpoint."""
     result = _with_endpoint(

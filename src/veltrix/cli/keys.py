@@ -14,7 +14,7 @@ from veltrix.cli.common.options import (
     ConfigFile,
     DataDirectory,
     Json,
-    configured,
+    load_config,
     platform_config,
     platform_urls,
 )
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-ORGANIZER: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
+ORGANIZER_PATTERN: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
 LABEL_MAX_CHARS: Final = 200
 
 app = typer.Typer(help="Manage API keys.", no_args_is_help=True)
@@ -34,7 +34,7 @@ app = typer.Typer(help="Manage API keys.", no_args_is_help=True)
 
 def check_organizer(organizer: str) -> None:
     """Raise a usage error for an invalid organizer name."""
-    if not ORGANIZER.fullmatch(organizer):
+    if not ORGANIZER_PATTERN.fullmatch(organizer):
         raise typer.BadParameter(
             f"{organizer!r} is not a valid organizer name; use up to 64 lower-case letters, digits and "
             "hyphens",
@@ -69,7 +69,7 @@ def create(
     async def add(access: Access) -> None:
         await access.add(stored)
 
-    _with_access(config, add)
+    _with_key_store(config, add)
     if as_json:
         from veltrix.cli.common.output import print_json
 
@@ -102,13 +102,13 @@ def _print_key(stored: ApiKey, key: str, url: str, store_options: str) -> None:
 @app.command("list")
 def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
     """List keys by id. The keys themselves are not stored."""
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
     from veltrix.cli.common.output import console, print_json, print_table
 
     async def read(access: Access) -> list[ApiKey]:
         return await access.keys()
 
-    keys = _with_access(config, read) if _store_exists(config) else []
+    keys = _with_key_store(config, read) if _store_exists(config) else []
     if as_json:
         print_json([_key_json(key) for key in keys])
         return
@@ -144,7 +144,7 @@ def revoke(
     async def remove(access: Access) -> bool:
         return await access.revoke(key)
 
-    revoked = _store_exists(config) and _with_access(config, remove)
+    revoked = _store_exists(config) and _with_key_store(config, remove)
     if as_json:
         print_json({"id": key, "revoked": revoked})
     elif revoked:
@@ -178,7 +178,7 @@ def _store_exists(config: Config) -> bool:
     return config.clustered or (config.data.directory / "access.db").exists()
 
 
-def _with_access(config: Config, operation: Callable[[Access], Awaitable[T]]) -> T:
+def _with_key_store(config: Config, operation: Callable[[Access], Awaitable[T]]) -> T:
     """Call `operation` with the store of API keys, and return its result."""
     import asyncio
 

@@ -19,7 +19,14 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, PasswordsFile, as_owner, configured
+from veltrix.cli.common.options import (
+    ConfigFile,
+    DataDirectory,
+    Json,
+    PasswordsFile,
+    load_config,
+    with_owner_login,
+)
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -27,7 +34,7 @@ if TYPE_CHECKING:
     from veltrix.ops.restoring.repair import RestoreReport
 
 
-class Held(StrEnum):
+class HeldNoticeAction(StrEnum):
     """What to do with held notices."""
 
     SHOW = "show"
@@ -47,7 +54,7 @@ def move(
     Can be run again after an interruption. Exit code 1 if the copies differ; then the cluster cannot be
     started.
     """
-    loaded = configured(file)
+    loaded = load_config(file)
     from veltrix.cli.common.failures import Failure
 
     if not loaded.config.clustered:
@@ -57,9 +64,9 @@ def move(
             "etcd.endpoints)",
             ExitCode.USAGE,
         )
-    from veltrix.app.cluster_extra import require_extra
+    from veltrix.app.cluster_extra import require_cluster_libraries
 
-    require_extra()
+    require_cluster_libraries()
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import Progress, print_json
     from veltrix.ops.move import move as run
@@ -81,7 +88,7 @@ def move(
 FromReplica = Annotated[
     bool, typer.Option("--replica", help="Download the replica into the empty data directory first.")
 ]
-At = Annotated[
+RestoreTime = Annotated[
     str | None,
     typer.Option("--at", metavar="TIME", help='With --replica: an earlier time, such as "2026-12-20 14:30".'),
 ]
@@ -113,7 +120,7 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
         typer.Option("--keys", metavar="DIR", help="Where the backup's vault.db and master.key are."),
     ] = None,
     replica: FromReplica = False,
-    at: At = None,
+    at: RestoreTime = None,
     master_key: MasterKey = None,
     passwords: PasswordsFile = None,
     pause_sales: PauseSales = False,
@@ -121,7 +128,7 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     new_log: NewLog = False,
     new_keys: NewKeys = False,
     held: Annotated[
-        Held | None,
+        HeldNoticeAction | None,
         typer.Option("--held-notices", help="Only show, send or drop held notices."),
     ] = None,
     check: Annotated[
@@ -137,18 +144,22 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     services can be started. Every run counts as a new restore: to get only the verdict, use `--check`, whose
     exit code is also 1 while items are open.
     """
-    config = configured(file, data=data, isolate_trial=False).config
+    config = load_config(file, data=data, isolate_trial=False).config
     changes = bool(backup or keys or replica or pause_sales or trial)
     _check_options(config, new_log=new_log, new_keys=new_keys, held=held, check=check, changes=changes)
     _mark_trial(config, is_wanted=trial, has_source=bool(backup or replica))
     if replica or at or master_key:
-        _download(config, at, master_key, is_only_source=replica and not (backup or keys), quiet=as_json)
+        _download_replica(
+            config, at, master_key, is_only_source=replica and not (backup or keys), quiet=as_json
+        )
     if backup is not None:
         _copy_backup(config, backup, keys, quiet=as_json)
-    config = as_owner(configured(file, data=data).config, passwords)  # a trial is isolated from here on
+    config = with_owner_login(
+        load_config(file, data=data).config, passwords
+    )  # a trial is isolated from here on
     _require_stores(config)
     if held is not None:
-        _decide_held(config, held, as_json=as_json)
+        _handle_held_notices(config, held, as_json=as_json)
         return
     if check:
         raise typer.Exit(_check_restore(config, as_json=as_json))
@@ -163,7 +174,13 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
 
 
 def _check_options(
-    config: Config, *, new_log: bool, new_keys: bool, held: Held | None, check: bool, changes: bool
+    config: Config,
+    *,
+    new_log: bool,
+    new_keys: bool,
+    held: HeldNoticeAction | None,
+    check: bool,
+    changes: bool,
 ) -> None:
     """Reject incompatible options. `changes` is true if any other option that changes data was given."""
     from veltrix.cli.common.failures import Failure
@@ -211,9 +228,9 @@ def _mark_trial(config: Config, *, is_wanted: bool, has_source: bool) -> None:
 
 def _require_stores(config: Config) -> None:
     if config.clustered:
-        from veltrix.app.cluster_extra import require_extra
+        from veltrix.app.cluster_extra import require_cluster_libraries
 
-        require_extra()
+        require_cluster_libraries()
     elif not any((config.data.directory / name).is_file() for name in ("log.db", "ledger.db", "restoring")):
         from veltrix.cli.common.failures import DATA_OPTION_REMEDY, Failure
 
@@ -257,17 +274,25 @@ def _check_restore(config: Config, *, as_json: bool) -> ExitCode:
     return ExitCode.OK if report.passed else ExitCode.NEGATIVE
 
 
-def _decide_held(config: Config, action: Held, *, as_json: bool) -> None:
+def _handle_held_notices(config: Config, action: HeldNoticeAction, *, as_json: bool) -> None:
     """Show, send or drop held notices."""
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import console, print_json
-    from veltrix.ops.restoring.restore import held_notices
+    from veltrix.ops.restoring.restore import resolve_held_notices
 
-    count = run_on_fast_loop(held_notices(config, send=None if action is Held.SHOW else action is Held.SEND))
+    count = run_on_fast_loop(
+        resolve_held_notices(
+            config, send=None if action is HeldNoticeAction.SHOW else action is HeldNoticeAction.SEND
+        )
+    )
     if as_json:
         print_json({"notices": count, "done": action.value})
     else:
-        outcome = {Held.SHOW: "are held", Held.SEND: "will be sent", Held.DROP: "will not be sent"}[action]
+        outcome = {
+            HeldNoticeAction.SHOW: "are held",
+            HeldNoticeAction.SEND: "will be sent",
+            HeldNoticeAction.DROP: "will not be sent",
+        }[action]
         console().print(f"{count:,} notices {outcome}.")
 
 
@@ -276,7 +301,7 @@ def _copy_backup(config: Config, backup: Path, keys: Path | None, *, quiet: bool
     from veltrix.app.data_directory import DataDirectory
     from veltrix.cli.common.failures import Failure
     from veltrix.cli.common.output import Progress
-    from veltrix.ops.restoring.put_back import copy_backup
+    from veltrix.ops.restoring.backup_copy import copy_backup
 
     if config.clustered:
         raise Failure(
@@ -288,7 +313,7 @@ def _copy_backup(config: Config, backup: Path, keys: Path | None, *, quiet: bool
         copy_backup(DataDirectory.of(config), backup, keys, progress.step)
 
 
-def _download(
+def _download_replica(
     config: Config,
     at: str | None,
     key_file: typer.FileBinaryRead | None,

@@ -13,7 +13,7 @@ from veltrix.cli.common.options import (
     ConfigFile,
     DataDirectory,
     Json,
-    configured,
+    load_config,
     platform_config,
     platform_urls,
 )
@@ -56,14 +56,14 @@ def invite(
 
     async def add(sign_ins: SignIns) -> str:
         # Members are looked up by a keyed hash of their address, which `sign_ins.address` computes.
-        memberships = await sign_ins.members.by_address(sign_ins.address(address)) if address else []
+        memberships = await sign_ins.members.by_address(sign_ins.address_hash(address)) if address else []
         existing = next((candidate for candidate in memberships if candidate.organizer == organizer), None)
         if existing is None:
             member = sign_ins.new_member(organizer, role, Profile(name.strip(), address))
         else:
             member = replace(existing, role=role)
         await sign_ins.members.save(member)
-        return await sign_ins.link(member.id)
+        return await sign_ins.create_link(member.id)
 
     public_url, _ = platform_urls(config)
     url = f"{public_url}/console/sign-in/{with_sign_ins(config, add)}"
@@ -82,7 +82,7 @@ def list_(
     organizer: Organizer, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False
 ) -> None:
     """List an organizer's members."""
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
     from veltrix.cli.common.output import console, print_json
 
     async def read(sign_ins: SignIns) -> list[dict[str, Any]]:

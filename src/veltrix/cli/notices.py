@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, platform_config
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
 from veltrix.cli.common.stores import CLI_AUTHOR, request_body, store_exists, with_notification_ports
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.paging import all_deliveries
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ Since = Annotated[
     str | None, typer.Option(metavar="TIME", help="Only notices about facts from this time on (RFC 3339).")
 ]
 Until = Annotated[str | None, typer.Option(metavar="TIME", help="Only notices about facts before this time.")]
-Names = Annotated[list[str] | None, typer.Argument(metavar="[ID]…", help="Ids of notices.")]
+NoticeIds = Annotated[list[str] | None, typer.Argument(metavar="[ID]…", help="Ids of notices.")]
 
 app = typer.Typer(help="List notices, send them again, and release held ones.", no_args_is_help=True)
 
@@ -63,7 +63,7 @@ def list_(  # noqa: PLR0913 - one parameter per CLI option
     until: Until = None,
     held: Annotated[bool, typer.Option("--held", help="Only held notices.")] = False,
     outcome: Annotated[
-        Sent | None,
+        SendOutcome | None,
         typer.Option(
             help="Only notices with such an attempt; `unknown` finds those that may have arrived twice."
         ),
@@ -74,7 +74,7 @@ def list_(  # noqa: PLR0913 - one parameter per CLI option
     as_json: Json = False,
 ) -> None:
     """List or search notices, newest first."""
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
 
     async def read(ports: NotificationPorts) -> list[Delivery]:
         from dataclasses import replace
@@ -156,7 +156,7 @@ def show(
 @app.command("replay")
 def replay(  # noqa: PLR0913 - one parameter per CLI option
     *,
-    notices: Names = None,
+    notices: NoticeIds = None,
     organizer: Organizer = None,
     endpoint: EndpointOption = None,
     event: EventOption = None,
@@ -184,7 +184,7 @@ def replay(  # noqa: PLR0913 - one parameter per CLI option
 
 @app.command("release")
 def release(
-    notices: Names = None,
+    notices: NoticeIds = None,
     organizer: Organizer = None,
     endpoint: EndpointOption = None,
     event: EventOption = None,

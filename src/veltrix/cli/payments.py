@@ -15,7 +15,7 @@ import typer
 
 from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, request_json, stream_json_lines
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
 
 if TYPE_CHECKING:
     from veltrix.ops.open_items import OpenItem
@@ -117,7 +117,7 @@ def _check_stores(
     file: Path | None, data: str | None, query: dict[str, str], report: Callable[[dict[str, Any]], None]
 ) -> tuple[int, list[OpenItem]]:
     """Compare payments using the databases directly. Return the number compared, and the open items."""
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
     from veltrix.cli.common.failures import Failure
 
     if not config.clustered and not (config.data.directory / "ledger.db").is_file():

@@ -14,14 +14,14 @@ from veltrix.cli.common.options import Json
 app = typer.Typer(help="Export or erase the data of a person.", no_args_is_help=True)
 
 Email = Annotated[str, typer.Argument(metavar="EMAIL", help="E-mail address of the person.")]
-OfEvent = Annotated[
+EventOption = Annotated[
     str | None, typer.Option("--event", metavar="ID", help="Only this event.  [default: all your events]")
 ]
 
 
 @app.command("export")
 def export(
-    email: Email, event: OfEvent = None, url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False
+    email: Email, event: EventOption = None, url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False
 ) -> None:
     """Print all data about a person as JSON."""
     from veltrix.cli.common.output import print_json
@@ -32,7 +32,7 @@ def export(
 @app.command("erase")
 def erase(
     email: Email,
-    event: OfEvent = None,
+    event: EventOption = None,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False,
     url: Url = URL_DEFAULT,
     key: Key = "",

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -22,7 +22,7 @@ app = typer.Typer(help="List records that were set aside, or skip one.", no_args
 @app.command("list")
 def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
     """List records that were set aside, with the reason."""
-    config = _require_data(configured(file, data=data).config)
+    config = _require_data(load_config(file, data=data).config)
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import console, print_json, print_table
     from veltrix.ops.records import list_quarantined
@@ -58,7 +58,7 @@ def skip(
 
     Its sender gets the answer `quarantined`. On one machine, stop Veltrix first; a cluster may keep running.
     """
-    config = _require_data(configured(file, data=data).config)
+    config = _require_data(load_config(file, data=data).config)
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import print_json, print_text
     from veltrix.ops.records import skip as run

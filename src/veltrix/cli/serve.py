@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING, Annotated, Final
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, configured
+from veltrix.cli.common.options import ConfigFile, DataDirectory, load_config
 from veltrix.observability.logging import get_logger
 
 if TYPE_CHECKING:
     from rich.console import Console
 
-    from veltrix.app.cluster import Running
+    from veltrix.app.cluster import RunningProcess
     from veltrix.app.serving import Started
-    from veltrix.config import Loaded
+    from veltrix.config import LoadedConfig
 
 _log = get_logger("serve")
 
@@ -45,7 +45,7 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
     no acknowledged data is lost.
     """
     started_s = time.monotonic()
-    loaded = configured(file, data=data, host=host, port=port)
+    loaded = load_config(file, data=data, host=host, port=port)
     from veltrix.app.process import notify_systemd, raise_file_limit
     from veltrix.cli.common.failures import Failure
     from veltrix.cli.common.output import console
@@ -67,12 +67,12 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
         if logs_json:
             _log.info("serving", url=started.url, local_url=started.local_url, data=str(started.data),
                      channel=started.channel)  # fmt: skip
-            if started.sign_in:
-                _log.info("sign_in_link", url=started.sign_in)
+            if started.sign_in_url:
+                _log.info("sign_in_link", url=started.sign_in_url)
             for remark in remarks:
                 _log.warning("configuration_remark", remark=remark)
         else:
-            print_page(console(), loaded, started, time.monotonic() - started_s, remarks)
+            print_startup_banner(console(), loaded, started, time.monotonic() - started_s, remarks)
         notify_systemd("READY=1")
 
     def stopping(is_second_signal: bool) -> None:
@@ -139,7 +139,7 @@ def run_until_signal(platform: Coroutine[None, None, None], on_stopping: Callabl
         platform.close()
 
 
-def _file_limit_remark(loaded: Loaded, limit: int | None) -> list[str]:
+def _file_limit_remark(loaded: LoadedConfig, limit: int | None) -> list[str]:
     """Return a warning, as a list, if the open-file limit allows too few connections."""
     from veltrix.app.connections import max_connections
     from veltrix.app.process import http_processes_of
@@ -161,7 +161,9 @@ def _file_limit_remark(loaded: Loaded, limit: int | None) -> list[str]:
     ]
 
 
-def print_page(out: Console, loaded: Loaded, started: Started, startup_s: float, remarks: list[str]) -> None:
+def print_startup_banner(
+    out: Console, loaded: LoadedConfig, started: Started, startup_s: float, remarks: list[str]
+) -> None:
     """Print URLs, directories and the next step after the start."""
     from rich.text import Text
 
@@ -187,9 +189,9 @@ def print_page(out: Console, loaded: Loaded, started: Started, startup_s: float,
     for name, value in rows:
         out.print(Text.assemble((f"  {name:<12}", "dim"), value), soft_wrap=True)
     out.print()
-    if started.sign_in:
+    if started.sign_in_url:
         out.print(Text("  Next: open this link to sign in (it works once, for 15 minutes)"))
-        out.print(Text(f"    {started.sign_in}", style="bold"), soft_wrap=True)
+        out.print(Text(f"    {started.sign_in_url}", style="bold"), soft_wrap=True)
     else:
         out.print(Text(f"  Console: {started.url}/console"), soft_wrap=True)
     name = sys.argv[0] if Path(sys.argv[0]).name == "veltrix" and which("veltrix") is None else "veltrix"
@@ -200,7 +202,7 @@ def print_page(out: Console, loaded: Loaded, started: Started, startup_s: float,
     sys.stdout.flush()
 
 
-class KindName(StrEnum):
+class ServiceName(StrEnum):
     """The services of a cluster."""
 
     REGISTRATION = "registration"
@@ -209,23 +211,23 @@ class KindName(StrEnum):
     TICKER = "ticker"
 
 
-Which = Annotated[KindName, typer.Argument(help="Service to run.", show_default=False)]
+ServiceArgument = Annotated[ServiceName, typer.Argument(help="Service to run.", show_default=False)]
 
 
-def run(kind: Which, file: ConfigFile = None) -> None:
+def run(kind: ServiceArgument, file: ConfigFile = None) -> None:
     """Run one service of a cluster until Ctrl-C. Each service can have several processes.
 
     Waits for engines that are not up yet (operations.start_wait). Ctrl-C or SIGTERM finishes current work
     first.
     """
     started_s = time.monotonic()
-    loaded = configured(file)
-    from veltrix.app.cluster_extra import require_extra
+    loaded = load_config(file)
+    from veltrix.app.cluster_extra import require_cluster_libraries
     from veltrix.app.process import notify_systemd, raise_file_limit
     from veltrix.cli.common.output import console
     from veltrix.observability.logging import configure, wants_json
 
-    require_extra()
+    require_cluster_libraries()
     logging = loaded.config.logging
     configure(
         logging.level,
@@ -237,15 +239,15 @@ def run(kind: Which, file: ConfigFile = None) -> None:
     _log = get_logger("cluster")
     raise_file_limit()
 
-    def on_ready(running: Running) -> None:
+    def on_ready(running: RunningProcess) -> None:
         notify_systemd("READY=1")
         if logs_json:
-            _log.info("running", kind=running.kind.value, member=running.member, watch=running.watch,
+            _log.info("running", kind=running.kind.value, member=running.member, watch=running.operations_url,
                       url=running.url, **running.engines)  # fmt: skip
             for remark in loaded.remarks:
                 _log.warning("configuration_remark", remark=remark)
         else:
-            _print_process_page(console(), loaded, running, time.monotonic() - started_s)
+            _print_service_banner(console(), loaded, running, time.monotonic() - started_s)
 
     def stopping(is_second_signal: bool) -> None:
         if logs_json:
@@ -255,14 +257,16 @@ def run(kind: Which, file: ConfigFile = None) -> None:
             console().print(f"\nStopping: {how}")
 
     from veltrix.app.cluster import run as run_process
-    from veltrix.app.engines import Kind
+    from veltrix.app.engines import ServiceKind
 
-    run_until_signal(run_process(Kind(kind.value), loaded.config, ready=on_ready), stopping)
+    run_until_signal(run_process(ServiceKind(kind.value), loaded.config, ready=on_ready), stopping)
     if not logs_json:
         console().print("Stopped.")
 
 
-def _print_process_page(out: Console, loaded: Loaded, running: Running, startup_s: float) -> None:
+def _print_service_banner(
+    out: Console, loaded: LoadedConfig, running: RunningProcess, startup_s: float
+) -> None:
     """Print URLs and engines after the start of a process."""
     from rich.text import Text
 
@@ -270,7 +274,7 @@ def _print_process_page(out: Console, loaded: Loaded, running: Running, startup_
 
     rows = [("Pages", running.url)] if running.url else []
     rows += [
-        ("Watch", f"{running.watch}/readyz, {running.watch}/metrics"),
+        ("Watch", f"{running.operations_url}/readyz, {running.operations_url}/metrics"),
         *((name.capitalize(), addresses) for name, addresses in running.engines.items()),
         ("Member", running.member),
         ("Configured", f"by {loaded.file}" if loaded.file else "by the environment (veltrix config show)"),

@@ -37,7 +37,7 @@ def setup(
     Shows its plan first, and keeps your files and settings. Run it again to add mail or the replica. Ends
     with the checks and the sign-in link. Exit code 1 if `veltrix doctor` fails.
     """
-    from veltrix.cli.common.file_ownership import hand_over
+    from veltrix.cli.common.file_ownership import transfer_ownership
     from veltrix.cli.vault import save_key
     from veltrix.config.model import SYSTEM_FILE
     from veltrix.ops.server_setup.plan import PROGRAM, plan, require_supported_machine
@@ -54,7 +54,7 @@ def setup(
     def show_key() -> None:
         save_key(SYSTEM_FILE, verify=not yes)
         # Files that root has just created must belong to the owner of the data directory.
-        hand_over(settings.config.data.directory)
+        transfer_ownership(settings.config.data.directory)
 
     steps = list(plan(settings, _ask_password, show_key))
     typer.echo("\n  - ".join(["The plan:", *(step.description for step in steps)]))
@@ -106,7 +106,7 @@ def _print_sign_in(config: Config) -> None:
         if await sign_ins.members.has_any():
             return f"Sign in at {console_url}"
         # No member exists yet, so the link is not tied to an e-mail address.
-        link = f"{console_url}/sign-in/{await sign_ins.link('')}"
+        link = f"{console_url}/sign-in/{await sign_ins.create_link('')}"
         return f"Open this link to sign in. It works once, for 15 minutes:\n\n  {link}"
 
     typer.echo(f"\n{with_sign_ins(config, sign_in_message)}")

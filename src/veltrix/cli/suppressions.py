@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, platform_config
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config, platform_config
 from veltrix.cli.common.stores import (
     CLI_AUTHOR,
-    failure_of,
+    problem_to_failure,
     request_body,
     store_exists,
     with_notification_ports,
@@ -74,7 +74,7 @@ def list_(
     as_json: Json = False,
 ) -> None:
     """List suppressed addresses by hash; the addresses are not stored."""
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
 
     async def read(ports: NotificationPorts) -> list[dict[str, Any]]:
         from veltrix.messaging.suppressions import suppression_out
@@ -140,7 +140,7 @@ def bounce(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = 
 
     from veltrix.domain import limits
 
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
     raw = sys.stdin.buffer.read(limits.REPORT_MAX_BYTES + 1)
     result = _process_report(config, raw)
     if as_json:
@@ -179,7 +179,7 @@ def _process_report(config: Config, raw: bytes) -> Taken:
         message = fault_text(REPORT_FAULT_CODES[unusable.fault], "en")
         raise Failure(f"the report {message.fault}", message.remedy, ExitCode.UNUSABLE) from None
     except Problem as problem:
-        failure = failure_of(problem)
+        failure = problem_to_failure(problem)
         raise Failure(failure.message, failure.remedy, ExitCode.UNUSABLE) from None
     except (PortError, OSError) as error:
         raise Failure(str(error), "the mail server should try again", ExitCode.TRY_LATER) from None

@@ -15,11 +15,11 @@ app = typer.Typer(help="Manage mail templates.", no_args_is_help=True)
 Kind = Annotated[str, typer.Argument(metavar="KIND", help="The kind of notice, such as reminder.")]
 Locale = Annotated[str, typer.Argument(metavar="LOCALE", help="The language, such as en or de-CH.")]
 Subject = Annotated[str | None, typer.Option(metavar="TEXT", help="The subject.", show_default=False)]
-Text = Annotated[
+TextFile = Annotated[
     Path | None,
     typer.Option(metavar="FILE", help="File with the text.", exists=True, dir_okay=False, show_default=False),
 ]
-Html = Annotated[
+HtmlFile = Annotated[
     Path | None,
     typer.Option(
         metavar="FILE",
@@ -29,7 +29,7 @@ Html = Annotated[
         show_default=False,
     ),
 ]
-OfEvent = Annotated[
+EventOption = Annotated[
     str | None, typer.Option("--event", metavar="ID", help="Use this event instead of an example.")
 ]
 
@@ -104,7 +104,7 @@ def save(
             metavar="FILE", help="File with the text.", exists=True, dir_okay=False, show_default=False
         ),
     ],
-    html: Html = None,
+    html: HtmlFile = None,
     url: Url = URL_DEFAULT,
     key: Key = "",
     as_json: Json = False,
@@ -138,9 +138,9 @@ def preview(
     kind: Kind,
     locale: Locale,
     subject: Subject = None,
-    text: Text = None,
-    html: Html = None,
-    event: OfEvent = None,
+    text: TextFile = None,
+    html: HtmlFile = None,
+    event: EventOption = None,
     as_html: Annotated[bool, typer.Option("--as-html", help="Print the HTML part.")] = False,
     url: Url = URL_DEFAULT,
     key: Key = "",
@@ -168,9 +168,9 @@ def test(
     locale: Locale,
     to: Annotated[str, typer.Option(metavar="ADDRESS", help="Your own address.", show_default=False)],
     subject: Subject = None,
-    text: Text = None,
-    html: Html = None,
-    event: OfEvent = None,
+    text: TextFile = None,
+    html: HtmlFile = None,
+    event: EventOption = None,
     url: Url = URL_DEFAULT,
     key: Key = "",
     as_json: Json = False,

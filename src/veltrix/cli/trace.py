@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
 
 if TYPE_CHECKING:
     from veltrix.cli.trace_path import RegistrationTimeline, Sources
     from veltrix.config import Config
 
-Which = Annotated[
+RegistrationArgument = Annotated[
     str,
     typer.Argument(
         metavar="REGISTRATION",
@@ -27,12 +27,14 @@ Which = Annotated[
 ]
 
 
-def trace(which: Which, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
+def trace(
+    which: RegistrationArgument, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False
+) -> None:
     """Show all steps of a registration, from the request to the notices, with their durations.
 
     Reads the log, the ledger and the notices. The platform need not run.
     """
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
     import asyncio
 
     from veltrix.cli.common.failures import Failure, no_data
@@ -41,7 +43,7 @@ def trace(which: Which, file: ConfigFile = None, data: DataDirectory = None, as_
     identifier = which.strip().rstrip("/").rpartition("/")[2]  # also accepts a URL that ends with it
     if not config.clustered and not (config.data.directory / "ledger.db").is_file():
         raise no_data(config.data.directory, "ledger.db")
-    timeline = asyncio.run(_find(config, identifier))
+    timeline = asyncio.run(_find_timeline(config, identifier))
     if timeline is None:
         raise Failure(
             f"there is no registration {identifier}",
@@ -51,10 +53,10 @@ def trace(which: Which, file: ConfigFile = None, data: DataDirectory = None, as_
     if as_json:
         print_json(timeline.to_json())
     else:
-        _print(timeline)
+        _print_timeline(timeline)
 
 
-async def _find(config: Config, identifier: str) -> RegistrationTimeline | None:
+async def _find_timeline(config: Config, identifier: str) -> RegistrationTimeline | None:
     import re
 
     from veltrix.cli.common.failures import Failure
@@ -98,11 +100,11 @@ async def _timeline_from_receipt(
     return await command_timeline(sources, command, partition, offset)
 
 
-def _print(timeline: RegistrationTimeline) -> None:
+def _print_timeline(timeline: RegistrationTimeline) -> None:
     from rich.text import Text
 
     from veltrix.cli.common.output import console
-    from veltrix.cli.trace_path import CURRENT_STATE, with_elapsed_times
+    from veltrix.cli.trace_path import CURRENT_STATE_STEPS, with_elapsed_times
 
     out = console()
     title = timeline.registration or "A command"
@@ -115,8 +117,8 @@ def _print(timeline: RegistrationTimeline) -> None:
         out.print(Text.assemble((heading, "bold"), (f"  {command.command}{trace_id}", "dim")), soft_wrap=True)
         steps = with_elapsed_times(command.steps())
         for step, elapsed_ms in steps:
-            when = "now" if step.name in CURRENT_STATE else _format_time(step.at_ms)
-            has_untimed_steps |= step.at_ms is None and step.name not in CURRENT_STATE
+            when = "now" if step.name in CURRENT_STATE_STEPS else _format_time(step.at_ms)
+            has_untimed_steps |= step.at_ms is None and step.name not in CURRENT_STATE_STEPS
             elapsed = "" if elapsed_ms is None else f"{elapsed_ms / 1000:+.3f} s"
             label, detail = step.displayed()
             out.print(Text(f"  {when:<24}{elapsed:>11}  {label:<12}{detail}"), soft_wrap=True)

@@ -18,7 +18,7 @@ from veltrix.domain.outcomes import Decision
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.observability.tracing import trace_id_of
 from veltrix.ports.errors import Mismatch
-from veltrix.ports.ledger import Head
+from veltrix.ports.ledger import PartitionHead
 from veltrix.ports.log import Log, LogRecord
 from veltrix.ports.notification.notices import WRITTEN_TO_FILE, AttemptRow, Deliveries, Delivery, NoticeFilter
 from veltrix.ports.queries import Queries
@@ -26,7 +26,7 @@ from veltrix.ports.queries import Queries
 NOTICES_MAX: Final = 200
 _LABELS: Final = {"asked": "received", "planned": "queued", "sent": "result", "stands": "status"}
 """Terminal labels for step names whose spelling in `--json` must not change."""
-CURRENT_STATE: Final = frozenset({"undecided", "unpublished", "stands"})
+CURRENT_STATE_STEPS: Final = frozenset({"undecided", "unpublished", "stands"})
 """Steps that describe the current state."""
 
 
@@ -69,13 +69,13 @@ class CommandTrace:
     kind: str
     command: str
     trace_id: str
-    stamp_ms: int | None
+    received_ms: int | None
     """When the registration service received the request."""
     append_ms: int | None
     decision: Decision | None
     published: bool
     notices: list[NoticeTrace] = field(default_factory=list)
-    undecided_before: int | None = None
+    commands_ahead: int | None = None
     """The number of commands queued ahead, or None once this command is decided."""
     committed_ms: int | None = None
     published_ms: int | None = None
@@ -83,25 +83,28 @@ class CommandTrace:
     def steps(self) -> list[Step]:
         """All steps in order."""
         steps = []
-        if self.stamp_ms:
-            steps.append(Step("asked", self.stamp_ms, f"{self.kind}, by the clock of registration"))
+        if self.received_ms:
+            steps.append(Step("asked", self.received_ms, f"{self.kind}, by the clock of registration"))
         if self.append_ms is None:
             steps.append(Step("appended", None, f"offset {self.offset}; no longer in the log"))
         else:
             steps.append(Step("appended", self.append_ms, f"offset {self.offset}"))
         if self.decision is None:
-            steps.append(Step("undecided", None, f"{self.undecided_before} commands before it"))
+            steps.append(Step("undecided", None, f"{self.commands_ahead} commands before it"))
             return steps
-        steps.append(Step("decided", self.committed_ms, _outcome(self.decision)))
+        steps.append(Step("decided", self.committed_ms, _describe_outcome(self.decision)))
         if self.decision.facts:
             name = "published" if self.published else "unpublished"
-            steps.append(Step(name, self.published_ms, _facts(self.decision)))
+            steps.append(Step(name, self.published_ms, _describe_facts(self.decision)))
         for notice in self.notices:
             steps.append(
                 Step("planned", notice.planned_ms, f"{notice.kind} by {notice.channel}: {notice.notice}")
             )
             for attempt in notice.attempts:
-                result = f"{attempt.outcome}{_code(attempt)}{f': {attempt.detail}' if attempt.detail else ''}"
+                result = (
+                    f"{attempt.outcome}{_code_suffix(attempt)}"
+                    f"{f': {attempt.detail}' if attempt.detail else ''}"
+                )
                 steps.append(Step("sending", attempt.started_ms, f"attempt {attempt.number}"))
                 steps.append(Step("sent", attempt.ended_ms, result))
             if not notice.attempts or notice.status not in ("accepted", "refused"):
@@ -111,18 +114,18 @@ class CommandTrace:
         return steps
 
 
-def _outcome(decision: Decision) -> str:
+def _describe_outcome(decision: Decision) -> str:
     refusal = f": {decision.refusal.value}" if decision.refusal is not None else ""
     return f"{decision.outcome.value}{refusal}, by rules version {decision.rules_version}"
 
 
-def _facts(decision: Decision) -> str:
+def _describe_facts(decision: Decision) -> str:
     last_seq = decision.first_seq + decision.facts - 1
     is_single = decision.facts == 1
     return f"fact {last_seq}" if is_single else f"facts {decision.first_seq} to {last_seq}"
 
 
-def _code(attempt: AttemptRow) -> str:
+def _code_suffix(attempt: AttemptRow) -> str:
     return "" if attempt.code is None else f" ({attempt.code})"
 
 
@@ -234,9 +237,9 @@ async def command_timeline(
 
 
 async def _trace_command(
-    sources: Sources, partition: int, offset: int, head: Head | None, notices: Sequence[Delivery]
+    sources: Sources, partition: int, offset: int, head: PartitionHead | None, notices: Sequence[Delivery]
 ) -> CommandTrace:
-    record = await _record(sources.log, partition, offset)
+    record = await _read_record(sources.log, partition, offset)
     envelope: Envelope | None = None
     if record is not None:
         try:
@@ -263,7 +266,7 @@ async def _trace_command(
 
         trace.published_ms = published_ms if trace.published and decision.facts else None
     else:
-        trace.undecided_before = max(0, offset - (head.next_offset if head is not None else 0))
+        trace.commands_ahead = max(0, offset - (head.next_offset if head is not None else 0))
     for delivery in notices:
         notice = delivery.notice
         attempts = await sources.deliveries.attempts(notice.id)
@@ -272,7 +275,7 @@ async def _trace_command(
     return trace
 
 
-async def _record(log: Log, partition: int, offset: int) -> LogRecord | None:
+async def _read_record(log: Log, partition: int, offset: int) -> LogRecord | None:
     """Read one log record, or return None if the log does not have it."""
     try:
         low, high = await log.bounds(partition)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, load_config
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -29,7 +29,7 @@ def check(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
     Checks all personal data and invoices, except erased and expired ones. The platform may run. Exit code 1
     if any is unreadable.
     """
-    _check(configured(file, data=data).config, as_json=as_json)
+    _check(load_config(file, data=data).config, as_json=as_json)
 
 
 @app.command()
@@ -52,7 +52,7 @@ def recover(
     Only for invoices within their retention period, and never a person's key. On one machine, stop Veltrix
     first. Exit code 1 if data is still unreadable.
     """
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.failures import Failure
     from veltrix.cli.common.output import print_text
@@ -77,13 +77,13 @@ def scrub(file: ConfigFile = None) -> None:
 
     Run it before each backup. Personal data cannot be read meanwhile.
     """
-    config = configured(file).config
-    from veltrix.app.cluster_extra import require_extra
+    config = load_config(file).config
+    from veltrix.app.cluster_extra import require_cluster_libraries
     from veltrix.app.process import run_on_fast_loop
 
     if not config.clustered:
         raise typer.BadParameter("only a cluster needs this: one machine overwrites destroyed keys at once")
-    require_extra()
+    require_cluster_libraries()
     from veltrix.adapters import postgres
     from veltrix.adapters.postgres.roles import OWNER
     from veltrix.app.engines import postgres_settings
@@ -129,7 +129,7 @@ def save_key(
 
     A replica cannot be restored without it.
     """
-    config = configured(file, data=data).config
+    config = load_config(file, data=data).config
     from veltrix.adapters.master_key import key_as_text, parse_key
     from veltrix.app import data_directory
     from veltrix.ports.errors import Mismatch

@@ -41,7 +41,7 @@ class RefundScheduler(Protocol):
 class VisitScheduler(Protocol):
     """Schedules checks of pass visits. Implemented by `series.passes.visits.VisitStore`."""
 
-    async def expect(self, organizer: str, registration: Registration) -> None:
+    async def schedule_fallback_check(self, organizer: str, registration: Registration) -> None:
         """Schedule a check of the visit that the registration uses or, for a pass, of all its visits."""
 
 
@@ -62,4 +62,4 @@ class Announcer:
         if isinstance(command, _MAY_REFUND):
             await self._refunds.expect_refund(organizer, registration, told)
         if (registration.visit or registration.card) and isinstance(command, _MAY_RETURN_VISIT):
-            await self._visits.expect(organizer, registration)
+            await self._visits.schedule_fallback_check(organizer, registration)

@@ -19,12 +19,12 @@ class AppendHealth:
     partitions: int = 1
     error: str = ""
     """Why the latest append or check failed."""
-    _failing_since_s: float | None = None
+    _appends_failing_since_s: float | None = None
     _last_failure_s: float = 0.0
     _last_success_s: float = float("-inf")
-    _unusable_since_s: float | None = None
+    _check_failing_since_s: float | None = None
     """When the periodic check began to fail, or None while it passes."""
-    _stopped: bool = False
+    _is_unready: bool = False
     """Whether failed appends have made the process unready."""
     _recovery_unconfirmed: bool = False
     """Whether the process became ready again without a successful append so far."""
@@ -34,10 +34,10 @@ class AppendHealth:
     @property
     def can_append(self) -> bool:
         """Whether appends work. It turns False after they have failed for `limits.APPENDS_FAIL_S`."""
-        if self._stopped:
+        if self._is_unready:
             return False
         now_s = self.clock.monotonic_s()
-        since_s = self._unusable_since_s
+        since_s = self._check_failing_since_s
         return (
             since_s is None
             or now_s - since_s < limits.APPENDS_FAIL_S
@@ -47,15 +47,15 @@ class AppendHealth:
     def record_success(self, partition: int) -> bool:
         """Record an acknowledged append. Returns whether the partition was failing before."""
         self._last_success_s = self.clock.monotonic_s()
-        self._failing_since_s, self._stopped, self._recovery_unconfirmed = None, False, False
+        self._appends_failing_since_s, self._is_unready, self._recovery_unconfirmed = None, False, False
         return self._failed_at_s.pop(partition, None) is not None
 
     def record_failure(self, partition: int, error: str) -> bool:
         """Record a failed append. Returns whether it is the partition's first failure since its last
         success."""
         now_s = self.clock.monotonic_s()
-        if self._failing_since_s is None or now_s - self._last_failure_s > limits.APPENDS_RETRY_S:
-            self._failing_since_s = now_s
+        if self._appends_failing_since_s is None or now_s - self._last_failure_s > limits.APPENDS_RETRY_S:
+            self._appends_failing_since_s = now_s
         self._last_failure_s, self.error = now_s, error
         is_first = partition not in self._failed_at_s
         self._failed_at_s[partition] = now_s
@@ -64,9 +64,9 @@ class AppendHealth:
             now_s - at_s <= limits.APPENDS_RETRY_S for at_s in self._failed_at_s.values()
         )
         if failing_partitions >= min(2, self.partitions) and (
-            self._recovery_unconfirmed or now_s - self._failing_since_s >= limits.APPENDS_FAIL_S
+            self._recovery_unconfirmed or now_s - self._appends_failing_since_s >= limits.APPENDS_FAIL_S
         ):
-            self._stopped = True
+            self._is_unready = True
         return is_first
 
     def record_check(self, error: str) -> None:
@@ -79,8 +79,10 @@ class AppendHealth:
         now_s = self.clock.monotonic_s()
         if error:
             self.error = error
-            self._unusable_since_s = now_s if self._unusable_since_s is None else self._unusable_since_s
+            self._check_failing_since_s = (
+                now_s if self._check_failing_since_s is None else self._check_failing_since_s
+            )
             return
-        self._unusable_since_s = None
-        if self._stopped and now_s - self._last_failure_s >= limits.APPENDS_RETRY_S:
-            self._stopped, self._recovery_unconfirmed = False, True
+        self._check_failing_since_s = None
+        if self._is_unready and now_s - self._last_failure_s >= limits.APPENDS_RETRY_S:
+            self._is_unready, self._recovery_unconfirmed = False, True

@@ -27,7 +27,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.money.course_fees import course_fees
 from veltrix.domain.money.orders import order_of, transferred_registration_ids
-from veltrix.domain.money.refunds import may_return, percent_back
+from veltrix.domain.money.refunds import cancellation_refund_percent, may_return
 from veltrix.domain.orders.registration import ACTIVE, MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.rules.bridge.accounts import account_of
@@ -111,18 +111,20 @@ class OrderOccurrences(NamedTuple):
     def total_minor(self) -> int:
         """The total price of the active occurrences."""
         held = booking_statement(occurrence for occurrence in self.held if occurrence.is_active)
-        return held.total_minor + sum(statement.total_minor for statement in self._transferred().values())
+        return held.total_minor + sum(
+            statement.total_minor for statement in self._transferred_statements().values()
+        )
 
     def transferred_due(self) -> dict[str, int]:
         """Return the order's amount due for each transferred registration, by registration id."""
-        statements = self._transferred().items()
+        statements = self._transferred_statements().items()
         return {
             registration_id: statement.due_minor
             for registration_id, statement in statements
             if statement.due_minor
         }
 
-    def with_versions(self, registrations: Mapping[str, Registration]) -> OrderOccurrences:
+    def with_updated_registrations(self, registrations: Mapping[str, Registration]) -> OrderOccurrences:
         """Return a copy in which the given registrations replace the registrations with the same ids."""
         held, transferred = (
             [BookedOccurrence(registrations.get(old.id, old), event) for old, event in occurrences]
@@ -130,7 +132,7 @@ class OrderOccurrences(NamedTuple):
         )
         return OrderOccurrences(self.order, held, transferred)
 
-    def _transferred(self) -> dict[str, Statement]:
+    def _transferred_statements(self) -> dict[str, Statement]:
         return {
             occurrence.registration.id: order_statement(
                 self.order, [(occurrence.event, occurrence.registration)]
@@ -188,7 +190,7 @@ class BookingLookup:
     async def order_occurrences(self, registration: Registration, order: str = "") -> OrderOccurrences:
         """Return the occurrences of `order`, which defaults to the order of the current holder."""
         order = order or order_of(registration)
-        related = await self._with_transfers(registration)
+        related = await self._related_registrations(registration)
         buyer_registration = next(
             (other for other in (registration, *related) if order_of(other) == order), None
         )
@@ -211,7 +213,7 @@ class BookingLookup:
             order, held, sorted(transferred, key=lambda other: other.event.spec.starts_ms())
         )
 
-    async def _with_transfers(self, registration: Registration) -> list[Registration]:
+    async def _related_registrations(self, registration: Registration) -> list[Registration]:
         """Return a booking's registrations, and all that received its tickets by transfer or rebooking."""
         if registration.booking is UNSET or registration.payment is UNSET:
             return []
@@ -240,7 +242,7 @@ class BookingLookup:
     async def holds_pass(self, visit: Registration) -> bool:
         return await holds_pass(self._ports.queries, self._ports.vault, visit)
 
-    async def cancelled_with(self, registration: Registration) -> list[BookedOccurrence]:
+    async def refund_group(self, registration: Registration) -> list[BookedOccurrence]:
         """Return the occurrences whose refunds are shown as one sum with this registration's refund.
 
         If the registration is cancelled and paid, these are the booking's cancelled, paid occurrences whose
@@ -324,7 +326,8 @@ class BookingLookup:
         confirmed_ids = {
             share.decision.subject
             for share in shares
-            if share.own is not None and share.own.fact.kind is FactKind.REGISTRATION_CONFIRMED
+            if share.result_fact is not None
+            and share.result_fact.fact.kind is FactKind.REGISTRATION_CONFIRMED
         }
         # Retry if the booking is changed concurrently. Setting `due_ms` schedules its processing.
         while paid_registration.booking is not UNSET and (
@@ -453,7 +456,10 @@ def has_refund_terms(occurrence: BookedOccurrence, now_ms: int) -> bool:
     If not, the organizer decides the amount.
     """
     registration, event = occurrence
-    return registration.payment is not UNSET and percent_back(event.spec, registration, now_ms) is not None
+    return (
+        registration.payment is not UNSET
+        and cancellation_refund_percent(event.spec, registration, now_ms) is not None
+    )
 
 
 def booking_statement(occurrences: Iterable[BookedOccurrence]) -> Statement:

@@ -71,7 +71,7 @@ async def previous_holders(
     people = {}
     for order in sorted(set(orders) - {order_of(registration)}):
         buyer = await find_buyer(queries, registration, order)
-        if buyer is not None and key.sees(buyer.registration.event):
+        if buyer is not None and key.can_access_event(buyer.registration.event):
             (person,) = await decrypt_payloads(vault, buyer.registration.event, [buyer.box])
             if person is not None:
                 people[order] = person

@@ -31,7 +31,7 @@ class CacheUpdates:
         if event_id in self._watchers:
             self._watchers[event_id]()
 
-    def forget(self, partition: int) -> None:
+    def invalidate_partition(self, partition: int) -> None:
         """Invalidate the cached data of a log partition, after some of its facts were missed."""
         self._event_cache.mark_stale(partition)
         self._waitlists.drop_partition(partition)

@@ -58,7 +58,7 @@ class AccessCodeLookup:
             wait_s = self._guesses.wait_s(address, event)
         else:
             # Count the wrong guess. Repeating the same wrong code counts only once.
-            wait_s = self._guesses.take(address, event, once=name)
+            wait_s = self._guesses.take(address, event, dedup_key=name)
         if wait_s:
             raise Problem("too_many_codes").retry_after(wait_s)
         return code

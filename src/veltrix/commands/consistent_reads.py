@@ -1,8 +1,8 @@
 """Retries a database read that found nothing, so that stale data never causes a 404.
 
 A former primary that was cut off may serve reads for a moment without the newest commits. The retry follows a
-read barrier (`Queries.barrier`), after which reads see all earlier commits. Anybody can request unknown ids,
-so waiting requests share one barrier at a time to limit the load.
+read barrier (`Queries.sync_reads`), after which reads see all earlier commits. Anybody can request unknown
+ids, so waiting requests share one barrier at a time to limit the load.
 """
 
 from __future__ import annotations
@@ -42,4 +42,4 @@ class ConsistentReads:
         if previous is not None:
             await asyncio.wait([previous])
         self._running, self._next = self._next, None
-        await self._queries.barrier()
+        await self._queries.sync_reads()

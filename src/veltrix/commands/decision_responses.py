@@ -58,11 +58,11 @@ from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 from veltrix.web.requests import JsonResponse, json_response
 
-EVENT_KINDS = (
+EVENT_COMMAND_KINDS = (
     "create_event", "change_event", "open_event", "close_event", "cancel_event", "end_event", "move_day",
     "cancel_day", "give_up_beacon",
 )  # fmt: skip
-REGISTRATION_KINDS = (
+REGISTRATION_COMMAND_KINDS = (
     "confirm_hold", "extend_hold", "release_hold", "cancel", "move", "transfer", "change_answers",
     "choose_addon", "record_payment", "open_payment", "add_ticket", "return_money", "change_spots",
     "issue_invoice", "correct_card", "withdraw", "reverse_payment", "record_refund", "begin_refund",
@@ -89,7 +89,9 @@ class DecisionResponses:
         self._waitlists = waitlists
         self._event_cache = event_cache
         self._notes = notes
-        self._by_kind: dict[str, Callable[[DecidedCommand, str | None], Awaitable[JsonResponse[Any]]]] = {
+        self._builders_by_kind: dict[
+            str, Callable[[DecidedCommand, str | None], Awaitable[JsonResponse[Any]]]
+        ] = {
             "check_in": self._check_in_response,
             "erase_person": self._erasure_response,
             "delete_event": self._deletion_response,
@@ -104,15 +106,17 @@ class DecisionResponses:
         personal data, because a decision stays readable after the holder's link has been replaced.
         """
         decision = decided.decision
-        if api_key and not (api_key.organizer == decision.organizer and api_key.sees(decision.event)):
+        if api_key and not (
+            api_key.organizer == decision.organizer and api_key.can_access_event(decision.event)
+        ):
             api_key = None
         if decision.kind == "register":
             return await self._new_registration_response(decided, generated_key, api_key)
-        if decision.kind in REGISTRATION_KINDS:
+        if decision.kind in REGISTRATION_COMMAND_KINDS:
             return await self._change_response(decided, generated_key, api_key)
-        if decision.kind in EVENT_KINDS:
+        if decision.kind in EVENT_COMMAND_KINDS:
             return await self._event_response(decided, generated_key, api_key)
-        return await self._by_kind[decision.kind](decided, generated_key)
+        return await self._builders_by_kind[decision.kind](decided, generated_key)
 
     async def _add_organizer_fields(
         self, body: RegistrationOut, registration: Registration, api_key: ApiKey
@@ -131,7 +135,7 @@ class DecisionResponses:
         self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
         """Build the response for a new registration, with the holder's secret link to it."""
-        result_fact = decided.own
+        result_fact = decided.result_fact
         assert result_fact is not None, "an accepted registration always produces a fact"
         registration = result_fact.fact.registration
         assert registration is not None, "the fact contains the new registration"
@@ -165,7 +169,7 @@ class DecisionResponses:
         self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
         """Build the response for an event that was created or changed."""
-        result_fact, decision = decided.own, decided.decision
+        result_fact, decision = decided.result_fact, decided.decision
         event = result_fact.fact.event_after if result_fact is not None else None
         if event is None:  # the command changed nothing
             view = await self._queries.event(decision.event)
@@ -199,7 +203,7 @@ class DecisionResponses:
         holder. And if the command changed nothing, the current registration is read, which may have a new
         holder by now.
         """
-        result_fact, decision = decided.own, decided.decision
+        result_fact, decision = decided.result_fact, decided.decision
         registration = result_fact.fact.registration if result_fact is not None else None
         ticket_signer = None if registration is None or decision.kind == "transfer" else self._signer
         if registration is None:
@@ -225,7 +229,7 @@ class DecisionResponses:
     async def _check_in_response(
         self, decided: DecidedCommand, generated_key: str | None
     ) -> JsonResponse[Any]:
-        result_fact = decided.own
+        result_fact = decided.result_fact
         assert result_fact is not None and result_fact.fact.registration is not None, (
             "an accepted check-in produces a fact with the registration"
         )

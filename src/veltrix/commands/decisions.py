@@ -51,7 +51,7 @@ class DecisionOperations:
         PUBLIC,
         "The response that the original request would have had, with status 200 if it was accepted.",
         open_to=Audience.SENDER,
-        waits=True,
+        awaits_decision=True,
         problems=("unknown_decision", "key_reused", *Refusal),
         returns="The decision",
     )
@@ -59,7 +59,7 @@ class DecisionOperations:
         self, request: HttpRequest
     ) -> JsonResponse[Registered | Changed | EventOut | CheckedIn | Erased]:
         """Respond with the decision, or with 202 and the queue position if the wait times out."""
-        receipt, fingerprint = self.receipt(request)
+        receipt, fingerprint = self.parse_receipt(request)
         # Called only to reject unknown query parameters.
         request.query()
         preferred = parse_prefer(request.headers.get(b"prefer"))
@@ -68,15 +68,15 @@ class DecisionOperations:
         if decided is None:
             progress = self._submitter.gateway.progress[receipt.partition]
             queued = QueuedCommand(receipt.partition, receipt.offset, progress.queue_position(receipt.offset))
-            response = self._submitter.undecided(queued, receipt.command, fingerprint)
+            response = self._submitter.undecided_response(queued, receipt.command, fingerprint)
         else:
-            response = await self._submitter.decided(request, decided)
+            response = await self._submitter.decided_response(request, decided)
             response.status = 200
         if preferred.applied:
             response.headers.append((b"preference-applied", preferred.applied))
         return response
 
-    def receipt(self, request: HttpRequest) -> tuple[Receipt, str]:
+    def parse_receipt(self, request: HttpRequest) -> tuple[Receipt, str]:
         """Parse the path's token into a receipt and a fingerprint prefix, or raise `Problem`."""
         parsed = self._links.read_receipt(request.params["token"])
         if parsed is None or parsed[0].partition >= len(self._submitter.gateway.progress):
@@ -93,16 +93,16 @@ class DecisionOperations:
             if (
                 decided is not None
                 or wait_s <= 0
-                or self._submitter.gateway.held >= self._settings.current.held_requests_max
+                or self._submitter.gateway.waiting_requests >= self._settings.current.held_requests_max
             ):
                 return decided
-            self._submitter.gateway.held += 1
+            self._submitter.gateway.waiting_requests += 1
             try:
                 await self._submitter.gateway.wait_until_passed(
                     receipt.partition, receipt.offset, reply, wait_s
                 )
             finally:
-                self._submitter.gateway.held -= 1
+                self._submitter.gateway.waiting_requests -= 1
             return await self._read(receipt, fingerprint)
         finally:
             self._submitter.gateway.unwatch(receipt.command, reply)
@@ -116,7 +116,7 @@ class DecisionOperations:
         if decided is not None:
             decided.replayed = receipt.offset not in (decided.decision.offset, OFFSET_UNKNOWN)
             # An accepted command without a result fact changed nothing.
-            if decided.own is None and decided.decision.outcome is Outcome.ACCEPTED:
+            if decided.result_fact is None and decided.decision.outcome is Outcome.ACCEPTED:
                 await self._check_holder(decided.decision)
             return decided
         if receipt.offset < self._submitter.gateway.progress[receipt.partition].next_offset:

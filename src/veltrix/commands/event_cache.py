@@ -24,9 +24,9 @@ from veltrix.ports.simulated import buggify
 from veltrix.ports.vault import Vault
 from veltrix.web.problems import Problem
 
-REGISTER: Final = "POST /v1/events/{event}/registrations"
+REGISTER_ROUTE: Final = "POST /v1/events/{event}/registrations"
 """The route of a new registration, which is one input of its command id."""
-PUBLIC: Final = "public"
+PUBLIC_CREDENTIAL: Final = "public"
 """The credential in the command id of an anonymous request."""
 _CONCURRENT_READS_MAX: Final = 32
 _RETRY_S: Final = 1.0
@@ -46,7 +46,7 @@ class CachedEvent:
         self.event = event
         self.hashes = hashes
         self.partition = partition_of(event.id)
-        self.public_ids = CommandIds((event.organizer, REGISTER, event.id, PUBLIC))
+        self.public_ids = CommandIds((event.organizer, REGISTER_ROUTE, event.id, PUBLIC_CREDENTIAL))
         self.stale = False
 
 

@@ -23,10 +23,10 @@ class SeriesReader(Protocol):
     async def series_ids_by_event(self, organizer: str) -> dict[str, str]:
         """Map event ids to series ids, for the organizer's events that belong to a series."""
 
-    async def course_events(self, event: Event, *, most: int = 0) -> Mapping[str, Event]:
+    async def course_events(self, event: Event, *, limit: int = 0) -> Mapping[str, Event]:
         """Return the events of this event's course by id, or an empty mapping if it is not part of a course.
 
-        A non-zero `most` limits the result to that many of the earliest events.
+        A non-zero `limit` limits the result to that many of the earliest events.
         """
 
     async def first_of_course(self, event: Event) -> Event | None:
@@ -68,8 +68,8 @@ class EventRecords(Protocol):
 class HelperLinks(Protocol):
     """Access to the check-in links of door helpers. Implemented by `door.access.DoorAccess`."""
 
-    async def following_links(self, event: Event) -> Sized:
+    async def links_following_event(self, event: Event) -> Sized:
         """Return the helper links whose expiry depends on the event's end."""
 
-    async def keep_links(self, event: Event, ends_ms: int) -> None:
+    async def extend_link_retention(self, event: Event, ends_ms: int) -> None:
         """Keep the event's links stored until `ends_ms`. Call this before changing the event's end."""

@@ -43,7 +43,7 @@ from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 
-SWEEP_S: Final = 0.5
+SWEEP_INTERVAL_S: Final = 0.5
 _CONCURRENT_READ_BACKS_MAX: Final = 64
 """How many requests whose reply was lost may read their decision from the ledger at once."""
 _RETRY_AFTER_HALT_S: Final = 30
@@ -51,7 +51,7 @@ _RETRY_AFTER_MAX_S: Final = 30
 _RETRY_AFTER_UPGRADE_S: Final = 60
 _ADOPTION_POLL_S: Final = 0.1
 _NO_WAITERS: Final[DeadlineGroup] = {}
-_DECIDED_BEFORE: Final = frozenset({Outcome.DUPLICATE, Outcome.KEY_REUSED})
+_REPEATED_COMMAND_OUTCOMES: Final = frozenset({Outcome.DUPLICATE, Outcome.KEY_REUSED})
 
 
 @dataclass(slots=True)
@@ -59,7 +59,7 @@ class DecidedCommand:
     """The outcome of a command that has been processed."""
 
     decision: Decision
-    own: NumberedFact | None
+    result_fact: NumberedFact | None
     """The fact (the record of the resulting change) from which the response is built, if there is one."""
     replayed: bool
     """Whether the request is a retry that gets the decision of an earlier request."""
@@ -71,7 +71,7 @@ class QueuedCommand:
 
     partition: int
     offset: int
-    place: int
+    queue_position: int
     """The queue position: at most this many undecided commands are ahead."""
 
 
@@ -103,14 +103,14 @@ class CommandGateway:
         self._settings = settings
         self._meters = meters
         self._tracer = tracer
-        self.appends = AppendHealth(clock, log.identity.partitions)
+        self.append_health = AppendHealth(clock, log.identity.partitions)
         # Requests that appended a command, by command id plus fingerprint (the hash of the request body).
         self._waiters: dict[str, list[ReplyFuture]] = {}
         self._deadlines = Deadlines()
         # Requests that poll for the decision of an earlier command, by command id.
         self._watchers: dict[str, list[ReplyFuture]] = {}
         self._read_back_slots = asyncio.Semaphore(_CONCURRENT_READ_BACKS_MAX)
-        self.held = 0  # the number of requests that are waiting for a decision
+        self.waiting_requests = 0  # the number of requests that are waiting for a decision
         self.intake = Intake()
         self.progress = [PartitionProgress(partition) for partition in range(log.identity.partitions)]
         self._offsets_at_last_sweep = [0 for _ in self.progress]
@@ -166,9 +166,9 @@ class CommandGateway:
         began_s = self._clock.monotonic_s()
         key = envelope.id + envelope.fingerprint
         reply_future, deadline_group = None, _NO_WAITERS
-        if wait_s > 0 and self.held < self._settings.current.held_requests_max:
+        if wait_s > 0 and self.waiting_requests < self._settings.current.held_requests_max:
             reply_future = self._add_waiter(key)
-            deadline_group = self._deadlines.at(began_s, TICK_S if buggify("desk.give_up") else wait_s)
+            deadline_group = self._deadlines.group_for(began_s, TICK_S if buggify("desk.give_up") else wait_s)
             deadline_group[reply_future] = None
         progress.appending += 1
         try:
@@ -200,7 +200,7 @@ class CommandGateway:
         if reply is None:
             return await self._after_timeout(envelope, progress, offset)
         decision = reply.decision
-        if decision.outcome in _DECIDED_BEFORE:
+        if decision.outcome in _REPEATED_COMMAND_OUTCOMES:
             return await self._resolve_duplicate(envelope, decision, progress, offset)
         return DecidedCommand(decision, reply.own, decision.offset != offset)
 
@@ -285,7 +285,7 @@ class CommandGateway:
         The reply may go to another process. Then only the partition's position shows the decision."""
         if offset < self.progress[partition].next_offset:
             return
-        deadline_group = self._deadlines.at(self._clock.monotonic_s(), wait_s)
+        deadline_group = self._deadlines.group_for(self._clock.monotonic_s(), wait_s)
         deadline_group[reply_future] = None
         self._offset_waiters[partition].add(offset, reply_future)
         try:
@@ -299,25 +299,25 @@ class CommandGateway:
         return self._settings.current.wait_default_s
 
     @property
-    def waiting(self) -> bool:
+    def has_watchers(self) -> bool:
         """Whether any request is watching an earlier command, which another process may have appended."""
         return bool(self._watchers)
 
-    def advanced(self, partition: int, next_offset: int) -> None:
+    def record_progress(self, partition: int, next_offset: int) -> None:
         """Record that all commands of a partition before `next_offset` are decided."""
         progress = self.progress[partition]
         if progress.record_decided(next_offset):
-            self._offset_waiters[partition].passed(next_offset)
+            self._offset_waiters[partition].wake_below(next_offset)
             self._on_progress(progress)
 
     async def sweep(self) -> None:
         """Every 0.5 s: update metrics, and wake requests whose replies were lost so that they read the
         ledger."""
         while True:
-            await asyncio.sleep(SWEEP_S)
+            await asyncio.sleep(SWEEP_INTERVAL_S)
             now_s = self._clock.monotonic_s()
-            self._meters.gauge("held_requests", self.held)
-            self.appends.record_check(self._settings.current.log_problem())
+            self._meters.gauge("held_requests", self.waiting_requests)
+            self.append_health.record_check(self._settings.current.log_problem())
             for progress in self.progress:
                 progress.update_statistics(now_s, crowded=self.intake.waiting)
                 # Report the length and age of the partition's backlog.
@@ -334,7 +334,7 @@ class CommandGateway:
                 wake_waiter(reply_future)
 
     def _overload_problem(self, code: str, progress: PartitionProgress) -> Problem:
-        self._meters.turned_away(code)
+        self._meters.request_rejected(code)
         _log.debug("turned_away", reason=code, partition=progress.partition)
         wait_s = progress.estimated_wait_s(progress.end_offset)
         if wait_s is None:  # the decision rate is unknown, or too low for an estimate
@@ -345,11 +345,11 @@ class CommandGateway:
         """Return a future for the reply to a command. Call `_remove_waiter` afterwards."""
         reply_future: ReplyFuture = asyncio.Future()
         self._waiters.setdefault(key, []).append(reply_future)
-        self.held += 1
+        self.waiting_requests += 1
         return reply_future
 
     def _remove_waiter(self, key: str, reply_future: ReplyFuture) -> None:
-        self.held -= 1
+        self.waiting_requests -= 1
         waiters = self._waiters.get(key)
         if waiters is not None and reply_future in waiters:
             waiters.remove(reply_future)
@@ -359,7 +359,7 @@ class CommandGateway:
     def _record_append(
         self, envelope: Envelope, progress: PartitionProgress, offset: int, trace: str, began_s: float
     ) -> None:
-        if self.appends.record_success(progress.partition):
+        if self.append_health.record_success(progress.partition):
             _log.info("appends_succeed_again", partition=progress.partition)
         progress.record_append(offset, envelope.event if type(envelope.body) is Register else "")
         ended_s = self._clock.monotonic_s()
@@ -393,7 +393,7 @@ class CommandGateway:
         """Count the failure. Only a partition's first one is logged, because thousands may fail each
         second."""
         self._meters.append_failed(reason)
-        if self.appends.record_failure(partition, str(error)):
+        if self.append_health.record_failure(partition, str(error)):
             _log.warning("appends_fail", partition=partition, reason=reason, error=str(error))
 
     def _receive(self, replies: Sequence[Reply]) -> None:
@@ -416,7 +416,7 @@ class CommandGateway:
                     wake_waiter(reply_future, reply)
         for partition, decision in last_decisions.items():
             self.progress[partition].record_rules_version(decision.rules_version)
-            self.advanced(partition, decision.offset + 1)
+            self.record_progress(partition, decision.offset + 1)
 
     async def _resolve_duplicate(
         self, envelope: Envelope, decision: Decision, progress: PartitionProgress, offset: int
@@ -498,29 +498,29 @@ class Deadlines:
     """
 
     def __init__(self) -> None:
-        self._due: dict[int, DeadlineGroup] = {}
+        self._groups_by_tick: dict[int, DeadlineGroup] = {}
 
-    def at(self, now_s: float, wait_s: float) -> DeadlineGroup:
+    def group_for(self, now_s: float, wait_s: float) -> DeadlineGroup:
         """Return the group of requests whose deadline is `wait_s` from now.
 
         The caller adds its future to the group, and removes it after waiting.
         """
         tick = int((now_s + wait_s) / TICK_S) + 1
-        group = self._due.get(tick)
+        group = self._groups_by_tick.get(tick)
         if group is None:
-            group = self._due[tick] = {}
+            group = self._groups_by_tick[tick] = {}
             asyncio.get_running_loop().call_later(tick * TICK_S - now_s, self._expire, tick)
         return group
 
     def wake_passed(self, next_offsets: Sequence[int]) -> None:
         """Wake the requests whose replies were lost: their commands precede their partition's next offset."""
-        for group in self._due.values():
+        for group in self._groups_by_tick.values():
             for reply_future, position in group.items():
                 if position is not None and position[1] < next_offsets[position[0]]:
                     wake_waiter(reply_future)
 
     def _expire(self, tick: int) -> None:
-        for reply_future in self._due.pop(tick):
+        for reply_future in self._groups_by_tick.pop(tick):
             wake_waiter(reply_future)
 
 
@@ -534,15 +534,15 @@ class OffsetWaiters:
     def __init__(self) -> None:
         self._heap: list[tuple[int, int, ReplyFuture]] = []
         # A serial number breaks ties in the heap, because futures cannot be compared.
-        self._number = 0
-        self._passed_before = 0
+        self._serial_number = 0
+        self._offset_at_last_sweep = 0
 
     def add(self, offset: int, reply_future: ReplyFuture) -> None:
         """Wake this request when `offset` is passed, unless something else does first."""
-        self._number += 1
-        heappush(self._heap, (offset, self._number, reply_future))
+        self._serial_number += 1
+        heappush(self._heap, (offset, self._serial_number, reply_future))
 
-    def passed(self, next_offset: int) -> None:
+    def wake_below(self, next_offset: int) -> None:
         """Wake the requests that wait for an offset below `next_offset`."""
         while self._heap and self._heap[0][0] < next_offset:
             wake_waiter(heappop(self._heap)[2])
@@ -551,7 +551,7 @@ class OffsetWaiters:
         """Wake the requests whose offset was already passed at the last sweep, and remove the finished
         ones."""
         if self._heap:
-            self.passed(self._passed_before)
+            self.wake_below(self._offset_at_last_sweep)
             self._heap = [waiter for waiter in self._heap if not waiter[2].done()]
             heapify(self._heap)
-        self._passed_before = next_offset
+        self._offset_at_last_sweep = next_offset

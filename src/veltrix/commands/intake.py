@@ -14,11 +14,11 @@ from enum import IntEnum, auto
 from typing import Final
 
 _STARTS_PER_STEP: Final = 50  # starting this many registrations takes about 15 ms
-_STARTS_BESIDE_OTHERS: Final = 5
+_REDUCED_STARTS_PER_STEP: Final = 5
 """Replaces `_STARTS_PER_STEP` while requests other than registrations are running."""
 _READS_PER_START: Final = 2
 """How many registration requests are parsed for each registration that starts."""
-_OTHERS_PER_STEP: Final = 8  # a buyer's own page takes about 1 ms
+_OTHER_REQUESTS_PER_STEP: Final = 8  # a buyer's own page takes about 1 ms
 _BYPASSES_PER_STEP: Final = 10
 _STEPS_YIELDED_MAX: Final = 12
 """How many consecutive steps a queue may skip in favour of queues with a higher priority.
@@ -63,19 +63,19 @@ class _Queue:
     def __init__(self, per_step: Callable[[], int], yields_to: Sequence[_Queue] = ()) -> None:
         self.arrived = 0
         self.departed = 0
-        self.waiting_for: Counter[str] = Counter()
+        self.waiting_by_group: Counter[str] = Counter()
         self._per_step = per_step
         self._yields_to = yields_to
         self._steps_yielded = 0
-        self._stepping = False
+        self._is_step_scheduled = False
         self._released_in_step = 0
         self._bypassed_in_step = 0
-        self._turns: deque[asyncio.Future[None]] = deque()
+        self._waiters: deque[asyncio.Future[None]] = deque()
 
     async def wait(self, group_key: str, queue_entry: QueueEntry | None = None) -> None:
-        waiting_by_group = self.waiting_for
-        if not self._stepping:
-            self._stepping = True
+        waiting_by_group = self.waiting_by_group
+        if not self._is_step_scheduled:
+            self._is_step_scheduled = True
             asyncio.get_running_loop().call_soon(self._next_step)
         if (
             waiting_by_group
@@ -92,7 +92,7 @@ class _Queue:
             self.departed += 1
             return
         waiter = asyncio.get_running_loop().create_future()
-        self._turns.append(waiter)
+        self._waiters.append(waiter)
         waiting_by_group[group_key] += 1
         try:
             await waiter
@@ -103,14 +103,16 @@ class _Queue:
                 del waiting_by_group[group_key]
 
     def _next_step(self) -> None:
-        waiters, self._bypassed_in_step = self._turns, 0
-        if self._steps_yielded < _STEPS_YIELDED_MAX and any(queue.waiting_for for queue in self._yields_to):
+        waiters, self._bypassed_in_step = self._waiters, 0
+        if self._steps_yielded < _STEPS_YIELDED_MAX and any(
+            queue.waiting_by_group for queue in self._yields_to
+        ):
             self._steps_yielded += 1
             self._released_in_step = 0
         else:
             self._steps_yielded = 0
             self._released_in_step = min(self._per_step(), len(waiters))
-        self._stepping = bool(waiters)
+        self._is_step_scheduled = bool(waiters)
         if waiters:
             asyncio.get_running_loop().call_soon(self._next_step)
         for _ in range(self._released_in_step):
@@ -132,14 +134,15 @@ class Intake:
 
     def __init__(self) -> None:
         self.other_requests = 0
-        self._unread = _Queue(lambda: _READS_PER_START * self._starts_per_step())
-        results, others = _Queue(lambda: _OTHERS_PER_STEP), _Queue(lambda: _OTHERS_PER_STEP)
-        self._unstarted = _Queue(self._starts_per_step, yields_to=[results])
+        self._parse_queue = _Queue(lambda: _READS_PER_START * self._starts_per_step())
+        results, others = _Queue(lambda: _OTHER_REQUESTS_PER_STEP), _Queue(lambda: _OTHER_REQUESTS_PER_STEP)
+        self._start_queue = _Queue(self._starts_per_step, yields_to=[results])
         self._queues = {
             Stage.ARRIVAL: _Queue(
-                lambda: _OTHERS_PER_STEP, yields_to=[results, self._unstarted, self._unread, others]
+                lambda: _OTHER_REQUESTS_PER_STEP,
+                yields_to=[results, self._start_queue, self._parse_queue, others],
             ),
-            Stage.ORDER: self._unread,
+            Stage.ORDER: self._parse_queue,
             Stage.RESULT: results,
             Stage.OTHER: others,
         }
@@ -147,11 +150,11 @@ class Intake:
     @property
     def waiting(self) -> bool:
         """Whether any registration is waiting to start."""
-        return bool(self._unstarted.waiting_for or self._unread.waiting_for)
+        return bool(self._start_queue.waiting_by_group or self._parse_queue.waiting_by_group)
 
     def ahead(self, queue_entry: QueueEntry) -> int:
         """How many registrations arrived before this one and have not started."""
-        return max(0, queue_entry.number - self._unstarted.departed)
+        return max(0, queue_entry.number - self._start_queue.departed)
 
     def wait_to_be_read(self, stage: Stage, route: str, event: str) -> Awaitable[None]:
         """Wait until a request may be parsed.
@@ -162,10 +165,10 @@ class Intake:
 
     def wait_for_turn(self, event: str, queue_entry: QueueEntry | None = None) -> Awaitable[None]:
         """Wait until this registration may start, and set `queue_entry.number`."""
-        return self._unstarted.wait(event, queue_entry)
+        return self._start_queue.wait(event, queue_entry)
 
     def _starts_per_step(self) -> int:
-        return _STARTS_BESIDE_OTHERS if self.other_requests else _STARTS_PER_STEP
+        return _REDUCED_STARTS_PER_STEP if self.other_requests else _STARTS_PER_STEP
 
 
 class DemandEstimator:

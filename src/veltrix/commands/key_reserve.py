@@ -26,8 +26,8 @@ class KeyReserve:
 
     def __init__(self, vault: Vault, block: int, low: int) -> None:
         self._vault = vault
-        self._block = block
-        self._low = low
+        self._block_size = block
+        self._low_watermark = low
         self._keys: deque[tuple[str, bytes]] = deque()
         self._filled = asyncio.Event()
         self._refilling: asyncio.Task[None] | None = None
@@ -42,7 +42,7 @@ class KeyReserve:
 
     async def start(self) -> None:
         """Fetch the first block, then keep refilling in the background."""
-        self._keys.extend(await self._vault.reserve(self._block))
+        self._keys.extend(await self._vault.reserve(self._block_size))
         self._refill()
 
     async def stop(self) -> None:
@@ -60,7 +60,7 @@ class KeyReserve:
 
     def take_now(self) -> tuple[str, bytes] | None:
         """Take an (id, key) pair, or return None if the reserve is empty."""
-        if len(self._keys) <= self._low:
+        if len(self._keys) <= self._low_watermark:
             self._refill()
         return self._keys.popleft() if self._keys else None
 
@@ -82,11 +82,11 @@ class KeyReserve:
 
     async def _fill(self) -> None:
         # Logs repeated failures, and computes the backoff delay.
-        failure_log = _log.trouble("keys_not_reserved", _RETRY_MIN_S, _RETRY_MAX_S)
-        while len(self._keys) <= self._low:
+        failure_log = _log.backoff("keys_not_reserved", _RETRY_MIN_S, _RETRY_MAX_S)
+        while len(self._keys) <= self._low_watermark:
             try:
                 # Simulation tests sometimes use a tiny block, so that the reserve runs empty.
-                block = 3 if buggify("reserve.tiny_block") else self._block
+                block = 3 if buggify("reserve.tiny_block") else self._block_size
                 self._keys.extend(await self._vault.reserve(block))
             except PortError as error:
                 await asyncio.sleep(failure_log.record_failure(error, left=len(self._keys)))

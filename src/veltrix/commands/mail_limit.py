@@ -59,9 +59,9 @@ from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 _GLOBAL_OWNER: Final = "-"  # no organizer has this name
-_ATTEMPTS: Final = 10
+_MAX_UPDATE_ATTEMPTS: Final = 10
 """How often to try updating a mailbox's count when concurrent writes conflict."""
-_WITH_RECEIPT: Final = (
+_COMMANDS_WITH_RECEIPT: Final = (
     AddTicket,
     Cancel,
     ChangeAnswers,
@@ -127,7 +127,7 @@ class _FirstTicketMail(NamedTuple):
     """The time of a mailbox's first ticket mail in this process, and its request if not yet stored."""
 
     at_ms: int
-    unstored: MailRequest | None
+    unstored_request: MailRequest | None
 
 
 class CombinedMailer(Protocol):
@@ -143,7 +143,7 @@ class MailLimit:
         self._mailer = mailer
         self._records = RecordStore(ports.documents, signer, ports.entropy, "mail-count", list[MailRequest])
         self._withheld = WithheldMailStore(ports.documents, signer, ports.entropy)
-        self._seen: OrderedDict[str, _FirstTicketMail] = OrderedDict()
+        self._first_ticket_mails: OrderedDict[str, _FirstTicketMail] = OrderedDict()
 
     async def admit(self, allowance: Allowance, email: str, request_id: str, mails: int = 1) -> bool:
         """Count mails that are sent without a command, and return whether they may be sent."""
@@ -151,15 +151,16 @@ class MailLimit:
         return not self._settings.current.limit_per_recipient or await self._admit(email, request)
 
     async def check_registration(
-        self, envelope: Envelope, emails: Iterable[str], first: Envelope | None = None
+        self, envelope: Envelope, emails: Iterable[str], first_envelope: Envelope | None = None
     ) -> None:
         """Count the mails to a registration's contact and guests, and mark those over the limit.
 
-        A booking of several events in a series counts once; `first` is the command for its first event.
+        A booking of several events in a series counts once; `first_envelope` is the command for its first
+        event.
         """
         if self._applies_to(envelope):
-            first = first or envelope
-            request = self._request(Allowance.TICKETS, first, first.event)
+            first_envelope = first_envelope or envelope
+            request = self._request(Allowance.TICKETS, first_envelope, first_envelope.event)
             if mailboxes := await self._mailboxes_over_limit(envelope.organizer, emails, request):
                 await self._mark_as_combined(envelope, mailboxes)
 
@@ -202,7 +203,7 @@ class MailLimit:
             if mailboxes := await self._mailboxes_over_limit(envelope.organizer, emails, request):
                 await self._mark_as_combined(envelope, mailboxes)
         cancels_paid_order = isinstance(command, Cancel) and statement_of(event, registration).payments
-        if isinstance(command, _WITH_RECEIPT) and not cancels_paid_order:
+        if isinstance(command, _COMMANDS_WITH_RECEIPT) and not cancels_paid_order:
             await self._count_receipts(envelope, registration)
 
     def _applies_to(self, envelope: Envelope) -> bool:
@@ -308,26 +309,26 @@ class MailLimit:
 
         The first request stays in memory until a second arrives, so that a rush needs no reads or writes.
         """
-        first_mail = self._seen.get(mailbox)
+        first_mail = self._first_ticket_mails.get(mailbox)
         if first_mail is not None and first_mail.at_ms > request.at_ms - limits.MAIL_LIMIT_WINDOW_MS:
-            if first_mail.unstored is None:
+            if first_mail.unstored_request is None:
                 return False
-            if request.is_repeated_in([first_mail.unstored]):
+            if request.is_repeated_in([first_mail.unstored_request]):
                 return True
-            self._seen[mailbox] = _FirstTicketMail(first_mail.at_ms, None)
-            if await self._still_counts(first_mail.unstored, request.at_ms):
-                await self._count(mailbox, first_mail.unstored)
+            self._first_ticket_mails[mailbox] = _FirstTicketMail(first_mail.at_ms, None)
+            if await self._still_counts(first_mail.unstored_request, request.at_ms):
+                await self._count(mailbox, first_mail.unstored_request)
                 return False
-        self._seen[mailbox] = _FirstTicketMail(request.at_ms, request)
-        if len(self._seen) > limits.MAILBOXES_REMEMBERED_MAX:
-            self._seen.popitem(last=False)
+        self._first_ticket_mails[mailbox] = _FirstTicketMail(request.at_ms, request)
+        if len(self._first_ticket_mails) > limits.MAILBOXES_REMEMBERED_MAX:
+            self._first_ticket_mails.popitem(last=False)
         return True
 
     async def _count(self, mailbox: str, request: MailRequest) -> bool:
         """Add the request to the mailbox's stored count if the quota allows it, and return whether it is
         counted.
         """
-        for _ in range(_ATTEMPTS):
+        for _ in range(_MAX_UPDATE_ATTEMPTS):
             record, now_ms = await self._records.get(_GLOBAL_OWNER, mailbox), self._ports.clock.now_ms()
             since_ms = now_ms - limits.MAIL_LIMIT_WINDOW_MS
             counted = [other for other in (record.value if record else ()) if other.at_ms > since_ms]

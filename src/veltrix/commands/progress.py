@@ -18,7 +18,7 @@ from veltrix.domain import limits
 from veltrix.observability.lag import Lag
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
-from veltrix.ports.ledger import Head
+from veltrix.ports.ledger import PartitionHead
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
@@ -30,9 +30,9 @@ _BLEND_S: Final = 2.0
 _RAMP_UP_MIN_S: Final = 0.5
 _PEAK_SAMPLES: Final = 3
 """The best rate is measured over this many consecutive samples."""
-_RUSH_MIN: Final = 500
+_RAMP_UP_DECISIONS: Final = 500
 """After this many decisions, the ramp-up is over and the rate counts as steady."""
-_RUSH_MIN_S: Final = 1.0
+_STEADY_MIN_S: Final = 1.0
 """A rush must be steady for this long before its rate is used to estimate the next rush."""
 
 
@@ -50,10 +50,10 @@ class PartitionProgress:
         "_busy_since",
         "_by_event",
         "_lag",
+        "_last_advance_offset",
+        "_last_advance_s",
         "_last_ramp_up_s",
         "_last_rush_per_s",
-        "_moved_offset",
-        "_moved_s",
         "_ramp_up_left_s",
         "_samples",
         "_steady_since",
@@ -64,7 +64,7 @@ class PartitionProgress:
         "partition",
         "rate_per_s",
         "rules_version",
-        "stands_s",
+        "stalled_s",
     )
 
     def __init__(self, partition: int) -> None:
@@ -75,10 +75,10 @@ class PartitionProgress:
         self.rules_version = 0  # the newest version of the business rules known to be in use
         self.rate_per_s = 0.0
         self.oldest_s = 0.0  # the age of the oldest undecided command
-        self.stands_s = 0.0  # how long commands have waited without any decision
+        self.stalled_s = 0.0  # how long commands have waited without any decision
         # The time and offset at which the partition last advanced or was idle.
-        self._moved_s: float | None = None
-        self._moved_offset = 0
+        self._last_advance_s: float | None = None
+        self._last_advance_offset = 0
         self._lag = Lag()
         self._last_rush_per_s = 0.0
         # When the current rush began, and when its ramp-up ended.
@@ -143,15 +143,19 @@ class PartitionProgress:
     @property
     def stuck(self) -> bool:
         """Whether commands wait and none was decided for so long that something must be wrong."""
-        return self.stands_s >= limits.STANDSTILL_S
+        return self.stalled_s >= limits.STANDSTILL_S
 
     def update_statistics(self, now_s: float, *, crowded: bool = False) -> None:
         """Update the decision rate, the oldest command's age and the stall time, and drop decided commands.
         Call it periodically. `crowded`: more registrations are waiting in the intake."""
-        self.oldest_s = self._lag.seen(now_s, self.next_offset, self.end_offset)
-        if self._moved_s is None or self._moved_offset != self.next_offset or self.undecided <= 0:
-            self._moved_s, self._moved_offset = now_s, self.next_offset
-        self.stands_s = now_s - self._moved_s
+        self.oldest_s = self._lag.add_sample(now_s, self.next_offset, self.end_offset)
+        if (
+            self._last_advance_s is None
+            or self._last_advance_offset != self.next_offset
+            or self.undecided <= 0
+        ):
+            self._last_advance_s, self._last_advance_offset = now_s, self.next_offset
+        self.stalled_s = now_s - self._last_advance_s
         for event in [event for event in self._by_event if not self.undecided_of(event)]:
             del self._by_event[event]
         self._update_rate(now_s, busy=self.undecided > 0 or crowded, crowded=crowded)
@@ -167,7 +171,7 @@ class PartitionProgress:
             if (
                 steady_since is not None
                 and self._busy_since is not None
-                and now_s - steady_since.at_s >= _RUSH_MIN_S
+                and now_s - steady_since.at_s >= _STEADY_MIN_S
             ):
                 self._last_ramp_up_s = max(steady_since.at_s - self._busy_since.at_s, _RAMP_UP_MIN_S)
                 self._last_rush_per_s = (self.next_offset - steady_since.offset) / (now_s - steady_since.at_s)
@@ -178,7 +182,7 @@ class PartitionProgress:
             return
         if self._busy_since is None:
             self._busy_since = _Sample(now_s, self.next_offset)
-        if steady_since is None and self.next_offset - self._busy_since.offset >= _RUSH_MIN:
+        if steady_since is None and self.next_offset - self._busy_since.offset >= _RAMP_UP_DECISIONS:
             steady_since = self._steady_since = _Sample(now_s, self.next_offset)
             if self._last_rush_per_s:
                 self._samples.clear()
@@ -234,10 +238,10 @@ class PartitionProgress:
 
 _log = get_logger("registration")
 
-_STEP_S: Final = 1.0
+_POLL_INTERVAL_S: Final = 1.0
 _IDLE_POLL_S: Final = 5.0
 _BACKOFF_MAX_S: Final = 5.0
-_PER_STEP_MAX: Final = 64
+_PARTITIONS_PER_POLL_MAX: Final = 64
 
 
 class _PollState:
@@ -259,12 +263,12 @@ class OffsetPoller:
         clock: Clock,
         progress: list[PartitionProgress],
         waiting: Callable[[], bool],
-        on_head: Callable[[Head], None],
+        on_head: Callable[[PartitionHead], None],
     ) -> None:
         self._queries = queries
         self._clock = clock
         self._progress = progress
-        self._waiting = waiting
+        self._has_waiters = waiting
         self._on_head = on_head
         self._poll_states: list[_PollState] = []
 
@@ -272,21 +276,24 @@ class OffsetPoller:
         """Poll until cancelled, with backoff while the ledger is unavailable."""
         now_s = self._clock.monotonic_s()
         self._poll_states = [_PollState(now_s) for _ in self._progress]
-        failure_log, pause_s = _log.trouble("heads_not_read", 2 * _STEP_S, _BACKOFF_MAX_S), _STEP_S
+        failure_log, pause_s = (
+            _log.backoff("heads_not_read", 2 * _POLL_INTERVAL_S, _BACKOFF_MAX_S),
+            _POLL_INTERVAL_S,
+        )
         while True:
             await asyncio.sleep(pause_s)
             try:
                 for partition in self._due(self._clock.monotonic_s()):
                     await self._poll(partition)
                 failure_log.record_success()
-                pause_s = _STEP_S
+                pause_s = _POLL_INTERVAL_S
             except PortError as error:
                 pause_s = failure_log.record_failure(error)
 
     def _due(self, now_s: float) -> list[int]:
         """Return up to 64 partitions that are due for a poll, least recently polled first."""
         due: list[tuple[float, int]] = []
-        waiting = self._waiting()
+        waiting = self._has_waiters()
         for partition, (poll_state, progress) in enumerate(
             zip(self._poll_states, self._progress, strict=True)
         ):
@@ -296,7 +303,7 @@ class OffsetPoller:
                 is_stalled and (progress.undecided > 0 or waiting)
             ) or now_s - poll_state.polled_s >= _IDLE_POLL_S:
                 due.append((poll_state.polled_s, partition))
-        return [partition for _, partition in sorted(due)[:_PER_STEP_MAX]]
+        return [partition for _, partition in sorted(due)[:_PARTITIONS_PER_POLL_MAX]]
 
     async def _poll(self, partition: int) -> None:
         self._poll_states[partition].polled_s = self._clock.monotonic_s()

@@ -37,7 +37,7 @@ class Settings:
     invitations_per_day: int = limits.INVITATIONS_PER_DAY
     processes: int = 1
     """The number of registration processes on this machine."""
-    line_shown_after_s: float = 1.0
+    queue_shown_after_s: float = 1.0
     """After this wait, the registration page shows the queue position."""
     wait_default_s: float = limits.WAIT_DEFAULT_S
     held_requests_max: int = limits.HELD_REQUESTS_MAX
@@ -46,7 +46,7 @@ class Settings:
     """How many undecided commands a partition of the log may have before requests are rejected."""
     rate_per_address_per_s: float = limits.RATE_PER_ADDRESS_PER_S
     rate_burst_per_address: float = limits.RATE_BURST_PER_ADDRESS
-    rate_times: BucketStore | None = None
+    rate_buckets: BucketStore | None = None
     """The store of rate limit buckets, if several processes share one."""
     stream_clients_max: int = limits.STREAM_CLIENTS_MAX
     stream_heartbeat_s: float = limits.STREAM_HEARTBEAT_S
@@ -55,7 +55,7 @@ class Settings:
     answer_files_max_bytes: int = limits.ANSWER_FILES_DEFAULT_BYTES
     import_max_rows: int = limits.IMPORT_MAX_ROWS
     import_in_flight: int = limits.IMPORT_IN_FLIGHT
-    imports_at_once: int = 4
+    concurrent_imports_max: int = 4
     key_block: int = limits.KEY_BLOCK
     """How many encryption keys for personal data are reserved at a time."""
     keys_reserved_low: int = limits.KEYS_RESERVED_LOW

@@ -18,7 +18,7 @@ import msgspec
 
 from veltrix.commands.announcer import Announcer
 from veltrix.commands.decision_responses import DecisionResponses
-from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent
+from veltrix.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE, CachedEvent
 from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
 from veltrix.commands.intake import QueueEntry
 from veltrix.commands.key_reserve import KeyReserve
@@ -31,7 +31,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.rules.admission import allowance_in
+from veltrix.domain.rules.admission import parse_mailbox_allowance
 from veltrix.ports.system import Clock, Entropy
 from veltrix.schemas.registration_responses import Place, Undecided, decision_ref
 from veltrix.web.headers import REPLAYED, generate_key, is_strong_key, parse_prefer
@@ -54,7 +54,7 @@ class RequestIdentity:
     """The id of the API key, the registrant's link, or "public" for an anonymous request."""
     key: str
     """The Idempotency-Key."""
-    generated_key: bool
+    is_key_generated: bool
     """Whether the server generated `key` because the client sent none."""
     actor: Actor
 
@@ -103,7 +103,7 @@ class CommandSubmitter:
         self._links = links
         self._clock = clock
 
-    def request(self, request: HttpRequest, route: str, link: str | None = None) -> RequestIdentity:
+    def request_identity(self, request: HttpRequest, route: str, link: str | None = None) -> RequestIdentity:
         """Return the request's identity, generating an Idempotency-Key if the client sent none."""
         key, is_generated = request.idempotency_key(), False
         if key is None:
@@ -114,7 +114,7 @@ class CommandSubmitter:
         # Anybody who guesses an anonymous request's key could replay its response.
         if not is_generated and not is_strong_key(key):
             raise Problem("weak_key")
-        return RequestIdentity(route, link or PUBLIC, key, is_generated, Actor.REGISTRANT)
+        return RequestIdentity(route, link or PUBLIC_CREDENTIAL, key, is_generated, Actor.REGISTRANT)
 
     def envelope(
         self,
@@ -141,7 +141,7 @@ class CommandSubmitter:
 
     def command_id(self, identity: RequestIdentity, cached_event: CachedEvent) -> str:
         """The id of a command about an existing event."""
-        if identity.credential == PUBLIC and identity.route == REGISTER:
+        if identity.credential == PUBLIC_CREDENTIAL and identity.route == REGISTER_ROUTE:
             return cached_event.public_ids.of(identity.key)
         return command_id(
             (
@@ -159,7 +159,7 @@ class CommandSubmitter:
         """Append the command of an HTML form, retrying until it is decided or the retry budget is used up."""
         gateway = self.gateway
         attempt = partial(gateway.append_and_wait, envelope, partition, gateway.wait_default_s, request.trace)
-        return await request.patience.retry(attempt, lambda outcome: isinstance(outcome, QueuedCommand))
+        return await request.retry_policy.retry(attempt, lambda outcome: isinstance(outcome, QueuedCommand))
 
     async def submit(
         self,
@@ -177,7 +177,7 @@ class CommandSubmitter:
         """
         preferred = parse_prefer(request.headers.get(b"prefer"))
         wait_s = self.gateway.wait_default_s if preferred.wait_s is None else preferred.wait_s
-        generated_key = identity.key if identity.generated_key else None
+        generated_key = identity.key if identity.is_key_generated else None
         try:
             outcome = await self.gateway.append_and_wait(
                 envelope, partition, wait_s, request.trace, queue_entry
@@ -191,14 +191,16 @@ class CommandSubmitter:
                 problem.headers.append((b"location", location.encode()))
             raise
         if isinstance(outcome, QueuedCommand):
-            response = self.undecided(outcome, envelope.id, envelope.fingerprint, generated_key, location)
+            response = self.undecided_response(
+                outcome, envelope.id, envelope.fingerprint, generated_key, location
+            )
         else:
-            response = await self.decided(request, outcome, generated_key)
+            response = await self.decided_response(request, outcome, generated_key)
         if preferred.applied:
             response.headers.append((b"preference-applied", preferred.applied))
         return response
 
-    def undecided(
+    def undecided_response(
         self,
         queued: QueuedCommand,
         command: str,
@@ -211,7 +213,7 @@ class CommandSubmitter:
         path = location or self._links.decision_path(command, queued.partition, queued.offset, fingerprint)
         body = Undecided(
             "undecided",
-            queued.place,
+            queued.queue_position,
             Place(queued.partition, queued.offset),
             path,
             self.gateway.progress[queued.partition].estimated_wait_s(queued.offset),
@@ -220,19 +222,19 @@ class CommandSubmitter:
             body.idempotency_key = generated_key
         return json_response(body, 202, [(b"location", path.encode()), (b"retry-after", b"1")])
 
-    async def decided(
+    async def decided_response(
         self, request: HttpRequest, decided_command: DecidedCommand, generated_key: str | None = None
     ) -> JsonResponse[Any]:
         """Build the response to a decision, which is the same on every retry. A refusal raises `Problem`."""
         decision = decided_command.decision
         if decision.outcome is not Outcome.ACCEPTED:
-            raise self.refused(request, decided_command, generated_key)
+            raise self.refusal_problem(request, decided_command, generated_key)
         response = await self._responses.build(decided_command, generated_key, request.key)
         if decided_command.replayed:
             response.headers.append(REPLAYED)
         return response
 
-    def refused(
+    def refusal_problem(
         self, request: HttpRequest, decided_command: DecidedCommand, generated_key: str | None = None
     ) -> Problem:
         """Build the error response for a refused command."""
@@ -249,7 +251,9 @@ class CommandSubmitter:
             # 412 applies only if the client sent a precondition.
             status = 409
         # This refusal's message states how many unpaid tickets one mailbox may have.
-        params = {"most": allowance_in(decision.detail)} if refusal is Refusal.MAILBOX_UNPAID else None
+        params = (
+            {"most": parse_mailbox_allowance(decision.detail)} if refusal is Refusal.MAILBOX_UNPAID else None
+        )
         return Problem(refusal.value, params=params, status=status, headers=headers, members=members)
 
 

@@ -20,7 +20,7 @@ from veltrix.ports.paging import registration_pages, rows_of
 from veltrix.ports.queries import Filter, Queries
 
 _WAITLISTS_MAX: Final = 100
-_PAGE: Final = 5_000
+_PAGE_SIZE: Final = 5_000
 
 
 class _CachedWaitlist:
@@ -37,9 +37,9 @@ class _CachedWaitlist:
         "addons",
         "addons_by_registration",
         "arrivals",
-        "changes",
+        "buffered_updates",
+        "load_finished",
         "partition",
-        "settled",
         "versions",
     )
 
@@ -49,8 +49,8 @@ class _CachedWaitlist:
         self.addons: dict[str, list[tuple[int, int]]] = {}
         self.addons_by_registration: dict[str, list[Ticket]] = {}
         self.versions: dict[int, int] = {}
-        self.changes: list[Registration] | None = []
-        self.settled = asyncio.Event()
+        self.buffered_updates: list[Registration] | None = []
+        self.load_finished = asyncio.Event()
 
     def put(self, registration: Registration) -> None:
         """Update the lists from a registration. Idempotent."""
@@ -93,8 +93,8 @@ class WaitlistPositions:
         if registration is None:
             return
         waitlist = self.by_event.get(registration.event)
-        if waitlist is not None and waitlist.changes is not None:
-            waitlist.changes.append(registration)
+        if waitlist is not None and waitlist.buffered_updates is not None:
+            waitlist.buffered_updates.append(registration)
         elif waitlist is not None:
             waitlist.put(registration)
 
@@ -129,9 +129,9 @@ class WaitlistPositions:
         waitlist = self.by_event.get(event)
         if waitlist is None:
             return await self._read(event, partition)
-        if waitlist.changes is not None:
-            await waitlist.settled.wait()
-        return waitlist if waitlist.changes is None else None
+        if waitlist.buffered_updates is not None:
+            await waitlist.load_finished.wait()
+        return waitlist if waitlist.buffered_updates is None else None
 
     async def _read(self, event: str, partition: int) -> _CachedWaitlist:
         waitlist = self.by_event[event] = _CachedWaitlist(partition)
@@ -142,15 +142,15 @@ class WaitlistPositions:
                 Filter(event, statuses=frozenset({RegistrationStatus.WAITLISTED})),
                 Filter(event, waiting_addons=True),
             ):
-                async for registration in rows_of(registration_pages(self._queries, selection, _PAGE)):
+                async for registration in rows_of(registration_pages(self._queries, selection, _PAGE_SIZE)):
                     waitlist.put(registration)
-            changes, waitlist.changes = waitlist.changes, None
+            changes, waitlist.buffered_updates = waitlist.buffered_updates, None
             for registration in changes or ():
                 waitlist.put(registration)
         finally:
-            if waitlist.changes is not None and self.by_event.get(event) is waitlist:
+            if waitlist.buffered_updates is not None and self.by_event.get(event) is waitlist:
                 del self.by_event[event]
-            waitlist.settled.set()
+            waitlist.load_finished.set()
         return waitlist
 
 

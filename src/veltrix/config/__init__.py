@@ -5,7 +5,7 @@ See docs/operators/configuration.md.
 """
 
 from veltrix.config.kinds import Secret
-from veltrix.config.loading import Loaded, load, state_directory
+from veltrix.config.loading import LoadedConfig, load, state_directory
 from veltrix.config.model import (
     Config,
     Data,
@@ -32,7 +32,7 @@ __all__ = [
     "Http",
     "Imports",
     "Kafka",
-    "Loaded",
+    "LoadedConfig",
     "Log",
     "Logging",
     "Notification",

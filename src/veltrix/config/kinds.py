@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 from veltrix.config import units
 from veltrix.formatting.email_addresses import InvalidAddress, ascii_domain, mailable_email
 
-type_names = {bool: "a boolean", int: "a whole number", float: "a number", str: "text", list: "a list"}
+TYPE_NAMES = {bool: "a boolean", int: "a whole number", float: "a number", str: "text", list: "a list"}
 
 
 class InvalidSetting(Exception):
@@ -71,11 +71,11 @@ class Kind(Protocol):
 
 def wrong_type_error(value: Any, expected: str, example: str) -> InvalidSetting:
     """The error for a value of the wrong type."""
-    actual = type_names.get(type(value), f"a TOML {type(value).__name__}")
+    actual = TYPE_NAMES.get(type(value), f"a TOML {type(value).__name__}")
     return InvalidSetting(f"is {actual}, not {expected}", f"write {example}")
 
 
-class Plain:
+class StringKind:
     """Base of types that TOML writes as text."""
 
     def from_text(self, text: str) -> Any:
@@ -86,7 +86,7 @@ class Plain:
 
 
 @dataclass(frozen=True)
-class Text(Plain):
+class Text(StringKind):
     """Free text on one line."""
 
     max_chars: int = 300
@@ -106,7 +106,7 @@ class Text(Plain):
 
 
 @dataclass(frozen=True)
-class SecretText(Plain):
+class SecretText(StringKind):
     """Text that is never shown."""
 
     description: str = "secret"
@@ -123,41 +123,47 @@ class SecretText(Plain):
 class Integer:
     """A whole number in an inclusive range."""
 
-    least: int
-    most: int
+    minimum: int
+    maximum: int
 
     @property
     def description(self) -> str:
-        return f"{self.least:,} to {self.most:,}"
+        return f"{self.minimum:,} to {self.maximum:,}"
 
     def parse(self, value: Any, base: Path) -> int:
         if isinstance(value, bool) or not isinstance(value, int):
-            raise wrong_type_error(value, "a whole number", f"a number from {self.least:,} to {self.most:,}")
-        if not self.least <= value <= self.most:
-            side = "small" if value < self.least else "large"
-            raise InvalidSetting(f"is too {side}", f"choose a number from {self.least:,} to {self.most:,}")
+            raise wrong_type_error(
+                value, "a whole number", f"a number from {self.minimum:,} to {self.maximum:,}"
+            )
+        if not self.minimum <= value <= self.maximum:
+            side = "small" if value < self.minimum else "large"
+            raise InvalidSetting(
+                f"is too {side}", f"choose a number from {self.minimum:,} to {self.maximum:,}"
+            )
         return value
 
     def from_text(self, text: str) -> Any:
         """Parse digits with optional underscores, as in TOML."""
         if re.fullmatch(r"[+-]?\d{1,18}(_?\d{1,18})*", text.strip(), re.ASCII) and len(text) <= 30:
             return int(text)
-        raise InvalidSetting("is not a whole number", f"choose a number from {self.least:,} to {self.most:,}")
+        raise InvalidSetting(
+            "is not a whole number", f"choose a number from {self.minimum:,} to {self.maximum:,}"
+        )
 
     def show(self, value: int) -> int:
         return value
 
 
 @dataclass(frozen=True)
-class Duration(Plain):
+class Duration(StringKind):
     """A duration with a unit, stored in seconds."""
 
-    least_s: float
-    most_s: float
+    min_s: float
+    max_s: float
 
     @property
     def description(self) -> str:
-        return f"{units.show_duration(self.least_s)} to {units.show_duration(self.most_s)}"
+        return f"{units.show_duration(self.min_s)} to {units.show_duration(self.max_s)}"
 
     def parse(self, value: Any, base: Path) -> float:
         """Parse a duration into seconds. A number without a unit is rejected as ambiguous."""
@@ -169,10 +175,10 @@ class Duration(Plain):
             seconds = units.parse_duration_s(value)
         except units.InvalidAmount as error:
             raise InvalidSetting(str(error), 'write it like "250 ms", "5 s", "2 min" or "1 h"') from None
-        if not self.least_s <= seconds <= self.most_s:
-            minimum, maximum = units.show_duration(self.least_s), units.show_duration(self.most_s)
+        if not self.min_s <= seconds <= self.max_s:
+            minimum, maximum = units.show_duration(self.min_s), units.show_duration(self.max_s)
             raise InvalidSetting(
-                f"is too {'short' if seconds < self.least_s else 'long'}", f"use {minimum} to {maximum}"
+                f"is too {'short' if seconds < self.min_s else 'long'}", f"use {minimum} to {maximum}"
             )
         return seconds
 
@@ -182,15 +188,15 @@ class Duration(Plain):
 
 
 @dataclass(frozen=True)
-class Size(Plain):
+class Size(StringKind):
     """A size with a unit, stored in bytes."""
 
-    least_bytes: int
-    most_bytes: int
+    min_bytes: int
+    max_bytes: int
 
     @property
     def description(self) -> str:
-        return f"{units.show_size(self.least_bytes)} to {units.show_size(self.most_bytes)}"
+        return f"{units.show_size(self.min_bytes)} to {units.show_size(self.max_bytes)}"
 
     def parse(self, value: Any, base: Path) -> int:
         """Parse a size into bytes. A number without a unit is rejected as ambiguous."""
@@ -204,9 +210,9 @@ class Size(Plain):
             size = units.parse_size_bytes(value)
         except units.InvalidAmount as error:
             raise InvalidSetting(str(error), 'write it like "64 KiB" or "1 MiB"') from None
-        if not self.least_bytes <= size <= self.most_bytes:
-            minimum, maximum = units.show_size(self.least_bytes), units.show_size(self.most_bytes)
-            side = "small" if size < self.least_bytes else "large"
+        if not self.min_bytes <= size <= self.max_bytes:
+            minimum, maximum = units.show_size(self.min_bytes), units.show_size(self.max_bytes)
+            side = "small" if size < self.min_bytes else "large"
             raise InvalidSetting(f"is too {side}", f"use {minimum} to {maximum}")
         return size
 
@@ -216,7 +222,7 @@ class Size(Plain):
 
 
 @dataclass(frozen=True)
-class Choice(Plain):
+class Choice(StringKind):
     """One of several words."""
 
     options: tuple[str, ...]
@@ -252,7 +258,7 @@ class Flag:
 
 
 @dataclass(frozen=True)
-class FilePath(Plain):
+class FilePath(StringKind):
     """A path. Relative paths start at the configuration file's directory, or the working directory."""
 
     description: str = "path"
@@ -270,7 +276,7 @@ class FilePath(Plain):
 
 
 @dataclass(frozen=True)
-class Url(Plain):
+class Url(StringKind):
     """The URL of a site: scheme, host and an optional port."""
 
     description: str = "URL without a path"
@@ -319,7 +325,7 @@ class PublicUrl(Url):
 
 
 @dataclass(frozen=True)
-class Destination(Plain):
+class Destination(StringKind):
     """A page of Veltrix, or of another website."""
 
     description: str = "path or URL"
@@ -370,7 +376,7 @@ class Networks:
 
 
 _HOST = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,252}[A-Za-z0-9])?|\[[0-9A-Fa-f:.]{2,45}\]")
-_USUAL_PORTS: Final = {"http": ":80", "https": ":443"}
+_DEFAULT_PORTS: Final = {"http": ":80", "https": ":443"}
 
 
 class _ListKind:
@@ -434,7 +440,7 @@ class PublicUrls(_ListKind):
 
 
 @dataclass(frozen=True)
-class HexDigits(Plain):
+class HexDigits(StringKind):
     """Bytes of a fixed length, such as a public key."""
 
     digits: int
@@ -469,7 +475,7 @@ class Origins(_ListKind):
             scheme, _, host = Url().parse(item, base).lower().partition("://")
         except InvalidSetting as error:
             raise InvalidSetting(f"contains {item!r}, which {error.what}", error.remedy) from None
-        return f"{scheme}://{host.removesuffix(_USUAL_PORTS[scheme])}"
+        return f"{scheme}://{host.removesuffix(_DEFAULT_PORTS[scheme])}"
 
 
 @dataclass(frozen=True)
@@ -488,7 +494,7 @@ class Name(Text):
 
 
 @dataclass(frozen=True)
-class Mailbox(Plain):
+class Mailbox(StringKind):
     """An e-mail address with an optional display name."""
 
     description: str = 'address, such as "Tickets <tickets@example.org>"'

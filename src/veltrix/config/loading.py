@@ -24,12 +24,12 @@ from veltrix.config.sources import (
 )
 
 PASSWORD_FILE_MAX_BYTES: Final = 4_096
-WITH_PASSWORDS: Final = ("smtp", "kafka", "postgres", "etcd", "openid", "replica", "vault_replica")
+SECTIONS_WITH_PASSWORD: Final = ("smtp", "kafka", "postgres", "etcd", "openid", "replica", "vault_replica")
 """The sections that have the settings `password` and `password_file`."""
 
 
 @dataclass(frozen=True, slots=True)
-class Loaded:
+class LoadedConfig:
     """A configuration, the source of each value by key, and warnings (`remarks`)."""
 
     config: Config
@@ -43,7 +43,7 @@ def load(
     overrides: Mapping[str, tuple[str, str]] | None = None,
     environ: Mapping[str, str] | None = None,
     system: Path = SYSTEM_FILE,
-) -> Loaded:
+) -> LoadedConfig:
     """Load the configuration from defaults, file, variables and options; raises `ConfigError`.
 
     `overrides` is {key: (option, text)}. No other code reads the environment.
@@ -65,11 +65,11 @@ def load(
     origins = {
         key: raw_values[key].origin if key in raw_values else Origin(Source.DEFAULT) for key in SETTINGS
     }
-    problems += _derive(values, origins, environ)
+    problems += _fill_derived_values(values, origins, environ)
     problems += contradictions(values, origins)
     if problems:
         raise ConfigError(problems)
-    return Loaded(_build_config(values), origins, path, tuple(remarks(values)))
+    return LoadedConfig(_build_config(values), origins, path, tuple(remarks(values)))
 
 
 def read_sections(file: Path) -> dict[str, dict[str, Any]]:
@@ -93,7 +93,7 @@ def _find_config_file(file: Path | None, environ: Mapping[str, str], system_file
         return file
     if env_path := environ.get(FILE_VARIABLE):
         return Path(env_path)
-    config_home = _xdg(environ, "XDG_CONFIG_HOME", ".config")
+    config_home = _xdg_directory(environ, "XDG_CONFIG_HOME", ".config")
     user_file = config_home / "veltrix" / "veltrix.toml" if config_home else None
     return next((path for path in (user_file, system_file) if path and _file_exists(path)), None)
 
@@ -105,7 +105,7 @@ def _file_exists(file: Path) -> bool:
         return False
 
 
-def _xdg(environ: Mapping[str, str], variable: str, default: str) -> Path | None:
+def _xdg_directory(environ: Mapping[str, str], variable: str, default: str) -> Path | None:
     """Return an XDG base directory, or None without a home. Relative paths are ignored, as XDG requires."""
     env_path = Path(environ.get(variable, ""))
     if env_path.is_absolute():
@@ -116,7 +116,7 @@ def _xdg(environ: Mapping[str, str], variable: str, default: str) -> Path | None
 
 def state_directory(environ: Mapping[str, str] | None = None) -> Path | None:
     """The directory for crash reports (XDG state home); None without a home directory."""
-    state = _xdg(os.environ if environ is None else environ, "XDG_STATE_HOME", ".local/state")
+    state = _xdg_directory(os.environ if environ is None else environ, "XDG_STATE_HOME", ".local/state")
     return state / "veltrix" if state else None
 
 
@@ -133,11 +133,13 @@ def _parse_values(raw_values: Mapping[str, RawValue]) -> tuple[dict[str, Any], l
     return values, problems
 
 
-def _derive(values: dict[str, Any], origins: dict[str, Origin], environ: Mapping[str, str]) -> list[Problem]:
+def _fill_derived_values(
+    values: dict[str, Any], origins: dict[str, Origin], environ: Mapping[str, str]
+) -> list[Problem]:
     """Fill in the values that depend on other settings or on the machine, and return any errors."""
     problems: list[Problem] = []
     if values["data.directory"] is None:
-        data_home = _xdg(environ, "XDG_DATA_HOME", ".local/share")
+        data_home = _xdg_directory(environ, "XDG_DATA_HOME", ".local/share")
         if data_home is None:
             remedy = "set a directory with --data or VELTRIX_DATA_DIRECTORY"
             problems.append(
@@ -156,7 +158,7 @@ def _derive(values: dict[str, Any], origins: dict[str, Origin], environ: Mapping
         values["postgres.vault_hosts"] = values["postgres.hosts"]
     if values["secrets.master_key_file"] is None:
         values["secrets.master_key_file"] = values["data.directory"] / "master.key"
-    for section in WITH_PASSWORDS:
+    for section in SECTIONS_WITH_PASSWORD:
         if values[f"{section}.password_file"] is not None:
             problems += _read_password(section, values, origins)
     return problems

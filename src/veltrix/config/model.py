@@ -46,7 +46,7 @@ from veltrix.domain import limits
 ENVIRONMENT_PREFIX: Final = "VELTRIX_"
 SYSTEM_FILE: Final = Path("/etc/veltrix/veltrix.toml")
 FILE_VARIABLE: Final = "VELTRIX_CONFIG"
-NO_SETTINGS: Final = frozenset(
+NON_SETTING_VARIABLES: Final = frozenset(
     {
         FILE_VARIABLE,
         "VELTRIX_URL",
@@ -639,7 +639,7 @@ class Payments:
     )
 
 
-_REMEDY = "choose a number from 0 to 1, such as 0.002"
+_SHARE_REMEDY = "choose a number from 0 to 1, such as 0.002"
 
 
 @dataclass(frozen=True)
@@ -651,14 +651,14 @@ class Share:
     def parse(self, value: Any, base: Path) -> float:
         del base
         if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value <= 1:
-            raise InvalidSetting("is not a number from 0 to 1", _REMEDY)
+            raise InvalidSetting("is not a number from 0 to 1", _SHARE_REMEDY)
         return float(value)
 
     def from_text(self, text: str) -> Any:
         try:
             return float(text)
         except ValueError:
-            raise InvalidSetting("is not a number from 0 to 1", _REMEDY) from None
+            raise InvalidSetting("is not a number from 0 to 1", _SHARE_REMEDY) from None
 
     def show(self, value: float) -> float:
         return value

@@ -11,8 +11,8 @@ from veltrix.config.kinds import (
     Duration,
     FilePath,
     InvalidSetting,
-    Plain,
     Secret,
+    StringKind,
     Text,
     password,
     password_file,
@@ -24,7 +24,7 @@ _REMOTE: Final = re.compile(r"s3://[\w.-]+(/[^?#]*)?(\?[^#]+)?|sftp://[^:@/]+@[\
 
 
 @dataclass(frozen=True)
-class ReplicaUrl(Plain):
+class ReplicaUrl(StringKind):
     description: str = "`s3://` or `sftp://` URL, or a directory"
 
     def parse(self, value: Any, base: Path) -> str:

@@ -17,7 +17,7 @@ from veltrix.config.kinds import InvalidSetting
 from veltrix.config.model import SETTINGS, Config
 from veltrix.config.sources import ConfigError, Origin, Problem, Source, closest_name, format_value
 
-CHANGEABLE: Final = (
+CLUSTER_SETTING_KEYS: Final = (
     "http.wait_default",
     "http.held_requests_max",
     "http.rate_per_address",
@@ -31,7 +31,7 @@ CHANGEABLE: Final = (
 )
 """Settings that need no restart."""
 
-_WHERE: Final = "cluster settings"
+_ORIGIN_LABEL: Final = "cluster settings"
 
 
 def apply_assignments(
@@ -83,7 +83,7 @@ def apply_valid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list
             try:
                 parsed = setting.kind.parse(value, Path())
             except InvalidSetting as error:
-                problem = Problem(key, format_value(value), _WHERE, error.what, error.remedy)
+                problem = Problem(key, format_value(value), _ORIGIN_LABEL, error.what, error.remedy)
             else:
                 sections.setdefault(setting.section, {})[setting.attribute] = parsed
         if problem is not None:
@@ -97,7 +97,8 @@ def apply_valid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list
         for key, setting in SETTINGS.items()
     }
     origins = {
-        key: Origin(Source.FILE, _WHERE) if key in values else Origin(Source.DEFAULT) for key in SETTINGS
+        key: Origin(Source.FILE, _ORIGIN_LABEL) if key in values else Origin(Source.DEFAULT)
+        for key in SETTINGS
     }
     problems += contradictions(effective_values, origins)
     return effective_config, problems
@@ -110,7 +111,7 @@ def _key_problem(key: str, malformed_assignment: str) -> Problem | None:
     """
     if malformed_assignment:
         return Problem(malformed_assignment, "", "", "is not an assignment", "write it as KEY=VALUE")
-    if key in CHANGEABLE:
+    if key in CLUSTER_SETTING_KEYS:
         return None
     if key in SETTINGS:
         return Problem(
@@ -118,8 +119,11 @@ def _key_problem(key: str, malformed_assignment: str) -> Problem | None:
             "",
             "",
             "cannot change while processes run",
-            f"change the configuration and restart; the settings that can are {', '.join(CHANGEABLE)}",
+            "change the configuration and restart; the settings that can are "
+            f"{', '.join(CLUSTER_SETTING_KEYS)}",
         )
-    suggestion = closest_name(key, CHANGEABLE)
-    remedy = f"did you mean {suggestion}?" if suggestion else f"the keys are {', '.join(CHANGEABLE)}"
+    suggestion = closest_name(key, CLUSTER_SETTING_KEYS)
+    remedy = (
+        f"did you mean {suggestion}?" if suggestion else f"the keys are {', '.join(CLUSTER_SETTING_KEYS)}"
+    )
     return Problem(key, "", "", "is not a cluster setting", remedy)

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 from veltrix.config.model import (
     ENVIRONMENT_PREFIX,
     FILE_VARIABLE,
-    NO_SETTINGS,
+    NON_SETTING_VARIABLES,
     SECTIONS,
     SETTINGS,
     SYSTEM_FILE,
@@ -112,21 +112,21 @@ _HEADER = re.compile(r"\s*\[\[?\s*([^\]]+?)\s*\]")
 _ASSIGNMENT = re.compile(r"\s*([A-Za-z0-9_.\-\"' ]+?)\s*=")
 
 
-def lines_of(text: str) -> dict[str, int]:
+def key_line_numbers(text: str) -> dict[str, int]:
     """The line number of each `section` and `section.key` in a TOML text, where simple parsing finds it."""
     line_numbers: dict[str, int] = {}
     section = ""
     for number, line in enumerate(text.splitlines(), start=1):
         if header := _HEADER.match(line):
-            section = _plain(header[1])
+            section = _unquote_key(header[1])
             line_numbers.setdefault(section, number)
         elif assignment := _ASSIGNMENT.match(line):
-            key = _plain(assignment[1])
+            key = _unquote_key(assignment[1])
             line_numbers.setdefault(f"{section}.{key}" if section else key, number)
     return line_numbers
 
 
-def _plain(name: str) -> str:
+def _unquote_key(name: str) -> str:
     """A dotted name without quotes and spaces."""
     return re.sub(r"[\s\"']", "", name)
 
@@ -151,7 +151,7 @@ def read_file(path: Path) -> tuple[dict[str, RawValue], list[Problem]]:
         document = tomllib.loads(text)
     except (ValueError, RecursionError) as error:
         return {}, [_syntax_problem(path, text, error)]
-    return _values_of(path, document, lines_of(text))
+    return _values_of(path, document, key_line_numbers(text))
 
 
 def _file_problem(path: Path, message: str, remedy: str) -> Problem:
@@ -225,7 +225,7 @@ def read_environment(environ: Mapping[str, str], base: Path) -> tuple[dict[str, 
     raw_values: dict[str, RawValue] = {}
     problems: list[Problem] = []
     for variable, text in sorted(environ.items()):
-        if not variable.startswith(ENVIRONMENT_PREFIX) or variable in NO_SETTINGS:
+        if not variable.startswith(ENVIRONMENT_PREFIX) or variable in NON_SETTING_VARIABLES:
             continue
         setting = by_variable.get(variable)
         if setting is None:

@@ -45,7 +45,7 @@ class Target:
     """A counter for optimistic locking, which rises with every change."""
 
 
-def succeeded(target: Target, now_ms: int) -> Target:
+def after_success(target: Target, now_ms: int) -> Target:
     """Close the breaker after a successful delivery. A disabled destination stays disabled."""
     if target.state is TargetState.DISABLED:
         return target
@@ -62,7 +62,7 @@ def succeeded(target: Target, now_ms: int) -> Target:
     )
 
 
-def failed(
+def after_failure(
     target: Target,
     now_ms: int,
     reason: str,
@@ -81,7 +81,7 @@ def failed(
     if target.state is TargetState.OPEN and now_ms < target.blocked_until_ms:
         return replace(target, failures=failures)  # an attempt that began before the breaker opened
     if give_up_s is not None and target.opened and now_ms - target.since_ms >= give_up_s * 1000:
-        return disabled(target, now_ms, f"it has failed for too long; the last time: {reason}")
+        return disable_target(target, now_ms, f"it has failed for too long; the last time: {reason}")
     # The pause doubles each time the breaker opens. The exponent is capped to avoid an overflow.
     pause_s = min(limits.BREAKER_PAUSE_S * 2.0 ** min(target.opened, 16), pause_max_s)
     return replace(
@@ -95,24 +95,24 @@ def failed(
     )
 
 
-def probing(target: Target, until_ms: int) -> Target:
+def start_probe(target: Target, until_ms: int) -> Target:
     """Start a probe with one notice. All others wait until it has a result or its lease ends."""
     return replace(target, state=TargetState.HALF_OPEN, blocked_until_ms=until_ms)
 
 
-def unprobed(target: Target) -> Target:
+def abandon_probe(target: Target) -> Target:
     """Allow another probe, after one ended without a response from the destination."""
     return replace(target, blocked_until_ms=0) if target.state is TargetState.HALF_OPEN else target
 
 
-def throttled(target: Target, until_ms: int) -> Target:
+def throttle_target(target: Target, until_ms: int) -> Target:
     """Pause deliveries until `until_ms` at the destination's request, without counting a failure."""
     if target.state is TargetState.DISABLED or until_ms <= target.blocked_until_ms:
         return target
     return replace(target, blocked_until_ms=until_ms)
 
 
-def disabled(target: Target, now_ms: int, reason: str) -> Target:
+def disable_target(target: Target, now_ms: int, reason: str) -> Target:
     """Disable a destination that is gone or has failed for too long."""
     if target.state is TargetState.DISABLED:
         return target
@@ -126,7 +126,7 @@ def disabled_detail(reason: str) -> str:
     return f"the endpoint is disabled: {reason}"
 
 
-def enabled(target: Target, now_ms: int) -> Target:
+def enable_target(target: Target, now_ms: int) -> Target:
     """Reset a destination that an operator has enabled again."""
     return Target(target.name, since_ms=now_ms, version=target.version)
 
@@ -143,6 +143,6 @@ def send_allowance(paced_ms: float, now_ms: int, rate_per_s: float, burst: int) 
     return max(0, int((now_ms + burst * interval_ms - max(paced_ms, now_ms)) / interval_ms + 1e-6))
 
 
-def paced(paced_ms: float, now_ms: int, rate_per_s: float, sent: int) -> float:
+def advance_pacing(paced_ms: float, now_ms: int, rate_per_s: float, sent: int) -> float:
     """Return the new `paced_ms` (see `send_allowance`) after `sent` notices were sent."""
     return max(paced_ms, now_ms) + sent * 1000 / rate_per_s

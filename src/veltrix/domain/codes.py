@@ -14,16 +14,16 @@ from typing import Final
 from veltrix.domain.events.event import AccessCode, EventSpec
 from veltrix.domain.orders.registration import Registration
 
-MOVED: Final = "~"
+REBOOKED_PREFIX: Final = "~"
 """Prefix of a code carried over by a rebooking. Its use is counted at the original occurrence."""
-_BITS: Final = 48
-_INVITATIONS: Final = "#invited"  # no batch has such a key
+_CODES_PER_BITMAP: Final = 48
+_INVITATION_BATCH: Final = "#invited"  # no batch has such a key
 
 
 def find_code(spec: EventSpec, name: str) -> AccessCode | None:
     """The code with this name, if the event has it."""
-    if name.startswith(MOVED):
-        code = find_code(spec, name.lstrip(MOVED))
+    if name.startswith(REBOOKED_PREFIX):
+        code = find_code(spec, name.lstrip(REBOOKED_PREFIX))
         return code and replace(code, hash=name, uses=None)
     batch_key, slash, number = name.partition("/")
     if not slash:
@@ -61,7 +61,7 @@ def times_used(uses: Mapping[str, int], name: str) -> int:
     batch_key, slash, number = name.partition("/")
     if not slash:
         return uses.get(name, 0)
-    bitmap_index, bit = divmod(int(number), _BITS)
+    bitmap_index, bit = divmod(int(number), _CODES_PER_BITMAP)
     return uses.get(f"{batch_key}/{bitmap_index}", 0) >> bit & 1
 
 
@@ -76,14 +76,14 @@ def count_use(uses: dict[str, int], name: str, change: int) -> None:
     if not slash:
         uses[name] = uses.get(name, 0) + change
         return
-    bitmap_index, bit = divmod(int(number), _BITS)
+    bitmap_index, bit = divmod(int(number), _CODES_PER_BITMAP)
     name = f"{batch_key}/{bitmap_index}"
     uses[name] = uses.get(name, 0) | 1 << bit if change > 0 else uses.get(name, 0) & ~(1 << bit)
 
 
 def is_invitation_used(uses: Mapping[str, int], number: int) -> bool:
-    return times_used(uses, f"{_INVITATIONS}/{number}") > 0
+    return times_used(uses, f"{_INVITATION_BATCH}/{number}") > 0
 
 
 def count_invitation(uses: dict[str, int], number: int, change: int) -> None:
-    count_use(uses, f"{_INVITATIONS}/{number}", change)
+    count_use(uses, f"{_INVITATION_BATCH}/{number}", change)

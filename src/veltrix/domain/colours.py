@@ -10,16 +10,16 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 _COLOUR: Final = re.compile(r"#[0-9a-f]{6}", re.ASCII)
-_CONTRAST: Final = 4.6
+_MIN_CONTRAST: Final = 4.6
 """A little more than the 4.5 of WCAG 2.2 (1.4.3), because colours are rounded."""
 _WHITE: Final = (255, 255, 255)
 _BLACK: Final = (0, 0, 0)
-_LIGHT_PAPER: Final = (243, 244, 246)
+_LIGHT_BACKGROUND: Final = (243, 244, 246)
 """The darkest background of text on light pages and in mails."""
-_DARK_PAPER: Final = (30, 32, 48)
+_DARK_BACKGROUND: Final = (30, 32, 48)
 """The lightest background of text on dark pages."""
-_DARK_INK: Final = (20, 21, 31)
-_STEPS: Final = 100
+_DARK_TEXT: Final = (20, 21, 31)
+_MIX_STEPS: Final = 100
 _LINEAR_BELOW: Final = 0.04045  # sRGB, IEC 61966-2-1
 
 RGB = tuple[int, int, int]
@@ -43,9 +43,9 @@ def is_colour(text: str) -> bool:
 def shades_of(colour: str) -> Shades:
     """The readable shades of a colour."""
     original = _rgb(colour)
-    light = _readable(original, _BLACK, _LIGHT_PAPER)
-    dark = _readable(original, _WHITE, _DARK_PAPER)
-    return Shades(_hex(light), _hex(_WHITE), _hex(dark), _hex(_DARK_INK))
+    light = _readable(original, _BLACK, _LIGHT_BACKGROUND)
+    dark = _readable(original, _WHITE, _DARK_BACKGROUND)
+    return Shades(_hex(light), _hex(_WHITE), _hex(dark), _hex(_DARK_TEXT))
 
 
 def contrast(first: str, second: str) -> float:
@@ -55,9 +55,9 @@ def contrast(first: str, second: str) -> float:
 
 def _readable(colour: RGB, towards: RGB, background: RGB) -> RGB:
     """The colour, mixed with as little of `towards` as makes it readable on `background`."""
-    for step in range(_STEPS + 1):
-        mixed = _mixed(colour, towards, step / _STEPS)
-        if _contrast(mixed, background) >= _CONTRAST:
+    for step in range(_MIX_STEPS + 1):
+        mixed = _mixed(colour, towards, step / _MIX_STEPS)
+        if _contrast(mixed, background) >= _MIN_CONTRAST:
             return mixed
     return towards
 

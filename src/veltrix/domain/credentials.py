@@ -16,7 +16,7 @@ import struct
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from veltrix.domain.identifiers import COMMAND, EVENT, NOTICE, REGISTRATION, raw_of
+from veltrix.domain.identifiers import COMMAND, EVENT, NOTICE, REGISTRATION, id_bytes
 
 _TAG_BYTES: Final = 10
 _ID_BYTES: Final = 16
@@ -30,7 +30,7 @@ _BLOCK_BYTES: Final = 64
 TICKET_PREFIX: Final = "T1"
 _TICKET_NUMBER_CHARS: Final = 7
 RECEIPT_PREFIX: Final = "d1"
-CHOICE_PREFIX: Final = "u1"
+UNSUBSCRIBE_PREFIX: Final = "u1"
 BOUNCE_PREFIX: Final = "b1"
 PAYER_PREFIX: Final = "m1"
 INVITATION_PREFIX: Final = "i1"
@@ -51,7 +51,7 @@ class TicketLink(NamedTuple):
     tag: bytes
 
 
-_BY_CONTACT: Final = 1 << 31
+_BY_CONTACT_BIT: Final = 1 << 31
 """An unused bit of an offer's expiry time, which stores `by_contact`."""
 
 
@@ -97,12 +97,12 @@ class Receipt(NamedTuple):
     offset: int
 
 
-def _until(until_h: int, *, by_contact: bool) -> bytes:
+def _encode_expiry(until_h: int, *, by_contact: bool) -> bytes:
     """Encode an offer's expiry time and its `by_contact` flag."""
-    return (until_h + by_contact * _BY_CONTACT).to_bytes(4, "big")
+    return (until_h + by_contact * _BY_CONTACT_BIT).to_bytes(4, "big")
 
 
-def _halves() -> Iterator[tuple[int, int]]:
+def _spread_steps() -> Iterator[tuple[int, int]]:
     """Yield the (mask, factor) steps with which `_encode` spreads 5-bit groups over whole bytes.
 
     A lane is a run of 8, then 4, then 2 bytes, whose data is packed into its low bits. Each step moves the
@@ -120,18 +120,18 @@ def _halves() -> Iterator[tuple[int, int]]:
 
 
 _GROUPS_MAX: Final = 16
-_HALVES: Final = tuple(_halves())
-_CUTS: Final = tuple(struct.Struct("5s" * groups).unpack for groups in range(_GROUPS_MAX + 1))
+_SPREAD_STEPS: Final = tuple(_spread_steps())
+_GROUP_SPLITTERS: Final = tuple(struct.Struct("5s" * groups).unpack for groups in range(_GROUPS_MAX + 1))
 """At index n, a function that splits bytes into n groups of five."""
-_LETTERS: Final = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
-_ALPHABET: Final = bytes.maketrans(bytes(range(32)), _LETTERS)
-_DIGITS: Final = bytes(
-    b"0123456789ABCDEFGHIJKLMNOPQRSTUV?"[_LETTERS.find(bytes([code]).upper())] for code in range(256)
+_BASE32_LETTERS: Final = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
+_ENCODE_TABLE: Final = bytes.maketrans(bytes(range(32)), _BASE32_LETTERS)
+_DECODE_TABLE: Final = bytes(
+    b"0123456789ABCDEFGHIJKLMNOPQRSTUV?"[_BASE32_LETTERS.find(bytes([code]).upper())] for code in range(256)
 )
 """Translates our letters to the digits of `int(text, 32)`, and all other characters to an invalid one."""
 
 
-class _Tags:
+class _TagSigner:
     """HMAC-SHA256 (RFC 2104) for one purpose. Reuses the hash state after the key, which is three times
     faster."""
 
@@ -143,7 +143,7 @@ class _Tags:
         self._inner = hashlib.sha256(bytes(byte ^ 0x36 for byte in key) + purpose + b"\0")
         self._outer = hashlib.sha256(bytes(byte ^ 0x5C for byte in key))
 
-    def of(self, payload: bytes, holder: int = 0) -> bytes:
+    def sign(self, payload: bytes, holder: int = 0) -> bytes:
         """The tag of a payload for a holder version."""
         inner, outer = self._inner.copy(), self._outer.copy()
         inner.update(payload + holder.to_bytes(4, "big"))
@@ -172,23 +172,23 @@ class Signer:
 
     def __init__(self, secret: bytes) -> None:
         self.secret = secret
-        self._links = _Tags(secret, b"link")
-        self._seat_links = _Tags(secret, b"seat link")
-        self._order_links = _Tags(secret, b"order link")
-        self._mail_codes = _Tags(secret, b"mail code")
-        self._offers = _Tags(secret, b"offer")
-        self._previews = _Tags(secret, b"preview")
-        self._tickets = _Tags(secret, b"ticket")
-        self._receipts = _Tags(secret, b"receipt")
-        self._choices = _Tags(secret, b"choice")
-        self._bounces = _Tags(secret, b"bounce")
-        self._payers = _Tags(secret, b"payer")
-        self._invitations = _Tags(secret, b"invitation")
+        self._links = _TagSigner(secret, b"link")
+        self._seat_links = _TagSigner(secret, b"seat link")
+        self._order_links = _TagSigner(secret, b"order link")
+        self._mail_codes = _TagSigner(secret, b"mail code")
+        self._offers = _TagSigner(secret, b"offer")
+        self._previews = _TagSigner(secret, b"preview")
+        self._tickets = _TagSigner(secret, b"ticket")
+        self._receipts = _TagSigner(secret, b"receipt")
+        self._choices = _TagSigner(secret, b"choice")
+        self._bounces = _TagSigner(secret, b"bounce")
+        self._payers = _TagSigner(secret, b"payer")
+        self._invitations = _TagSigner(secret, b"invitation")
 
     def link(self, registration: str, holder: int) -> str:
         """The link of a registration for its current holder."""
-        raw = raw_of(registration)
-        return LINK_PREFIX + _encode(raw + self._links.of(raw, holder)).lower()
+        raw = id_bytes(registration)
+        return LINK_PREFIX + _encode(raw + self._links.sign(raw, holder)).lower()
 
     def read_link(self, text: str) -> Link | None:
         """The content of a link, or None if the text does not have the format of one."""
@@ -199,16 +199,16 @@ class Signer:
 
     def verify_link(self, link: Link, holder: int) -> bool:
         """Whether the link belongs to the current holder."""
-        return hmac.compare_digest(link.tag, self._links.of(raw_of(link.registration), holder))
+        return hmac.compare_digest(link.tag, self._links.sign(id_bytes(link.registration), holder))
 
     def mail_code(self, registration: str, holder: int, person: str) -> str:
         """Return a code that appears only in mails to this contact, and so proves that they receive them."""
-        return _encode(self._mail_codes.of(raw_of(registration) + person.encode(), holder)).lower()
+        return _encode(self._mail_codes.sign(id_bytes(registration) + person.encode(), holder)).lower()
 
     def ticket_link(self, registration: str, seat: int, holder: int) -> str:
         """Return the private link of ticket number `seat`, for that ticket's holder version."""
-        raw = raw_of(registration) + seat.to_bytes(4, "big")
-        return TICKET_LINK_PREFIX + _encode(raw + self._seat_links.of(raw, holder)).lower()
+        raw = id_bytes(registration) + seat.to_bytes(4, "big")
+        return TICKET_LINK_PREFIX + _encode(raw + self._seat_links.sign(raw, holder)).lower()
 
     def read_ticket_link(self, text: str) -> TicketLink | None:
         """Parse a ticket link; None if it is malformed."""
@@ -220,16 +220,16 @@ class Signer:
 
     def verify_ticket_link(self, link: TicketLink, holder: int) -> bool:
         """Whether the link belongs to the ticket's current holder."""
-        raw = raw_of(link.registration) + link.seat.to_bytes(4, "big")
-        return hmac.compare_digest(link.tag, self._seat_links.of(raw, holder))
+        raw = id_bytes(link.registration) + link.seat.to_bytes(4, "big")
+        return hmac.compare_digest(link.tag, self._seat_links.sign(raw, holder))
 
     def order_link(self, registration: str, holder: int) -> str:
         """Return the link for a former holder who has transferred the registration.
 
         The link shows their order but no tickets. `holder` is the holder version that they had.
         """
-        raw = raw_of(registration)
-        return ORDER_LINK_PREFIX + _encode(raw + self._order_links.of(raw, holder)).lower()
+        raw = id_bytes(registration)
+        return ORDER_LINK_PREFIX + _encode(raw + self._order_links.sign(raw, holder)).lower()
 
     def read_order_link(self, text: str) -> Link | None:
         """Parse an order link; None if it is malformed."""
@@ -237,7 +237,7 @@ class Signer:
         return None if raw is None else Link(REGISTRATION + raw[:_ID_BYTES].hex(), raw[_ID_BYTES:])
 
     def verify_order_link(self, link: Link, holder: int) -> bool:
-        return hmac.compare_digest(link.tag, self._order_links.of(raw_of(link.registration), holder))
+        return hmac.compare_digest(link.tag, self._order_links.sign(id_bytes(link.registration), holder))
 
     def offer(
         self,
@@ -252,8 +252,10 @@ class Signer:
 
         `holders` are the holder versions of the registration and the ticket; a change of either voids it.
         """
-        raw = raw_of(registration) + seat.to_bytes(4, "big") + _until(until_h, by_contact=by_contact)
-        return OFFER_PREFIX + _encode(raw + self._offers.of(raw + _holders(holders))).lower()
+        raw = (
+            id_bytes(registration) + seat.to_bytes(4, "big") + _encode_expiry(until_h, by_contact=by_contact)
+        )
+        return OFFER_PREFIX + _encode(raw + self._offers.sign(raw + _encode_holder_versions(holders))).lower()
 
     def read_offer(self, text: str) -> Offer | None:
         """The content of an offer, or None if the text does not have the format of one."""
@@ -264,19 +266,23 @@ class Signer:
         registration = REGISTRATION + raw[:_ID_BYTES].hex()
         number, hours = int.from_bytes(seat, "big"), int.from_bytes(until_h, "big")
         return Offer(
-            registration, number, hours % _BY_CONTACT, raw[-_TAG_BYTES:], by_contact=hours >= _BY_CONTACT
+            registration,
+            number,
+            hours % _BY_CONTACT_BIT,
+            raw[-_TAG_BYTES:],
+            by_contact=hours >= _BY_CONTACT_BIT,
         )
 
     def verify_offer(self, offer: Offer, holders: tuple[int, int]) -> bool:
         """Whether the offer was made by the ticket's present holder."""
-        until = _until(offer.until_h, by_contact=offer.by_contact)
-        raw = raw_of(offer.registration) + offer.seat.to_bytes(4, "big") + until
-        return hmac.compare_digest(offer.tag, self._offers.of(raw + _holders(holders)))
+        until = _encode_expiry(offer.until_h, by_contact=offer.by_contact)
+        raw = id_bytes(offer.registration) + offer.seat.to_bytes(4, "big") + until
+        return hmac.compare_digest(offer.tag, self._offers.sign(raw + _encode_holder_versions(holders)))
 
-    def payer(self, registration: str, holder: int) -> str:
+    def payer_token(self, registration: str, holder: int) -> str:
         """Return a token that only allows paying for a registration."""
-        raw = raw_of(registration)
-        return PAYER_PREFIX + _encode(raw + self._payers.of(raw, holder)).lower()
+        raw = id_bytes(registration)
+        return PAYER_PREFIX + _encode(raw + self._payers.sign(raw, holder)).lower()
 
     def read_payer(self, text: str) -> Link | None:
         """Parse a payer token; None if it is malformed."""
@@ -285,12 +291,12 @@ class Signer:
 
     def verify_payer(self, link: Link, holder: int) -> bool:
         """Whether the payer token was created for the registration's current holder."""
-        return hmac.compare_digest(link.tag, self._payers.of(raw_of(link.registration), holder))
+        return hmac.compare_digest(link.tag, self._payers.sign(id_bytes(link.registration), holder))
 
     def preview(self, event: str, number: int) -> str:
         """Return the preview link of a draft. Each `number` gives a different link."""
-        raw = raw_of(event)
-        return PREVIEW_PREFIX + _encode(raw + self._previews.of(raw, number)).lower()
+        raw = id_bytes(event)
+        return PREVIEW_PREFIX + _encode(raw + self._previews.sign(raw, number)).lower()
 
     def read_preview(self, text: str) -> Preview | None:
         """Parse a preview link; None if it is malformed."""
@@ -299,13 +305,13 @@ class Signer:
 
     def verify_preview(self, preview: Preview, number: int) -> bool:
         """Whether the link has this number."""
-        return hmac.compare_digest(preview.tag, self._previews.of(raw_of(preview.event), number))
+        return hmac.compare_digest(preview.tag, self._previews.sign(id_bytes(preview.event), number))
 
     def invitation(self, event: str, number: int, person: str) -> str:
         """The link of an invitation. It is bound to the hash of the address, because a restore can give its
         number to somebody else."""
-        raw = raw_of(event) + number.to_bytes(4, "big")
-        return INVITATION_PREFIX + _encode(raw + self._invitations.of(raw + person.encode())).lower()
+        raw = id_bytes(event) + number.to_bytes(4, "big")
+        return INVITATION_PREFIX + _encode(raw + self._invitations.sign(raw + person.encode())).lower()
 
     def read_invitation(self, text: str) -> InvitationLink | None:
         """Parse an invitation link; None if it is malformed."""
@@ -316,13 +322,13 @@ class Signer:
         return InvitationLink(EVENT + raw[:_ID_BYTES].hex(), number, raw[-_TAG_BYTES:])
 
     def verify_invitation(self, link: InvitationLink, person: str) -> bool:
-        raw = raw_of(link.event) + link.number.to_bytes(4, "big")
-        return hmac.compare_digest(link.tag, self._invitations.of(raw + person.encode()))
+        raw = id_bytes(link.event) + link.number.to_bytes(4, "big")
+        return hmac.compare_digest(link.tag, self._invitations.sign(raw + person.encode()))
 
     def ticket(self, event: str, seat: int, holder: int) -> str:
         """Return the code of ticket number `seat` for its current holder."""
         number = seat.to_bytes(4, "big")
-        return TICKET_PREFIX + _encode(number + self._tickets.of(raw_of(event) + number, holder))
+        return TICKET_PREFIX + _encode(number + self._tickets.sign(id_bytes(event) + number, holder))
 
     def read_ticket(self, text: str) -> TicketCode | None:
         """The content of a ticket code, or None if the text does not have the format of one."""
@@ -345,13 +351,13 @@ class Signer:
 
     def verify_ticket(self, ticket: TicketCode, event: str, holder: int) -> bool:
         """Whether the code belongs to the current holder of a ticket for this event."""
-        payload = raw_of(event) + ticket.seat.to_bytes(4, "big")
-        return hmac.compare_digest(ticket.tag, self._tickets.of(payload, holder))
+        payload = id_bytes(event) + ticket.seat.to_bytes(4, "big")
+        return hmac.compare_digest(ticket.tag, self._tickets.sign(payload, holder))
 
     def receipt(self, command: str, partition: int, offset: int) -> str:
         """The receipt for an appended command. Whoever has it may read the decision."""
-        raw = raw_of(command) + partition.to_bytes(2, "big") + offset.to_bytes(8, "big")
-        return RECEIPT_PREFIX + _encode(raw + self._receipts.of(raw)).lower()
+        raw = id_bytes(command) + partition.to_bytes(2, "big") + offset.to_bytes(8, "big")
+        return RECEIPT_PREFIX + _encode(raw + self._receipts.sign(raw)).lower()
 
     def read_receipt(self, text: str) -> Receipt | None:
         """The content of a receipt, or None if it is invalid."""
@@ -360,30 +366,33 @@ class Signer:
         if raw is None:
             return None
         payload, tag = raw[:-_TAG_BYTES], raw[-_TAG_BYTES:]
-        if not hmac.compare_digest(tag, self._receipts.of(payload)):
+        if not hmac.compare_digest(tag, self._receipts.sign(payload)):
             return None
         command = COMMAND + payload[:_ID_BYTES].hex()
         return Receipt(command, int.from_bytes(payload[16:18], "big"), int.from_bytes(payload[18:], "big"))
 
-    def choice(self, organizer: str, address: str, category: str) -> str:
+    def unsubscribe_token(self, organizer: str, address: str, category: str) -> str:
         """A token to unsubscribe from an organizer's mails of one category. `address` is the hash of the
         e-mail address (`sealing.AddressHashes`). It does not expire and gives access to nothing else."""
         raw = bytes.fromhex(address)
-        return CHOICE_PREFIX + _encode(raw + self._choices.of(raw + _choice(organizer, category))).lower()
+        return (
+            UNSUBSCRIBE_PREFIX
+            + _encode(raw + self._choices.sign(raw + _unsubscribe_scope(organizer, category))).lower()
+        )
 
-    def read_choice(self, text: str, organizer: str, category: str) -> str | None:
+    def read_unsubscribe_token(self, text: str, organizer: str, category: str) -> str | None:
         """Return the address hash in an unsubscribe token, or None if the token is invalid."""
-        raw = _decode(text, CHOICE_PREFIX, _ID_BYTES + _TAG_BYTES)
+        raw = _decode(text, UNSUBSCRIBE_PREFIX, _ID_BYTES + _TAG_BYTES)
         if raw is None:
             return None
         address, tag = raw[:_ID_BYTES], raw[_ID_BYTES:]
-        expected_tag = self._choices.of(address + _choice(organizer, category))
+        expected_tag = self._choices.sign(address + _unsubscribe_scope(organizer, category))
         return address.hex() if hmac.compare_digest(tag, expected_tag) else None
 
-    def bounce(self, notice: str) -> str:
+    def bounce_token(self, notice: str) -> str:
         """A token in the envelope sender of a mail, which identifies the notice when the mail bounces."""
-        raw = raw_of(notice)
-        return BOUNCE_PREFIX + _encode(raw + self._bounces.of(raw)).lower()
+        raw = id_bytes(notice)
+        return BOUNCE_PREFIX + _encode(raw + self._bounces.sign(raw)).lower()
 
     def read_bounce(self, text: str) -> str | None:
         """Return the notice id in a bounce token; None if the token is invalid."""
@@ -391,14 +400,14 @@ class Signer:
         if raw is None:
             return None
         payload, tag = raw[:_ID_BYTES], raw[_ID_BYTES:]
-        if not hmac.compare_digest(tag, self._bounces.of(payload)):
+        if not hmac.compare_digest(tag, self._bounces.sign(payload)):
             return None
         return NOTICE + payload.hex()
 
 
 def short_event(event: str) -> str:
     """An event's id as 26 letters and digits that people can type, for links in QR codes."""
-    return _encode(raw_of(event))
+    return _encode(id_bytes(event))
 
 
 def read_short_event(text: str) -> str | None:
@@ -414,11 +423,11 @@ def ticket_url(base_url: str, event: str, ticket: str) -> str:
     return f"{scheme}://{host}".upper() + f"{slash}{path}/T/{short_event(event)}/{ticket}"
 
 
-def _holders(holders: tuple[int, int]) -> bytes:
+def _encode_holder_versions(holders: tuple[int, int]) -> bytes:
     return b"".join(version.to_bytes(4, "big") for version in holders)
 
 
-def _choice(organizer: str, category: str) -> bytes:
+def _unsubscribe_scope(organizer: str, category: str) -> bytes:
     return f"{organizer}\0{category}".encode()
 
 
@@ -429,10 +438,10 @@ def _encode(raw: bytes) -> str:
     its own, and a table translates those bytes to letters.
     """
     groups = (len(raw) + 4) // 5
-    spread = int.from_bytes(b"\0\0\0".join(_CUTS[groups](raw.ljust(groups * 5, b"\0"))), "big")
-    for mask, factor in _HALVES:
+    spread = int.from_bytes(b"\0\0\0".join(_GROUP_SPLITTERS[groups](raw.ljust(groups * 5, b"\0"))), "big")
+    for mask, factor in _SPREAD_STEPS:
         spread += (spread & mask) * factor
-    text = spread.to_bytes(groups * 8, "big").translate(_ALPHABET)
+    text = spread.to_bytes(groups * 8, "big").translate(_ENCODE_TABLE)
     return str(text[: (len(raw) * 8 + 4) // 5], "ascii")
 
 
@@ -442,7 +451,7 @@ def _decode(text: str, prefix: str, size: int) -> bytes | None:
     if len(body) != (size * 8 + 4) // 5 or head.lower() != prefix.lower():
         return None
     try:
-        number = int(body.encode().translate(_DIGITS), 32)
+        number = int(body.encode().translate(_DECODE_TABLE), 32)
     except ValueError:
         return None
     padding_bits = -size * 8 % 5  # unused bits of the last letter

@@ -29,7 +29,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import arrival_number
-from veltrix.domain.outcomes import KEY_SEPARATOR, Decided, Decision, Outcome, Refusal
+from veltrix.domain.outcomes import KEY_SEPARATOR, Decision, Outcome, Refusal, StepResult
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.draws.drawing import is_drawing
 from veltrix.domain.rules.draws.guard import guard_entries
@@ -51,20 +51,20 @@ class Judgement:
 
     decision: Decision
     facts: list[Fact]
-    more: bool = False
+    needs_continuation: bool = False
     """Whether a `ContinuePromotions` command is needed to finish waitlist promotions or a draw."""
 
 
-def _adopt_rules(context: Context, body: AdoptRules) -> Decided:
+def _adopt_rules(context: Context, body: AdoptRules) -> StepResult:
     if body.version not in RULES:
         raise RulesUnknown(f"partition {context.state.partition} is to adopt rules version {body.version}")
     organizer = context.envelope.organizer
-    return Decided([Fact(FactKind.RULES_ADOPTED, "", organizer, rules_version=body.version)])
+    return StepResult([Fact(FactKind.RULES_ADOPTED, "", organizer, rules_version=body.version)])
 
 
-def _correct_time(context: Context, body: CorrectTime) -> Decided:
+def _correct_time(context: Context, body: CorrectTime) -> StepResult:
     """Return no facts: the command's only effect is on log time, which `judge` has already corrected."""
-    return Decided([])
+    return StepResult([])
 
 
 def _with_partition_steps(rules: RuleSet, version: int) -> RuleSet:
@@ -85,7 +85,7 @@ RULES: dict[int, RuleSet] = {
 }
 """All rules versions that logs may contain. A released one is never changed or removed."""
 
-FREEING = frozenset(
+PROMOTION_TRIGGERS = frozenset(
     {
         FactKind.EVENT_CHANGED,
         FactKind.EVENT_OPENED,
@@ -147,7 +147,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     if rules is None or step is None:
         raise RulesUnknown(f"partition {state.partition} is under rules version {rules_version}")
     if isinstance(envelope.body, CorrectTime):
-        now_ms = _correct(state, envelope.stamp_ms, envelope.body, append_ms)
+        now_ms = _correct_log_time(state, envelope.stamp_ms, envelope.body, append_ms)
     event = state.events.get(envelope.event)
     if event is not None and (
         event.event.organizer != envelope.organizer or event.event.status is EventStatus.DELETED
@@ -163,12 +163,12 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     offering = isinstance(envelope.body, ContinuePromotions)
     for fact in decided.facts:
         _apply(rules, state, event, fact, now_ms)
-        offering = offering or fact.kind in FREEING
+        offering = offering or fact.kind in PROMOTION_TRIGGERS
     while decided.then is not None:  # a follow-up step that needs the facts applied so far
         follow_up = decided.then()
         for fact in follow_up.facts:
             _apply(rules, state, event, fact, now_ms)
-        decided = Decided(decided.facts + follow_up.facts, decided.refusal, decided.detail, follow_up.then)
+        decided = StepResult(decided.facts + follow_up.facts, decided.refusal, decided.detail, follow_up.then)
     promoted = _promote(rules, state, event, now_ms, remaining, offering=True) if offering else []
     facts = [*prior_facts, *decided.facts, *promoted]
     assert len(facts) <= limits.FACTS_PER_DECISION, "a decision is bounded"
@@ -231,7 +231,7 @@ def _decide(
     envelope: Envelope,
     offset: int,
     now_ms: int,
-) -> Decided:
+) -> StepResult:
     if event is None and not _needs_no_event(envelope):
         return refused(Refusal.UNKNOWN_EVENT, f"there is no event {envelope.event}")
     by_registrant = envelope.actor is Actor.REGISTRANT
@@ -251,7 +251,7 @@ def _decide_preceding(
     Their facts remain even if the command itself is refused.
     """
     facts: list[Fact] = []
-    for command in rules.preceding(event, envelope.body) if rules.preceding else ():
+    for command in rules.preceding_commands(event, envelope.body) if rules.preceding_commands else ():
         context = Context(
             state, event, envelope, arrival_number(state.generation, offset), now_ms, by_registrant=False
         )
@@ -261,13 +261,13 @@ def _decide_preceding(
     return facts
 
 
-def _correct(state: PartitionState, stamp_ms: int | None, body: CorrectTime, append_ms: int) -> int:
+def _correct_log_time(state: PartitionState, stamp_ms: int | None, body: CorrectTime, append_ms: int) -> int:
     """Return the corrected log time. If time moves back, mark all waitlists to be checked again."""
     now_ms = corrected_time(state.log_time_ms, append_ms, stamp_ms, body.ledger_ms)
     if now_ms < state.log_time_ms:
         for event in state.events.values():
             if event is not None:
-                event.settled = False
+                event.is_waitlist_checked = False
     return now_ms
 
 
@@ -278,7 +278,7 @@ def _needs_no_event(envelope: Envelope) -> bool:
 
 
 def _first_decision(
-    partition: int, rules_version: int, envelope: Envelope, offset: int, now_ms: int, decided: Decided
+    partition: int, rules_version: int, envelope: Envelope, offset: int, now_ms: int, decided: StepResult
 ) -> Decision:
     """Build the decision for a command seen for the first time. The caller adds the fact sequence numbers."""
     body, first_fact = envelope.body, decided.facts[0] if decided.facts else None
@@ -375,8 +375,8 @@ def _promote(
     if event is None or not event.waiting.parties or not limit:
         return []
     # A waitlisted ticket lapses when its day or slot is over, so time alone can create work.
-    may_lapse = rules.ends_lapsed and event.lapses.are_possible
-    if event.settled and not offering and not (may_lapse and event.first_lapsed(now_ms)):
+    may_lapse = rules.cancels_lapsed_tickets and event.lapses.are_possible
+    if event.is_waitlist_checked and not offering and not (may_lapse and event.first_lapsed(now_ms)):
         return []
     promoted: list[Fact] = []
     while facts := rules.promotions(event, now_ms, limit - len(promoted), offering=offering):
@@ -384,10 +384,10 @@ def _promote(
             _apply(rules, state, event, fact, now_ms)
         promoted += facts
         if not rules.promotes_in_rounds or len(promoted) == limit:
-            event.settled = False
+            event.is_waitlist_checked = False
             return promoted
         # The promoted orders may still be waitlisted for add-ons, so run another round.
-    event.settled = True
+    event.is_waitlist_checked = True
     return promoted
 
 

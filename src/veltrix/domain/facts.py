@@ -130,7 +130,7 @@ DRAWN: Final = "drawn"
 
 SILENT_CHANGE: Final = "silent"
 """A marker in an event's list of changed fields: the organizer chose not to notify attendees."""
-DRAW_TIME: Final = "draw.closes_at"
+DRAW_TIME_CHANGED: Final = "draw.closes_at"
 """A marker added to `draw` in an event's list of changed fields if the draw's closing time has moved."""
 
 ENTRY_WITHDRAWN: Final = "entry_withdrawn"
@@ -158,7 +158,7 @@ OPEN_APPLICATIONS: Final = "open_applications"
 ERASURE: Final = "erasure"
 """The reason of a change that only removed an erased attendee. It leads to no notice."""
 
-CLOCK: Final = "clock"
+CLOCK_CORRECTED: Final = "clock"
 """The reason of a hold's new deadline, which is earlier, because a wrong clock had set the old one."""
 
 
@@ -188,7 +188,7 @@ ADDRESS_CORRECTED: Final = "address_corrected"
 INVOICE_ISSUED: Final = "invoice_issued"
 """The reason of a change that only wrote or cancelled an invoice."""
 
-SPOTS_CHANGED: Final = "spots_changed"
+SEATS_CHANGED: Final = "spots_changed"
 """The reason of a move that only changed tickets' seats. `previous` has the old ones."""
 
 TICKET_ADDED: Final = "ticket_added"
@@ -197,7 +197,7 @@ TICKET_ADDED: Final = "ticket_added"
 REFUND: Final = "refund"
 """The reason of a payment fact that records a completed or pending refund."""
 
-MISTAKEN: Final = "mistaken"
+PAYMENT_REVERSED: Final = "mistaken"
 """The reason of a payment fact that reverses a payment recorded by mistake."""
 
 DATE_CHANGED: Final = "date_changed"
@@ -220,7 +220,7 @@ ACCOUNT_SETTLED: Final = "account_settled"
 REFUND_FAILED: Final = "refund_failed"
 """The reason of a payment fact that records a failed refund."""
 
-MONEY_RETURNS: Final = "money_returns"
+REFUND_DECIDED: Final = "money_returns"
 """The reason of a change by which the organizer decided to give money back. It leads to no notice."""
 
 REFUND_OWED: Final = "refund_owed"
@@ -235,19 +235,19 @@ DAY_REFUND: Final = "day_refund"
 MONEY_KEPT: Final = "money_kept"
 """The reason of a change by which the organizer decided to keep money that was to go back."""
 
-KEPT_TOGETHER: Final = "kept_together"
+MONEY_KEPT_FOR_SEVERAL_DATES: Final = "kept_together"
 """Like `MONEY_KEPT`, for one of several occurrences. It leads to no notice: one mail covers all."""
 
-CARD_USED: Final = "card_used"
+VISIT_USED: Final = "card_used"
 """The reason of a change that used or returned a visit of a pass. It leads to no notice."""
 
-CARD_CORRECTED: Final = "card_corrected"
+VISITS_CORRECTED: Final = "card_corrected"
 """The reason of a change by which the organizer corrected what is left of a pass. It leads to no notice."""
 
 WITHDRAWN: Final = "withdrawn"
 """The reason of a cancellation by which somebody withdrew from the contract, as the law allows."""
 
-CALLED_OFF: Final = "called_off"
+PAID_AFTER_EVENT_CANCELLED: Final = "called_off"
 """The reason of a confirmation caused by a payment for an already cancelled event. No tickets are mailed."""
 
 SLOT_CANCELLED: Final = "slot_cancelled"
@@ -259,7 +259,7 @@ DAYS_CANCELLED: Final = "days_cancelled"
 LAPSED: Final = "lapsed"
 """The reason of a cancellation because a waitlisted ticket can no longer be used."""
 
-MOVED_ROW: Final = "slots."
+MOVED_SLOT_ROW_PREFIX: Final = "slots."
 """The prefix, in an event's list of changed fields, of the key of a slot row with a new time or place."""
 
 RESCHEDULED: Final = "rescheduled"
@@ -272,7 +272,7 @@ AFTER_RESTORE: Final = "after_restore"
 """The reason of a longer hold, or of a refund that is recorded again, after a backup was restored. It leads
 to no notice."""
 
-PASSED_ON: Final = "passed_on"
+PAID_AFTER_TRANSFER: Final = "passed_on"
 """The reason of a payment for a ticket that the payer had already transferred. It leads to no notice."""
 
 

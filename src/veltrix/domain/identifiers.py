@@ -27,8 +27,8 @@ _ENTITY_DIGESTS: Final = {
     prefix: hashlib.blake2b(digest_size=8, person=prefix.encode()) for prefix in (EVENT, REGISTRATION)
 }
 _HEX_CHARS: Final = 32
-_GENERATION_SHIFT: Final = 48
-_FIRST_SHIFT: Final = 40
+_ARRIVAL_GENERATION_SHIFT: Final = 48
+_OFFSET_GENERATION_SHIFT: Final = 40
 
 
 def command_id(parts: Iterable[str]) -> str:
@@ -38,7 +38,7 @@ def command_id(parts: Iterable[str]) -> str:
     """
     digest = hashlib.blake2b(digest_size=16, person=b"veltrix-command")
     for part in parts:
-        digest.update(_prefixed(part))
+        digest.update(_length_prefixed(part))
     return COMMAND + digest.hexdigest()
 
 
@@ -50,7 +50,7 @@ class CommandIds:
     def __init__(self, parts: Iterable[str]) -> None:
         self._digest = hashlib.blake2b(digest_size=16, person=b"veltrix-command")
         for part in parts:
-            self._digest.update(_prefixed(part))
+            self._digest.update(_length_prefixed(part))
 
     def of(self, key: str) -> str:
         """The id of the command with this key."""
@@ -59,7 +59,7 @@ class CommandIds:
         return COMMAND + digest.hexdigest()
 
 
-def _prefixed(part: str) -> bytes:
+def _length_prefixed(part: str) -> bytes:
     raw = part.encode()
     return len(raw).to_bytes(4, "big") + raw
 
@@ -97,19 +97,19 @@ def created_ms_of(entity: str) -> int:
     return int(entity[4:16], 16)
 
 
-def raw_of(entity: str) -> bytes:
+def id_bytes(entity: str) -> bytes:
     """An id's 16 bytes."""
     return bytes.fromhex(entity[4:])
 
 
 def arrival_number(generation: int, offset: int) -> int:
     """(log generation, offset) as one sortable integer, the arrival number of a command."""
-    return (generation << _GENERATION_SHIFT) | offset
+    return (generation << _ARRIVAL_GENERATION_SHIFT) | offset
 
 
 def split_arrival(arrival: int) -> tuple[int, int]:
     """The (generation, offset) in an arrival number."""
-    return arrival >> _GENERATION_SHIFT, arrival & ((1 << _GENERATION_SHIFT) - 1)
+    return arrival >> _ARRIVAL_GENERATION_SHIFT, arrival & ((1 << _ARRIVAL_GENERATION_SHIFT) - 1)
 
 
 def first_offset(generation: int) -> int:
@@ -117,12 +117,12 @@ def first_offset(generation: int) -> int:
 
     Offsets keep rising across generations, so a database that outlives its log never sees an offset twice.
     """
-    return generation << _FIRST_SHIFT
+    return generation << _OFFSET_GENERATION_SHIFT
 
 
 def generation_of(offset: int) -> int:
     """The generation of the log that an offset belongs to."""
-    return offset >> _FIRST_SHIFT
+    return offset >> _OFFSET_GENERATION_SHIFT
 
 
 def notice_id(partition: int, seq: int, recipient: str, channel: str, time_ms: int | None = None) -> str:

@@ -35,7 +35,7 @@ def tag_of(text: str) -> str | None:
     return tag if _TAG.fullmatch(tag) else None
 
 
-def spelled(tag: str) -> str:
+def canonical_tag(tag: str) -> str:
     """A tag in its recommended spelling (RFC 5646, 2.1.1): `zh-Hant-TW`."""
     language, *rest = tag.replace("_", "-").lower().split("-")
     # Two-letter subtags are regions, and four-letter subtags are scripts.
@@ -60,10 +60,10 @@ def _closest(wanted: str, offered: tuple[str, ...]) -> str | None:
     """Return the offered tag of the same language that is closest to `wanted`. The first tag wins a tie."""
     if wanted in offered:
         return wanted
-    parts = _parts(wanted)
+    parts = _subtags(wanted)
     best, best_score = None, (False, False, -1)
     for tag in offered:
-        offered_parts = _parts(tag)
+        offered_parts = _subtags(tag)
         if offered_parts[0] != parts[0]:
             continue
         common_length = next(
@@ -81,7 +81,7 @@ def _closest(wanted: str, offered: tuple[str, ...]) -> str | None:
     return best
 
 
-def _parts(tag: str) -> list[str]:
+def _subtags(tag: str) -> list[str]:
     language, *rest = tag.strip().replace("_", "-").lower().split("-")
     if len(language) == 1 and rest:  # private tags (x-…) and old registrations (i-…) have no language code
         return [f"{language}-{rest[0]}", *rest[1:]]

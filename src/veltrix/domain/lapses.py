@@ -1,7 +1,7 @@
 """Tracks when waitlisted tickets lapse: when their days or their time slot are over or cancelled.
 
-The rules use this to remove unusable tickets from the waitlist. `Registration.seats` holds an order's tickets
-and add-ons, and a ticket's `kind` combines its type and time slot.
+The rules use this to remove unusable tickets from the waitlist. `Registration.active_items` holds an order's
+tickets and add-ons, and a ticket's `kind` combines its type and time slot.
 """
 
 from __future__ import annotations

@@ -88,7 +88,7 @@ CONNECTION_LINGER_S: Final = 5.0  # clients that still send read their answer me
 CONNECTION_UNREAD_S: Final = 60.0
 CONNECTION_SWEEP_S: Final = 2.0
 CONNECTIONS_QUIET_S: Final = 300.0
-SLOW_CLIENTS_TOLD: Final = 10
+SLOW_CLIENTS_REPORT_MIN: Final = 10
 
 # -- the log -------------------------------------------------------------------------------------
 RECORD_MAX_BYTES: Final = 96 * 1024
@@ -169,7 +169,7 @@ FEW_TICKETS_LEFT: Final = 20
 """The event page shows the number of remaining tickets once it is at most this number."""
 LISTED_PICTURES_MAX: Final = 50
 """Later events of a public list get their default cover, which needs no lookup."""
-NEEDS_REMEMBERED: Final = 1_000
+POOL_NEEDS_CACHED: Final = 1_000
 DUE_PER_TICK: Final = 500
 TICK_INTERVAL_S: Final = 0.5
 TICK_LAG_MAX: Final = 1_000
@@ -216,8 +216,8 @@ ALERT_ROUNDS: Final = 5  # a problem begins or ends after so many rounds in a ro
 ALERT_CHAT_MAX_CHARS: Final = 3_500  # ntfy turns more than 4 KiB into a file
 CLOCK_CHECK_S: Final = 5.0
 CLOCK_RETRY_S: Final = 60.0
-CLOCK_TOLD_S: Final = 3_600.0
-LAG_LOOK_S: Final = 1.0
+CLOCK_JUMP_REPORTED_S: Final = 3_600.0
+LAG_POLL_S: Final = 1.0
 LAG_MARKS_MAX: Final = 1_024
 HOT_EVENTS_MAX: Final = 1_000
 HOT_EVENTS_SHOWN: Final = 20
@@ -367,7 +367,7 @@ ACCOUNT_CHECK_ITEMS_MAX: Final = 20  # of each list in a transcript
 PROVIDER_RESPONSE_MAX_BYTES: Final = 16 * 1024**2
 PROVIDER_NOTICE_MAX_BYTES: Final = 100_000
 CHECKOUT_OPEN_DAYS_MAX: Final = 15  # a bank transfer at Mollie; cards and wallets take at most three days
-COMPARED_AGAIN_MIN_S: Final = 300  # after a restore, while forgotten checkouts may be open; then doubled
+COMPARISON_REPEAT_MIN_S: Final = 300  # after a restore, while forgotten checkouts may be open; then doubled
 RESTORE_COMPARES_S: Final = 300  # how long a restore reconciles payments; the services then continue
 TAKEOVER_POLL_S: Final = 5.0
 UNACCOUNTED_LISTED_MAX: Final = 100_000  # for operators, of all organizers
@@ -458,7 +458,7 @@ CONSENTS_MAX: Final = 20
 EXTERNAL_REF_MAX_CHARS: Final = 200
 INVOICES_MAX: Final = 200  # of an order, with credit notes; then the last one is only credited
 INVOICES_BY_BUYER_MAX: Final = 10  # documents per order; then only the organizer can reissue the invoice
-INVOICES_ASKED_MAX: Final = 100  # documents per order; then only automatic corrections are issued
+REQUESTED_INVOICES_MAX: Final = 100  # documents per order; then only automatic corrections are issued
 TAX_PARTS_MAX: Final = 5
 INVOICE_ADDRESS_ABOVE_MINOR: Final = {"EUR": 25_000, "GBP": 25_000, "CHF": 40_000}
 """The highest invoice total that needs no buyer address under German, British and Swiss law."""
@@ -468,12 +468,12 @@ INVOICE_PREFIX_MAX_CHARS: Final = 20
 INVOICE_YEARS: Final = 8  # from the end of the year
 INVOICE_YEARS_MAX: Final = 30
 INVOICE_MONTHS: Final = 6  # how long after the event buyers can request an invoice
-INVOICE_QUIET_S: Final = 60.0  # a booking's invoice is corrected this long after the last change
+INVOICE_DEBOUNCE_S: Final = 60.0  # a booking's invoice is corrected this long after the last change
 INVOICE_GATHER_S: Final = 0.1  # how long facts are collected before invoices are checked
 INVOICE_RETRY_MAX_MS: Final = 3_600_000  # between checks of an invoice that cannot be issued yet
-INVOICE_KEYS_LOOK_S: Final = 60.0
+INVOICE_KEYS_POLL_S: Final = 60.0
 OPEN_INVOICES_LISTED: Final = 100  # on the page; the month's spreadsheet has all
-INVOICES_TOGETHER: Final = 50  # invoices that one process renders at once
+INVOICE_RENDER_BATCH: Final = 50  # invoices that one process renders at once
 INVOICES_MAILED_S: Final = 120.0  # how long a mail waits for invoice PDFs before it links to them instead
 INVOICES_MAILED_KEPT: Final = 500  # PDFs cached for pending mails, about 50 KB each
 
@@ -497,7 +497,7 @@ NEWEST_RULES: Final = 13  # repeats decider.py, so that settings need not import
 SEARCH_TEXT_MAX_CHARS: Final = 200
 MANUAL_SEARCH_WORDS_MAX: Final = 8
 MANUAL_SEARCH_HITS_MAX: Final = 12
-ANSWERS_LOOK_S: Final = 3_600.0  # between scans for answers that are due for deletion
+ANSWER_RETENTION_POLL_S: Final = 3_600.0  # between scans for answers that are due for deletion
 ANSWERS_KEPT_DAYS_MAX: Final = 3_650
 RETURNING_UNTIL_MAX_H: Final = 8_760
 REFUND_STEPS_MAX: Final = 5
@@ -506,7 +506,7 @@ RESCHEDULE_AFTER_END_MS: Final = 14 * 86_400_000
 FULL_REFUND_DAYS: Final = 14  # after an event was moved
 KEYS_DESTROYED_POLL_S: Final = 0.1
 KEYS_DESTROYED_AT_ONCE: Final = 5_000
-CHOSEN_MAX: Final = 200  # registrations that a request names
+SELECTED_REGISTRATIONS_MAX: Final = 200  # registrations that a request names
 RETURNED_MAILS_READ: Final = 500
 SEARCH_WAIT_S: Final = 1.0  # how long a search waits for an event to be indexed
 SEARCH_ALL_S: Final = 2.0  # the time budget of a search across events
@@ -532,7 +532,7 @@ TASK_PAUSE_FACTOR: Final = 50  # the pause after a review, as a multiple of its 
 TASK_PAUSE_MAX_MS: Final = 300_000
 TASK_BATCH_MS: Final = 300_000  # between two notifications of an organization
 TASK_GROWTH_MS: Final = 3_600_000  # before further cases of an open task are notified
-TASK_RECALL_MS: Final = 2 * 86_400_000  # before a task's deadline
+TASK_REMINDER_MS: Final = 2 * 86_400_000  # before a task's deadline
 TASK_FIRST_REPEAT_MS: Final = 7 * 86_400_000  # before a task that is still open is notified again
 TASK_REPEAT_MS: Final = 30 * 86_400_000  # between its further notifications
 TASK_STATEMENT_MS: Final = 86_400_000  # before a reservation expires, a bank statement is requested
@@ -547,13 +547,13 @@ JOBS_AT_ONCE: Final = 2
 JOB_POLL_S: Final = 1.0
 JOB_LEASE_S: Final = 20.0
 JOB_RENEW_S: Final = 5.0  # also how long a step goes on after somebody stopped the job
-JOB_TURN_S: Final = 20.0  # after that, the job that waits longest is next
+JOB_TIME_SLICE_S: Final = 20.0  # after that, the job that waits longest is next
 JOB_CRASHES_MAX: Final = 3  # process crashes during one step before the job backs off
 JOB_KEPT_DAYS: Final = 30
 JOB_PREVIEW_DAYS: Final = 1
 JOB_PREVIEW_WAIT_S: Final = 2.0
 JOB_REQUESTS_AT_ONCE: Final = 256
-JOB_REQUESTS_BESIDE_OTHERS: Final = 4  # while people register
+JOB_REQUESTS_UNDER_LOAD: Final = 4  # while people register
 JOB_CHUNK: Final = 250
 JOB_REPORT_ROWS: Final = 1_000  # in one document
 FILE_KEPT_DAYS: Final = 1
@@ -578,7 +578,7 @@ JOURNAL_RETRY_MAX_S: Final = 30.0
 JOURNAL_PAGE_FACTS: Final = 200  # in one transaction
 JOURNAL_PAGE_ROWS: Final = 500
 OPEN_AMOUNTS_LISTED: Final = 50  # events beside the totals of the journal
-JOURNAL_HEARD_FACTS_MAX: Final = 10_000  # buffered facts about money; older ones are read from the ledger
+JOURNAL_BUFFERED_FACTS_MAX: Final = 10_000  # buffered facts about money; older ones are read from the ledger
 JOURNAL_SKIPPED_FACTS_MAX: Final = 2_000  # facts without money after which the cursor is saved
 REBOOKING_RECORD_BEFORE_MS: Final = 7 * 86_400_000  # the search window before the new registration
 REBOOKING_RECORD_AFTER_MS: Final = 3_600_000  # the search window after it, because clocks differ
@@ -646,8 +646,8 @@ SPREADSHEET_HEADER_ROWS_MAX: Final = 30  # the column names are searched in thes
 
 # -- badges, lists and tickets as PDF -------------------------------------------------------------
 PRINTED_MAX: Final = 100_000  # badges, or people on a list
-BADGES_TOGETHER: Final = 500  # badges typeset at once; longer files are sent in parts
-LISTED_TOGETHER: Final = 2_500  # people on an attendance list who are typeset at once
+BADGES_PER_BATCH: Final = 500  # badges typeset at once; longer files are sent in parts
+ATTENDEES_PER_BATCH: Final = 2_500  # people on an attendance list who are typeset at once
 TICKET_FILES_AT_ONCE: Final = 20  # concurrent downloads of ticket PDFs
 LABELS_SKIPPED_MAX: Final = 100
 CERTIFICATE_MAX_CHARS: Final = 2_000
@@ -666,9 +666,9 @@ PDF_IDLE_S: Final = 3_600.0  # the timeout for PDFs that are rendered at idle pr
 EARLIER_EVENTS_MAX: Final = 10
 EARLIER_EVENTS_SHOWN: Final = 30
 EARLIER_SEARCHED_MAX: Final = 2_000  # an organizer's events that are searched for earlier audiences
-EARLIER_COUNTED_MAX: Final = 5_000  # registrations that are compared to count people before sending
-EARLIER_COUNT_FRESH_S: Final = 60.0
-EARLIER_READ_AT_ONCE: Final = 50
+PAST_ATTENDEES_COUNTED_MAX: Final = 5_000  # registrations that are compared to count people before sending
+PAST_ATTENDEE_COUNT_TTL_S: Final = 60.0
+PAST_ATTENDEES_BATCH_SIZE: Final = 50
 
 # -- members, sign-in and API keys ---------------------------------------------------------------
 SIGN_IN_LINK_S: Final = 15 * 60
@@ -781,9 +781,9 @@ NOTICE_LINGER_S: Final = 0.02
 PLAN_LINGER_S: Final = 0.1  # facts that arrive meanwhile share seven calls to the stores
 # On one machine, mails wait for up to RUSH_DELAY_S while at least CROWD_HELD requests are open, and each step
 # of a job for up to CROWD_FIRST_S.
-CROWD_HELD: Final = 8
+RUSH_OPEN_REQUESTS: Final = 8
 RUSH_DELAY_S: Final = 30.0
-CROWD_FIRST_S: Final = 10.0
+RUSH_YIELD_MAX_S: Final = 10.0
 NOTICE_GAUGE_S: Final = 5.0
 NOTICE_RECENT_MAX: Final = 16_384  # about 2 KB each
 NOTICE_HINTS_MAX: Final = 40 * NOTICE_BATCH_MAX
@@ -796,7 +796,7 @@ WEBHOOK_RETRY_S: Final = (  # Standard Webhooks, the schedule of its specificati
 )
 WEBHOOK_ATTEMPTS_MAX: Final = 10
 WEBHOOK_RETRY_AFTER_MAX_S: Final = 24 * 3_600.0
-PUT_BACK_MAX_S: Final = 600.0
+REQUEUE_DELAY_MAX_S: Final = 600.0
 WEBHOOKS_IN_FLIGHT_MAX: Final = 1_024
 WEBHOOKS_CLAIM_MAX: Final = 256
 WEBHOOKS_PER_ENDPOINT: Final = 8
@@ -812,9 +812,11 @@ THROTTLED_MAX_S: Final = 3_600.0
 ACTION_PAGE: Final = 500
 ACTION_POLL_S: Final = 1.0
 ACTION_IDS_MAX: Final = 1_000
-TICKETS_AGAIN_S: Final = 600  # an address gets its tickets of an event again at most once in this time
-TICKETS_ASKED_S: Final = 2  # interval between ticket requests from one network for an event
-TICKETS_ASKED_MAX: Final = 300  # the burst size for that rate
+TICKET_RESEND_INTERVAL_S: Final = (
+    600  # an address gets its tickets of an event again at most once in this time
+)
+TICKET_REQUEST_INTERVAL_S: Final = 2  # interval between ticket requests from one network for an event
+TICKET_REQUEST_BURST: Final = 300  # the burst size for that rate
 MAIL_LIMIT_WINDOW_MS: Final = DAY_MS  # the window for the per-mailbox limits on visitor-triggered mail
 MAILS_PER_MAILBOX_MAX: Final = 5  # mails of each kind, and registrations for one event
 TICKET_MAILS_PER_MAILBOX_MAX: Final = 20  # registrations and transferred tickets in total
@@ -822,11 +824,11 @@ OFFER_MAILS_PER_MAILBOX_MAX: Final = 40  # waitlist offers for combined orders: 
 COMBINED_MAIL_DAYS: Final = 30  # how long the link in a combined mail works, and a lifted limit stays so
 MAIL_UNDECIDED_COUNTED_MS: Final = 600_000  # how long a command without a decision counts as such a mail
 MAILBOXES_REMEMBERED_MAX: Final = 20_000  # mailboxes whose first ticket mail is counted only in memory
-ADDRESS_ASKED_S: Final = 60  # interval between requests to change a registration's address
-ADDRESS_ASKED_MAX: Final = 5  # the burst size for that rate
+ADDRESS_CHANGE_INTERVAL_S: Final = 60  # interval between requests to change a registration's address
+ADDRESS_CHANGE_BURST: Final = 5  # the burst size for that rate
 ADDRESS_LINK_H: Final = 24  # how long the link that confirms a new address works
-MY_TICKETS_ASKED_S: Final = 20  # interval between "my tickets" requests from one network
-MY_TICKETS_ASKED_MAX: Final = 30  # the burst size for that rate
+MY_TICKETS_INTERVAL_S: Final = 20  # interval between "my tickets" requests from one network
+MY_TICKETS_BURST: Final = 30  # the burst size for that rate
 TRANSFER_TAKES_MS: Final = 3 * DAY_MS  # the duration of a bank transfer, including a weekend
 TRANSFER_DUE_LEAD_MS: Final = DAY_MS  # between a transfer's deadline and the start
 TRANSFER_GRACE_LEAD_MS: Final = 3_600_000  # between the end of a grace period and the start
@@ -836,7 +838,7 @@ MY_TICKETS_KEPT_MS: Final = 30 * DAY_MS  # after an event, its registrations are
 MY_TICKETS_LINKS_MAX: Final = 50  # links in one mail
 TICKETS_FOUND_MAX: Final = 2_000  # a lookup ends when it has found so many registrations
 MY_TICKETS_FRESH_S: Final = 10.0  # how long the list of upcoming events is cached
-TICKETS_AGAIN_MAX: Final = 20  # registrations of an address in an event whose tickets are sent again
+TICKET_RESEND_ORDERS_MAX: Final = 20  # registrations of an address in an event whose tickets are sent again
 ENDPOINT_GIVE_UP_S: Final = 5 * 24 * 3_600.0
 
 # -- webhooks ------------------------------------------------------------------------------------
@@ -888,9 +890,9 @@ TEMPLATES_PER_ORGANIZER_MAX: Final = 500
 SERIES_DATES_MAX: Final = 1_000  # upcoming dates per series
 SERIES_YEAR_MAX: Final = 2999  # far from where date arithmetic overflows
 SERIES_AHEAD_DAYS: Final = 122  # how far ahead the dates of an endless series are created
-SERIES_LOOK_S: Final = 60.0  # how often to poll for series that are due for a check
-SERIES_TEND_MS: Final = 6 * 3_600_000  # between checks of a series that is up to date
-SERIES_AGAIN_MS: Final = 10 * 60_000  # between checks while dates are created or a warning may be due
+SERIES_POLL_S: Final = 60.0  # how often to poll for series that are due for a check
+SERIES_CHECK_MS: Final = 6 * 3_600_000  # between checks of a series that is up to date
+SERIES_RECHECK_MS: Final = 10 * 60_000  # between checks while dates are created or a warning may be due
 SERIES_CHUNK: Final = 50  # dates that a job makes together
 SERIES_PEOPLE_ROWS_MAX: Final = 2_000  # registrations that one page of a series' people reads
 SERIES_MESSAGES_PAST_DAYS: Final = 30  # how long a series lists the messages of a past date
@@ -937,7 +939,7 @@ MESSAGES_CACHED: Final = 16
 MESSAGE_PORTION_MIN: Final = 20  # people to whom a message goes at once; more while mails leave quickly
 MESSAGE_PORTION_MAX: Final = 500
 MESSAGE_AHEAD_H: Final = 90 * 24
-MESSAGE_LOOK_S: Final = 600.0  # how often a scheduled message checks whether its event has moved
+MESSAGE_RECHECK_S: Final = 600.0  # how often a scheduled message checks whether its event has moved
 
 
 def check_relations() -> None:
@@ -965,7 +967,7 @@ def check_relations() -> None:
     assert KEY_BLOCK <= KEYS_RESERVED_LOW, "a block must not exceed the reserve it refills"
     assert 2 * (66 + 4 * POOLS_MAX) * DRAW_ENTRIES_MAX < DRAW_LIST_MAX_BYTES, "every list can be verified"
     assert WAIT_DEFAULT_S <= WAIT_MAX_S
-    assert JOB_RENEW_S + CROWD_FIRST_S < JOB_LEASE_S, "a job is renewed before its lease ends"
+    assert JOB_RENEW_S + RUSH_YIELD_MAX_S < JOB_LEASE_S, "a job is renewed before its lease ends"
     assert UNDECIDED_SHARE_ONE_EVENT < UNDECIDED_SHARE_REGISTRATIONS < 1.0
     assert PAGE_DEFAULT_ROWS <= PAGE_MAX_ROWS
     assert SPANS_EXPORT_MAX <= SPANS_QUEUE_MAX

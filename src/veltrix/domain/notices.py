@@ -12,7 +12,7 @@ holder gets one notice whenever a fact's journal entries change their payments, 
 Refusals cause no notice, because the response already reported them. Neither do check-ins, nor creating,
 opening or closing an event. When an event ends, only applicants without a decision are notified.
 
-`Registration.seats` holds the tickets, and `Fact.seat` is a ticket's number.
+`Registration.active_items` holds the tickets, and `Fact.seat` is a ticket's number.
 """
 
 from __future__ import annotations
@@ -34,39 +34,39 @@ from veltrix.domain.facts import (
     ADDRESS_CORRECTED,
     AFTER_RESTORE,
     APPLICATION_REPLACED,
-    CARD_CORRECTED,
-    CARD_USED,
     CHARGEBACK,
-    CLOCK,
+    CLOCK_CORRECTED,
     DATE_CHANGED,
     DAY_REFUND,
-    DRAW_TIME,
+    DRAW_TIME_CHANGED,
     DRAWN,
     ENTRY_REFUSED,
     ERASURE,
     FORMER_HOLDER_CORRECTED,
     INVOICE_ISSUED,
-    KEPT_TOGETHER,
     MAILBOX_VERIFIED,
-    MISTAKEN,
-    MONEY_RETURNS,
-    MOVED_ROW,
+    MONEY_KEPT_FOR_SEVERAL_DATES,
+    MOVED_SLOT_ROW_PREFIX,
     OPEN_APPLICATIONS,
-    PASSED_ON,
+    PAID_AFTER_TRANSFER,
     PAYMENT_OPENED,
     PAYMENT_QUESTION,
+    PAYMENT_REVERSED,
     REFUND,
+    REFUND_DECIDED,
     REFUND_FAILED,
     REFUND_PROGRESS,
     REFUNDED_ELSEWHERE,
     RESCHEDULED,
+    SEATS_CHANGED,
     SILENT_CHANGE,
-    SPOTS_CHANGED,
     SUSPICIOUS,
     TEST_PAYMENT,
     TICKET_ADDED,
     TICKET_CLAIMED,
     TRANSFER_OVERDUE,
+    VISIT_USED,
+    VISITS_CORRECTED,
     WITHDRAWAL_DEFERRED,
     Fact,
     FactKind,
@@ -159,11 +159,11 @@ _SILENT_REASONS: Final = frozenset(
         PAYMENT_OPENED,
         TRANSFER_OVERDUE,
         REFUNDED_ELSEWHERE,
-        PASSED_ON,
-        MONEY_RETURNS,
-        KEPT_TOGETHER,
-        CARD_USED,
-        CARD_CORRECTED,
+        PAID_AFTER_TRANSFER,
+        REFUND_DECIDED,
+        MONEY_KEPT_FOR_SEVERAL_DATES,
+        VISIT_USED,
+        VISITS_CORRECTED,
         REFUND_PROGRESS,
         ACCOUNT_SETTLED,
         TEST_PAYMENT,
@@ -172,9 +172,9 @@ _SILENT_REASONS: Final = frozenset(
         RESCHEDULED,
     }
 )
-_WHILE_BOOKING: Final = frozenset({FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_RELEASED})
+_SILENT_IN_BOOKING: Final = frozenset({FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_RELEASED})
 """Facts that cause no notice when they concern one date of a booking of several dates."""
-_BY_REASON: Final = {kind.spec.reason: kind for kind in NoticeKind if kind.spec.reason}
+_NOTICE_BY_REASON: Final = {kind.spec.reason: kind for kind in NoticeKind if kind.spec.reason}
 _OWED_POTS: Final = (Pot.OWED, Pot.SENDING)
 _HOLD_ENDED: Final = frozenset({FactKind.REGISTRATION_EXPIRED, FactKind.REGISTRATION_RELEASED})
 
@@ -206,7 +206,7 @@ _COMBINABLE: Final = frozenset(
 
 # Changes of these fields matter to attendees.
 ANNOUNCED_CHANGES: Final = frozenset({"starts_local", "ends_local", "time_zone", "venue", "join_url", "days"})
-_ABOUT_DAY: Final = {
+_DAY_NOTICES: Final = {
     FactKind.EVENT_REMINDED: NoticeKind.REMINDER,
     FactKind.EVENT_DAY_MOVED: NoticeKind.DAY_MOVED,
     FactKind.EVENT_DAY_CANCELLED: NoticeKind.DAY_CANCELLED,
@@ -222,16 +222,16 @@ def addressees(fact: Fact) -> list[Addressee]:
     if registration is None:
         return []
     if registration.status is RegistrationStatus.UNVERIFIED:  # the address may be a stranger's
-        return list(_unverified(fact, registration))
+        return list(_unverified_addressees(fact, registration))
     recipients = _affected_holders(fact, registration)
-    if _wrote_invoice(registration) and all(
+    if _contact_has_new_invoice(registration) and all(
         addressee.key_id != registration.box.key_id for addressee in recipients
     ):
         return _deduplicate([*recipients, _contact(NoticeKind.INVOICE, registration)])
     return recipients
 
 
-def _unverified(fact: Fact, registration: Registration) -> Iterator[Addressee]:
+def _unverified_addressees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     if fact.kind is FactKind.REGISTRATION_UNVERIFIED or fact.reason == ADDRESS_CORRECTED:
         yield _contact(NoticeKind.UNVERIFIED, registration)
     if fact.previous is not None and fact.previous.is_listed():
@@ -277,7 +277,7 @@ def _kinds_by_payer(fact: Fact, registration: Registration, account: Account) ->
         payer: kind for payer, payer_entries in entries.items() if (kind := _kind_of_change(payer_entries))
     }
     if fact.reason in (REFUND, REFUND_FAILED) and account.refunds:
-        kinds |= {payers[part.payment]: _BY_REASON[fact.reason] for part in account.refunds[-1].parts}
+        kinds |= {payers[part.payment]: _NOTICE_BY_REASON[fact.reason] for part in account.refunds[-1].parts}
     return kinds
 
 
@@ -322,10 +322,10 @@ def _is_others_payment(fact: Fact, account: Account) -> bool:
 def _affected_holders(fact: Fact, registration: Registration) -> list[Addressee]:
     """Return the holders to notify, omitting the current holder if only other payers' money is affected."""
     if fact.reason == DAY_REFUND:
-        return everyone(registration, NoticeKind.DAY_CANCELLED)
+        return all_addressees(registration, NoticeKind.DAY_CANCELLED)
     account = registration.account
     if account is not UNSET and any(payment.payer != account.order for payment in account.payments):
-        if fact.reason in _BY_REASON and _BY_REASON[fact.reason].spec.for_payer:
+        if fact.reason in _NOTICE_BY_REASON and _NOTICE_BY_REASON[fact.reason].spec.for_payer:
             kind = _kinds_by_payer(fact, registration, account).get(account.order)
             return [] if kind is None else [_contact(kind, registration)]
         if _is_others_payment(fact, account):
@@ -335,19 +335,19 @@ def _affected_holders(fact: Fact, registration: Registration) -> list[Addressee]
 
 def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
-        return _deduplicate(_transferred(fact, registration))
+        return _deduplicate(_transfer_addressees(fact, registration))
     kind = _CONTACT_NOTICES.get(fact.kind)
     if kind is None or fact.reason in _SILENT_REASONS:
         return []
-    if registration.booking is not UNSET and fact.kind in _WHILE_BOOKING:
+    if registration.booking is not UNSET and fact.kind in _SILENT_IN_BOOKING:
         return []
-    is_undone = fact.reason == MISTAKEN and registration.status in SEATED
+    is_undone = fact.reason == PAYMENT_REVERSED and registration.status in SEATED
     if is_undone and registration.payment_state() is not PaymentState.DUE:
         return []  # such as a sale at the door that is undone
-    if fact.reason == INVOICE_ISSUED and not _wrote_invoice(registration):
+    if fact.reason == INVOICE_ISSUED and not _contact_has_new_invoice(registration):
         return []  # the invoice belongs to a previous holder
-    if fact.reason in _BY_REASON:
-        return [_contact(_BY_REASON[fact.reason], registration)]
+    if fact.reason in _NOTICE_BY_REASON:
+        return [_contact(_NOTICE_BY_REASON[fact.reason], registration)]
     if fact.reason == DATE_CHANGED:
         return _deduplicate(_attendees(fact, registration))
     if fact.reason in _RESEND_REASONS:
@@ -361,7 +361,7 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
         ]
     if kind is NoticeKind.PROMOTED and registration.status is RegistrationStatus.HELD:
         kind = NoticeKind.PROMOTED_HELD
-    if kind is NoticeKind.HOLD_EXTENDED and fact.reason in (CLOCK, MAILBOX_VERIFIED, SUSPICIOUS):
+    if kind is NoticeKind.HOLD_EXTENDED and fact.reason in (CLOCK_CORRECTED, MAILBOX_VERIFIED, SUSPICIOUS):
         if registration.status is not RegistrationStatus.HELD:
             return []  # only an add-on is held
         kind = NoticeKind.HELD  # states the deadline without announcing an extension
@@ -377,11 +377,13 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
 def _resend_addressees(fact: Fact, registration: Registration) -> list[Addressee]:
     if registration.status not in ACTIVE:
         return []  # no tickets to resend; the address correction job mails the new link
-    attendees = [_attendee(NoticeKind.TICKET, registration, ticket) for ticket in with_new_codes(fact)]
+    attendees = [
+        _attendee(NoticeKind.TICKET, registration, ticket) for ticket in reissued_attendee_tickets(fact)
+    ]
     return _deduplicate([_contact(_STATUS_NOTICES[registration.status], registration), *attendees])
 
 
-def with_new_codes(fact: Fact) -> list[Ticket]:
+def reissued_attendee_tickets(fact: Fact) -> list[Ticket]:
     """Return the tickets that got new codes because this fact corrected the contact's address.
 
     Only tickets whose attendees have their own data are included.
@@ -398,9 +400,9 @@ def fan_out(fact: Fact) -> NoticeKind | None:
     A change of the event is announced only if its time or place changed. The fact's `reason` lists the
     changed fields.
     """
-    if fact.kind in _ABOUT_DAY:
+    if fact.kind in _DAY_NOTICES:
         has_days = fact.event_after is not None and fact.event_after.spec.days
-        return None if has_days and fact.reason is None else _ABOUT_DAY[fact.kind]
+        return None if has_days and fact.reason is None else _DAY_NOTICES[fact.kind]
     if only_moved_rows(fact):
         return NoticeKind.SLOT_MOVED
     if fact.reason == OPEN_APPLICATIONS:
@@ -421,17 +423,19 @@ def fan_out(fact: Fact) -> NoticeKind | None:
     changed = set((fact.reason or "").split(","))
     if changed & ANNOUNCED_CHANGES and SILENT_CHANGE not in changed:
         return NoticeKind.EVENT_CHANGED  # this mail also tells entrants the time of the draw
-    return NoticeKind.DRAW_MOVED if DRAW_TIME in changed else None
+    return NoticeKind.DRAW_MOVED if DRAW_TIME_CHANGED in changed else None
 
 
 def changes_only_join_url(fact: Fact) -> bool:
     """Return whether the join URL is the only announced change, which concerns only valid ticket holders."""
-    return (ANNOUNCED_CHANGES | {DRAW_TIME}).intersection((fact.reason or "").split(",")) == {"join_url"}
+    return (ANNOUNCED_CHANGES | {DRAW_TIME_CHANGED}).intersection((fact.reason or "").split(",")) == {
+        "join_url"
+    }
 
 
 def day_of(fact: Fact, spec: EventSpec) -> Day | None:
     """The day of the specification that a fact is about, if it is about one."""
-    if fact.kind in _ABOUT_DAY:
+    if fact.kind in _DAY_NOTICES:
         return spec.day(fact.reason)
     payment = fact.registration.payment if fact.registration and fact.reason == DAY_REFUND else UNSET
     return spec.day(payment.refunded_days[-1]) if payment and payment.refunded_days else None
@@ -442,7 +446,9 @@ def only_moved_rows(fact: Fact) -> set[str]:
     changed = set((fact.reason or "").split(","))
     if fact.kind is not FactKind.EVENT_CHANGED or changed & ANNOUNCED_CHANGES or SILENT_CHANGE in changed:
         return set()
-    return {name.removeprefix(MOVED_ROW) for name in changed if name.startswith(MOVED_ROW)}
+    return {
+        name.removeprefix(MOVED_SLOT_ROW_PREFIX) for name in changed if name.startswith(MOVED_SLOT_ROW_PREFIX)
+    }
 
 
 def is_in_fan_out(fact: Fact, registration: Registration) -> bool:
@@ -595,7 +601,7 @@ def is_receipt(kind: str, fact: Fact) -> bool:
     )
 
 
-def everyone(registration: Registration, kind: NoticeKind) -> list[Addressee]:
+def all_addressees(registration: Registration, kind: NoticeKind) -> list[Addressee]:
     """Return the contact and the attendees with their own data as addressees.
 
     For an undecided application or draw entry, return only the contact; its attendees have not been told of
@@ -608,7 +614,7 @@ def everyone(registration: Registration, kind: NoticeKind) -> list[Addressee]:
     return _deduplicate(addressee for addressee in recipients if addressee.key_id)
 
 
-def erased(fact: Fact) -> tuple[str, str] | None:
+def person_erased_by(fact: Fact) -> tuple[str, str] | None:
     """The (event, person) that the fact erases, if any: their open notices end and their mails are
     deleted."""
     if fact.kind is not FactKind.PERSON_ERASED or fact.person is None:
@@ -616,7 +622,7 @@ def erased(fact: Fact) -> tuple[str, str] | None:
     return fact.event, fact.person
 
 
-def _transferred(fact: Fact, after: Registration) -> Iterator[Addressee]:
+def _transfer_addressees(fact: Fact, after: Registration) -> Iterator[Addressee]:
     """Yield the addressees of a ticket transfer.
 
     The new holder comes first, so that someone who transfers to themselves gets the new link and codes.
@@ -646,7 +652,7 @@ def _transferred(fact: Fact, after: Registration) -> Iterator[Addressee]:
             yield _attendee(kind, before, ticket)
 
 
-def _wrote_invoice(registration: Registration) -> bool:
+def _contact_has_new_invoice(registration: Registration) -> bool:
     """Whether the last change issued an invoice or a credit note to the present contact."""
     return bool(registration.invoices) and _has_new_invoice(registration, order_of(registration))
 
@@ -672,10 +678,10 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     ticket_numbers = {ticket}
     if (
         fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_MOVED)
-        and fact.reason != SPOTS_CHANGED
+        and fact.reason != SEATS_CHANGED
     ):
         ticket_numbers.update(ticket.number for ticket in registration.seats if ticket.part_of == fact.seat)
-    if fact.reason == SPOTS_CHANGED and fact.previous is not None:
+    if fact.reason == SEATS_CHANGED and fact.previous is not None:
         ticket_numbers.update(
             dict(registration.reserved_seats().items() - fact.previous.reserved_seats().items())
         )

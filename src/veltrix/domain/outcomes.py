@@ -130,7 +130,7 @@ def split_keys(key_id: str | None) -> list[str]:
 
 
 @dataclass(slots=True)
-class Decided:
+class StepResult:
     """The result of a single step: facts, or a refusal with its detail.
 
     `then` is the next step of the same decision, which needs the state after these facts.
@@ -139,7 +139,7 @@ class Decided:
     facts: list[Fact] = field(default_factory=list)
     refusal: Refusal | None = None
     detail: str = ""
-    then: Callable[[], Decided] | None = None
+    then: Callable[[], StepResult] | None = None
 
 
 @dataclass(slots=True)

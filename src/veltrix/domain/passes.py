@@ -18,12 +18,17 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec, PassTerms
 from veltrix.domain.events.local_times import instant_ms
-from veltrix.domain.money.refunds import bought_ms, part_minor, percent_back, promised_now
+from veltrix.domain.money.refunds import (
+    bought_ms,
+    cancellation_refund_percent,
+    current_refund_terms,
+    part_minor,
+)
 from veltrix.domain.orders.registration import ACTIVE, Pass, Registration, Ticket
 
 _SATURDAY: Final = 5
-_DAYS_OF_WEEK: Final = 7
-_MONTHS: Final = 12
+_DAYS_PER_WEEK: Final = 7
+_MONTHS_PER_YEAR: Final = 12
 
 
 def _terms_of(spec: EventSpec, ticket: Ticket) -> PassTerms | None:
@@ -39,29 +44,29 @@ def pass_terms_of(spec: EventSpec, registration: Registration) -> list[PassTerms
     return [terms for ticket in tickets if (terms := _terms_of(spec, ticket)) is not None]
 
 
-def state_of(registration: Registration) -> Pass:
+def pass_state(registration: Registration) -> Pass:
     """The used visits and the organizer's corrections of a registration's passes."""
     return Pass() if registration.card is UNSET else registration.card
 
 
-def visits_of(spec: EventSpec, registration: Registration) -> int:
+def total_visits(spec: EventSpec, registration: Registration) -> int:
     """The total number of visits of a registration's passes."""
     return max(
-        0, sum(terms.visits for terms in pass_terms_of(spec, registration)) + state_of(registration).more
+        0, sum(terms.visits for terms in pass_terms_of(spec, registration)) + pass_state(registration).more
     )
 
 
 def visits_left(spec: EventSpec, registration: Registration) -> int:
-    return max(0, visits_of(spec, registration) - len(state_of(registration).uses))
+    return max(0, total_visits(spec, registration) - len(pass_state(registration).uses))
 
 
 def pass_ids(registration: Registration) -> tuple[str, ...]:
     """Return the registration ids by which used visits may refer to this registration's passes."""
-    return registration.id, *(state_of(registration).booked_with or ())
+    return registration.id, *(pass_state(registration).booked_with or ())
 
 
 def _bought_ms(registration: Registration) -> int:
-    return state_of(registration).bought_ms or registration.decided_ms
+    return pass_state(registration).bought_ms or registration.decided_ms
 
 
 def split_passes(spec: EventSpec, remaining: Registration, received: Registration) -> None:
@@ -72,7 +77,7 @@ def split_passes(spec: EventSpec, remaining: Registration, received: Registratio
     """
     if not pass_terms_of(spec, received):
         return
-    state = state_of(remaining)
+    state = pass_state(remaining)
     remaining_visits = sum(
         terms.visits for ticket in remaining.active_tickets() if (terms := _terms_of(spec, ticket))
     )
@@ -97,14 +102,16 @@ def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
 
     An expiry time set by the organizer takes precedence.
     """
-    state = state_of(registration)
+    state = pass_state(registration)
     if state.until_ms is not UNSET:
         return state.until_ms
     months = max((terms.months for terms in pass_terms_of(spec, registration)), default=0)
-    purchase_date = _day(_bought_ms(registration), spec.time_zone)
-    year, month_index = divmod(purchase_date.year * _MONTHS + purchase_date.month - 1 + months, _MONTHS)
+    purchase_date = _local_date(_bought_ms(registration), spec.time_zone)
+    year, month_index = divmod(
+        purchase_date.year * _MONTHS_PER_YEAR + purchase_date.month - 1 + months, _MONTHS_PER_YEAR
+    )
     day = min(purchase_date.day, monthrange(year, month_index + 1)[1])
-    return _end_ms(date(year, month_index + 1, day), spec.time_zone)
+    return _end_of_day_ms(date(year, month_index + 1, day), spec.time_zone)
 
 
 def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]:
@@ -115,16 +122,16 @@ def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]
         coming = spec.coming_days(bought_ms(registration)) if spec.prorated else ()
         return (coming[0] if coming else spec).starts_local, spec.ends_local
     days = (_bought_ms(registration), valid_until_ms(spec, registration) - 1)
-    first, last = (_day(at_ms, spec.time_zone).isoformat() for at_ms in days)
+    first, last = (_local_date(at_ms, spec.time_zone).isoformat() for at_ms in days)
     return first, last
 
 
 def withdrawal_ends_ms(spec: EventSpec, registration: Registration) -> int:
     """The end of the legal withdrawal period. If that is on a weekend, it moves to Monday."""
-    last = _day(_bought_ms(registration), spec.time_zone) + timedelta(days=limits.WITHDRAWAL_DAYS)
+    last = _local_date(_bought_ms(registration), spec.time_zone) + timedelta(days=limits.WITHDRAWAL_DAYS)
     if last.weekday() >= _SATURDAY:
-        last += timedelta(days=_DAYS_OF_WEEK - last.weekday())
-    return _end_ms(last, spec.time_zone)
+        last += timedelta(days=_DAYS_PER_WEEK - last.weekday())
+    return _end_of_day_ms(last, spec.time_zone)
 
 
 def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
@@ -134,7 +141,7 @@ def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bo
 
 def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tuple[Ticket, ...]:
     """Return the tickets with their withdrawal fees: the price of the used visits, up to the amount paid."""
-    used_visits, all_visits = len(state_of(registration).uses), visits_of(spec, registration)
+    used_visits, all_visits = len(pass_state(registration).uses), total_visits(spec, registration)
     available_minor = registration.spendable_minor()
     tickets = list(registration.seats)
     for index, ticket in enumerate(tickets):
@@ -149,21 +156,21 @@ def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tup
     return tuple(tickets)
 
 
-def set_withdrawn(spec: EventSpec, after: Registration, now_ms: int, admitted: tuple[str, ...]) -> None:
+def apply_withdrawal(spec: EventSpec, after: Registration, now_ms: int, admitted: tuple[str, ...]) -> None:
     """Update the withdrawn registration `after` in place, charging only for visits that took place.
 
     These are the visits that have begun, and those whose ids are in `admitted` because of an early check-in.
     """
-    state = state_of(after)
+    state = pass_state(after)
     uses = tuple(use for use in state.uses if use.starts_ms <= now_ms or use.id in admitted)
     if uses != state.uses:
         after.card = replace(state, uses=uses)
     after.seats = with_used_visits_charged(spec, after)
 
 
-def is_late(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
+def is_late_cancellation(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
     """Whether cancelling now forfeits the visit, as it would forfeit a refund."""
-    return now_ms >= spec.starts_ms() or percent_back(spec, registration, now_ms) == 0
+    return now_ms >= spec.starts_ms() or cancellation_refund_percent(spec, registration, now_ms) == 0
 
 
 def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:
@@ -173,23 +180,28 @@ def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:
         if registration.payment is UNSET or registration.payment.promised is UNSET
         else registration.payment.promised
     )
-    deadlines = {spec.starts_ms(), *(step.until_ms for step in (*promised_now(spec), *purchase_terms))}
+    deadlines = {
+        spec.starts_ms(),
+        *(step.until_ms for step in (*current_refund_terms(spec), *purchase_terms)),
+    }
     if spec.full_refund is not None:
         deadlines.add(spec.full_refund.until_ms)
-    return max((at_ms for at_ms in deadlines if not is_late(spec, registration, at_ms - 1)), default=0)
+    return max(
+        (at_ms for at_ms in deadlines if not is_late_cancellation(spec, registration, at_ms - 1)), default=0
+    )
 
 
-def has_visit(registration: Registration) -> bool:
+def consumes_visit(registration: Registration) -> bool:
     """Whether a pass visit stays used: its registration is active, transferred or was cancelled late."""
     if registration.visit is UNSET or registration.status in ACTIVE:
         return True
     return registration.visit.spent is True or any(ticket.passed_on is True for ticket in registration.seats)
 
 
-def _day(at_ms: int, zone: str) -> date:
+def _local_date(at_ms: int, zone: str) -> date:
     return datetime.fromtimestamp(at_ms / 1000, ZoneInfo(zone)).date()
 
 
-def _end_ms(day: date, zone: str) -> int:
+def _end_of_day_ms(day: date, zone: str) -> int:
     """Return the local midnight at the end of `day`, in ms since the epoch."""
     return instant_ms(f"{day + timedelta(days=1)}T00:00", zone)

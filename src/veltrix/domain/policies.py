@@ -10,7 +10,7 @@ from enum import StrEnum, auto
 from typing import Final
 
 from veltrix.domain.events.event import EventSpec, TicketType
-from veltrix.domain.events.programme import split_seat_kind
+from veltrix.domain.events.programme import split_ticket_kind_key
 from veltrix.domain.slots.schedule import ticket_type_days
 from veltrix.domain.slots.timetable import Slot, find_slot
 
@@ -111,7 +111,7 @@ def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel, *, all_d
     `kind` is a ticket type key, optionally combined with a slot key (`Ticket.kind`). With `all_day`, a slot
     counts as its whole day.
     """
-    ticket_type_key, slot_key = split_seat_kind(kind)
+    ticket_type_key, slot_key = split_ticket_kind_key(kind)
     slot = find_slot(spec, slot_key)
     if slot and (slot.is_closed or not all_day):
         return slot_offered_until_ms(slot, channel)

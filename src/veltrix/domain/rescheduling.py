@@ -131,7 +131,7 @@ def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> Eve
     )
 
 
-def with_following_slots(before: EventSpec, spec: EventSpec) -> EventSpec:
+def with_slots_shifted(before: EventSpec, spec: EventSpec) -> EventSpec:
     """Shift the programme along with a moved day or event, if time slots would otherwise fall outside it."""
     if spec.programme != before.programme:
         return spec

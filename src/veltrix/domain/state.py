@@ -34,7 +34,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.draws.entries import Entries
 from veltrix.domain.events.counters import Counters
 from veltrix.domain.events.event import Event, EventSpec
-from veltrix.domain.events.programme import split_seat_kind
+from veltrix.domain.events.programme import split_ticket_kind_key
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.lapses import Lapses
 from veltrix.domain.money.unpaid import unpaid_tickets
@@ -52,7 +52,7 @@ from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.slots.timetable import pool_capacities
-from veltrix.domain.waitlist import Need, WaitingLine
+from veltrix.domain.waitlist import PoolDemand, WaitlistQueue
 
 
 @dataclass(slots=True)
@@ -102,7 +102,7 @@ class EventState:
     """The next unused ticket number."""
     code_uses: dict[str, int] = field(default_factory=dict)
     """Use counts of access codes and invitations. It also stores the values behind `counters`."""
-    waiting: WaitingLine = field(default_factory=WaitingLine)
+    waiting: WaitlistQueue = field(default_factory=WaitlistQueue)
     registrations: dict[str, Registration | None] = field(default_factory=dict)
     """Registrations by id that the batch uses or that are always loaded (see `stays_loaded`).
 
@@ -118,9 +118,9 @@ class EventState:
     """Ids of the registrations that the batch uses."""
     changed: dict[str, Registration] = field(default_factory=dict)
     """The registrations that changed since changes were last collected for the ledger."""
-    whole: bool = False
+    is_fully_loaded: bool = False
     """Whether the event was created in this batch, so that nothing needs loading."""
-    settled: bool = False
+    is_waitlist_checked: bool = False
     """Whether the waitlist needs no check until a seat becomes free or the event changes."""
     unpaid: Counter[str] = field(default_factory=Counter)
     """Unpaid ticket counts by mailbox hash and network hash.
@@ -131,7 +131,7 @@ class EventState:
     """The draw entries, which are complete only while the event has a pending draw."""
     occupancy: Occupancy | None = field(default=None, compare=False)
     """The taken reserved seats, or None without a seating plan."""
-    _needs: dict[tuple[str, ...], Need] = field(default_factory=dict)
+    _needs: dict[tuple[str, ...], PoolDemand] = field(default_factory=dict)
     _always_offered: dict[tuple[str, ...], bool] = field(default_factory=dict)
     _locked: frozenset[str] | None = None
     lapses: Lapses = field(init=False, compare=False, repr=False)
@@ -159,7 +159,7 @@ class EventState:
     def taken_seats(self) -> Collection[str]:
         return () if self.occupancy is None else self.occupancy.taken
 
-    def occupy(self, seats: Iterable[str]) -> None:
+    def load_occupancy(self, seats: Iterable[str]) -> None:
         """Set up the event's seating plan, with these seats taken."""
         hall = hall_of(self.event.spec)
         self.occupancy = None if hall is None else Occupancy(hall, seats)
@@ -178,18 +178,18 @@ class EventState:
         """Return one person's counts of registrations and tickets, which must have been loaded."""
         holdings = self.people.get(person)
         if holdings is None:
-            assert self.whole, "a command's people are loaded before it is decided"
+            assert self.is_fully_loaded, "a command's people are loaded before it is decided"
             holdings = self.people[person] = Person()
         return holdings
 
-    def need_of(self, kinds: tuple[str, ...]) -> Need:
+    def need_of(self, kinds: tuple[str, ...]) -> PoolDemand:
         """Return the seats of each pool that tickets of these kinds (`Ticket.kind`) need.
 
         The result is cached, because most orders in a sales rush ask for the same tickets.
         """
         need = self._needs.get(kinds)
         if need is None:
-            if len(self._needs) >= limits.NEEDS_REMEMBERED:
+            if len(self._needs) >= limits.POOL_NEEDS_CACHED:
                 self._needs.clear()
             need = self._needs[kinds] = need_of(self.event.spec, kinds)
         return need
@@ -198,7 +198,7 @@ class EventState:
         """Return whether these ticket types can be ordered together at any time. The result is cached."""
         offered = self._always_offered.get(categories)
         if offered is None:
-            if len(self._always_offered) >= limits.NEEDS_REMEMBERED:
+            if len(self._always_offered) >= limits.POOL_NEEDS_CACHED:
                 self._always_offered.clear()
             spec = self.event.spec
             offered = 1 <= len(categories) <= spec.seats_per_registration and all(
@@ -219,14 +219,14 @@ class EventState:
             kinds = tuple([ticket.kind for ticket in registration.seats if ticket.has_place])
             by_kinds.setdefault(kinds, []).append((registration.arrival, registration.id))
         for kinds, arrivals in by_kinds.items():
-            self.waiting.add_alike(self.need_of(kinds), arrivals)
+            self.waiting.add_many(self.need_of(kinds), arrivals)
 
     def load_waiting_addons(self, registrations: list[Registration]) -> None:
         """Add the ledger's registrations that have a seat and wait for add-ons."""
         for registration in registrations:
             self.registrations[registration.id] = registration
             for ticket in registration.seats:
-                _count_waiting(self, registration, ticket, +1)
+                _update_addon_waitlist(self, registration, ticket, +1)
 
     def add_entries(self, registrations: list[Registration]) -> None:
         """Add the entries among these registrations from the ledger."""
@@ -251,14 +251,14 @@ class EventState:
                 del self.unpaid[key]
         return tickets
 
-    def change(self, event: Event) -> None:
+    def replace_event(self, event: Event) -> None:
         """Replace the event and its specification."""
         if self.event.has_pending_draw and not event.has_pending_draw:
             self.entries = Entries()
         self.event = event
         self.lapses = Lapses(event.spec)
         self._locked = None
-        self.settled = False
+        self.is_waitlist_checked = False
         self._needs.clear()
         self._always_offered.clear()
 
@@ -286,7 +286,7 @@ class PartitionState:
 
 
 @dataclass(slots=True)
-class Needs:
+class RequiredKeys:
     """The keys of the data that must be loaded before a batch of commands is decided."""
 
     commands: set[str] = field(default_factory=set)
@@ -299,7 +299,7 @@ class Needs:
     """Pairs of event id and ticket number."""
 
 
-def collect_needs(envelope: Envelope, needs: Needs) -> None:
+def collect_needs(envelope: Envelope, needs: RequiredKeys) -> None:
     """Add what this command needs to `needs`."""
     body = envelope.body
     needs.commands.add(envelope.id)
@@ -330,10 +330,10 @@ def stays_loaded(registration: Registration) -> bool:
     return registration.status is RegistrationStatus.ENTERED or registration.waits()
 
 
-def need_of(spec: EventSpec, kinds: tuple[str, ...]) -> Need:
+def need_of(spec: EventSpec, kinds: tuple[str, ...]) -> PoolDemand:
     """How many seats of each pool tickets of these kinds need."""
     counts: dict[str, int] = {}
-    for key, slot in map(split_seat_kind, kinds):
+    for key, slot in map(split_ticket_kind_key, kinds):
         ticket_type = spec.ticket_type(key)
         assert ticket_type is not None, f"a decided seat names category {key!r}, which must exist"
         for pool in (*ticket_type.pools, slot) if slot else ticket_type.pools:
@@ -352,27 +352,27 @@ def evolve(state: PartitionState, fact: Fact) -> None:
         elif fact.reason == Refusal.NETWORK_UNPAID or (
             fact.reason == Refusal.MAILBOX_UNPAID and state.rules_version >= Fix.COUNT_MAILBOX_REFUSALS.since
         ):
-            state.changed[fact.event] = _count_turned_away(state, fact.registration)
+            state.changed[fact.event] = _count_unpaid_refusal(state, fact.registration)
     elif fact.event_after is not None:
         state.changed[fact.event] = _put_event(state, fact.event_after)
     elif fact.kind is FactKind.EVENT_RESTORED:
-        state.changed[fact.event] = _put_restore(state, fact)
+        state.changed[fact.event] = _apply_restore(state, fact)
     elif fact.kind is FactKind.RULES_ADOPTED:
         assert fact.rules_version is not None
         state.rules_version = fact.rules_version
         for event_state in state.events.values():
             if event_state is not None:
-                event_state.settled = False  # the new rules may give a seat to somebody who waits
+                event_state.is_waitlist_checked = False  # the new rules may give a seat to somebody who waits
 
 
-def _count_turned_away(state: PartitionState, refused: Registration) -> EventState:
+def _count_unpaid_refusal(state: PartitionState, refused: Registration) -> EventState:
     event = state.events[refused.event]
     assert event is not None
     event.counters.count_turned_away(refused.decided_ms)
     return event
 
 
-def _put_restore(state: PartitionState, fact: Fact) -> EventState:
+def _apply_restore(state: PartitionState, fact: Fact) -> EventState:
     event = state.events[fact.event]
     assert event is not None
     assert fact.seat is not None
@@ -388,17 +388,17 @@ def _put_event(state: PartitionState, event: Event) -> EventState:
     event_state, capacities = state.events.get(event.id), pool_capacities(event.spec)
     if event_state is None:
         event_state = EventState(
-            event, {key: Pool(capacity) for key, capacity in capacities.items()}, whole=True
+            event, {key: Pool(capacity) for key, capacity in capacities.items()}, is_fully_loaded=True
         )
-        event_state.occupy(())
+        event_state.load_occupancy(())
         state.events[event.id] = event_state
         state.touched.add(event.id)
         state.slugs[event.organizer, event.spec.slug] = event.id
         return event_state
     before = event_state.event
-    event_state.change(event)
+    event_state.replace_event(event)
     if event.spec.hall != before.spec.hall:
-        event_state.occupy(event_state.taken_seats)
+        event_state.load_occupancy(event_state.taken_seats)
     if event.spec.slug != before.spec.slug:
         state.slugs[event.organizer, before.spec.slug] = None
     for key, capacity in capacities.items():
@@ -413,12 +413,12 @@ def put_registration(event: EventState, new: Registration) -> None:
     """Replace a registration's former state, and update all counters by the difference."""
     old = event.registrations.get(new.id)
     if old is not None:
-        event.settled = False
-        _count(event, old, -1)
+        event.is_waitlist_checked = False
+        _update_counters(event, old, -1)
     event.registrations[new.id] = event.changed[new.id] = new
     if new.invoices is not UNSET:
         event.counters.last_invoice = max(event.counters.last_invoice, new.invoices[-1].number)
-    _count(event, new, +1)
+    _update_counters(event, new, +1)
     if event.lapses.are_possible:
         event.lapses.watch(new, event.waiting.parties)
     if event.occupancy is not None:
@@ -431,7 +431,7 @@ def put_registration(event: EventState, new: Registration) -> None:
         number = ticket.number
         if number >= event.next_seat:
             event.next_seat = number + 1
-        if event.whole or number in owners:
+        if event.is_fully_loaded or number in owners:
             owners[number] = new.id
 
 
@@ -453,7 +453,7 @@ def _put_entry(event: EventState, old: Registration | None, new: Registration) -
         event.entries.put(new.id, new.entry, is_undecided=new.status is RegistrationStatus.ENTERED)
 
 
-def _count(event: EventState, registration: Registration, sign: int) -> None:
+def _update_counters(event: EventState, registration: Registration, sign: int) -> None:
     """Add a registration to all of the event's counters (`sign` is 1), or remove it (`sign` is -1)."""
     status = registration.status
     if registration.invitation is not UNSET and registration.uses_invitation:
@@ -477,18 +477,20 @@ def _count(event: EventState, registration: Registration, sign: int) -> None:
         elif ticket.addon.status is not AddOnStatus.WAITING:
             kinds.append(ticket.kind)
         elif status in SEATED:
-            _count_waiting(event, registration, ticket, sign)
-    if event.whole or registration.person in event.people:
+            _update_addon_waitlist(event, registration, ticket, sign)
+    if event.is_fully_loaded or registration.person in event.people:
         person = event.person(registration.person)
         person.registrations += sign
         person.seats += sign * ticket_count
     code = registration.access_code
     if code is not None:
         event.code_uses[code] = event.code_uses.get(code, 0) + sign
-    _count_places(event, registration, tuple(kinds), sign)
+    _count_by_status(event, registration, tuple(kinds), sign)
 
 
-def _count_places(event: EventState, registration: Registration, kinds: tuple[str, ...], sign: int) -> None:
+def _count_by_status(
+    event: EventState, registration: Registration, kinds: tuple[str, ...], sign: int
+) -> None:
     """Count the tickets in the pools, the open applications or the waitlist, depending on the status."""
     status = registration.status
     if status in SEATED:
@@ -504,7 +506,7 @@ def _count_places(event: EventState, registration: Registration, kinds: tuple[st
         event.waiting.remove(registration.id, registration.arrival)
 
 
-def _count_waiting(event: EventState, registration: Registration, ticket: Ticket, sign: int) -> None:
+def _update_addon_waitlist(event: EventState, registration: Registration, ticket: Ticket, sign: int) -> None:
     """Add a waitlisted add-on to the waitlist (`sign` is 1), or remove it (`sign` is -1)."""
     addon = ticket.addon
     if not ticket.active or addon is UNSET or addon.status is not AddOnStatus.WAITING:

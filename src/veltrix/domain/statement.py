@@ -34,19 +34,19 @@ from veltrix.domain.events.event import Event, EventStatus, TicketType
 from veltrix.domain.money.allocation import is_undecided, settle
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.day_refunds import apply_missed_reductions, pending_days
-from veltrix.domain.money.fees import charge_cancellation_fees, waive_called_off
+from veltrix.domain.money.fees import charge_cancellation_fees, waive_fees_for_cancelled_times
 from veltrix.domain.money.orders import refund_recipient
-from veltrix.domain.money.repricing import repriced, share_quantity_discount
+from veltrix.domain.money.repricing import reprice_ticket, share_quantity_discount
 from veltrix.domain.orders.registration import SEATED, PaymentState, Registration, RegistrationStatus, Ticket
-from veltrix.domain.passes import set_withdrawn
+from veltrix.domain.passes import apply_withdrawal
 from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
 from veltrix.domain.rules.lookup import tickets_with
 from veltrix.domain.rules.rebooking import hand_over_tickets
 from veltrix.domain.rules.refunds import apply_decision
 
-_NOTHING: Final = dict.fromkeys(Pot, 0)
-_PROMISED: Final = (Pot.OWED, Pot.SENDING)
+_ZERO_BY_POT: Final = dict.fromkeys(Pot, 0)
+_PENDING_REFUND_POTS: Final = (Pot.OWED, Pot.SENDING)
 
 
 @dataclass(slots=True)
@@ -200,7 +200,7 @@ def without_test_money(event: Event, registration: Registration, statement: Stat
     if registration.account is UNSET or not registration.account.test_payments:
         return statement
     booked = copy(registration)
-    booked.account = registration.account.booked()
+    booked.account = registration.account.without_test_payments()
     return statement_of(event, booked)
 
 
@@ -242,7 +242,7 @@ def refunds_previous_holder(event: Event, registration: Registration) -> bool:
     if not account.payments:
         return False
     ticket_numbers = {ticket.number for ticket in registration.seats if not ticket.is_of_former_holder}
-    parts = [funds for funds in account.funds if funds.pot in (Pot.UNDECIDED, *_PROMISED)]
+    parts = [funds for funds in account.funds if funds.pot in (Pot.UNDECIDED, *_PENDING_REFUND_POTS)]
     parts += [part for refund in account.refunds for part in refund.parts]
     refunded = {part.payment for part in parts if part.seat in ticket_numbers}
     return any(
@@ -295,16 +295,18 @@ def _statement(registrations: Iterable[tuple[Event, Registration]], belongs: _Se
         if registration.seats:
             statement.currency = statement.currency or registration.seats[0].currency
             if registration.payment is not UNSET or registration.has_price():
-                _add(statement, event, registration, belongs)
+                _add_registration(statement, event, registration, belongs)
     return statement
 
 
-def _add(statement: Statement, event: Event, registration: Registration, belongs: _Selection | None) -> None:
+def _add_registration(
+    statement: Statement, event: Event, registration: Registration, belongs: _Selection | None
+) -> None:
     """Add one registration's charges, payments, refunds and disputes to the statement."""
     account = account_of(event.spec, registration)
     is_undecided_by_old_rules = registration.account is UNSET and account.funds_minor(Pot.UNDECIDED)
     if is_undecided_by_old_rules and unrecorded_promises(event.spec, registration):
-        registration = _draft(event, registration)
+        registration = _settled_copy(event, registration)
         account = account_of(event.spec, registration)
     lines = {
         payment.id: PaymentLine(
@@ -323,7 +325,7 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
             account, pot, funds.order, payment.payer, refund_recipient(registration, account, payment)
         )
 
-    charged, paid = _NOTHING.copy(), _NOTHING.copy()
+    charged, paid = _ZERO_BY_POT.copy(), _ZERO_BY_POT.copy()
     for charge in account.charges:
         if belongs is None or belongs(account, charge.pot, charge.order, charge.order, charge.order):
             charged[charge.pot] += charge.amount_minor
@@ -331,7 +333,7 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
         if is_included(funds, funds.pot):
             paid[funds.pot] += funds.amount_minor
             _add_funds(lines[funds.payment], funds)
-            if funds.pot in _PROMISED and _has_undecided_fee(registration, funds.seat):
+            if funds.pot in _PENDING_REFUND_POTS and _has_undecided_fee(registration, funds.seat):
                 statement.promised_minor += funds.amount_minor
     for refund in account.refunds:
         if parts := [part for part in refund.parts if is_included(part, Pot.OWED)]:
@@ -402,14 +404,14 @@ def _add_funds(line: PaymentLine, funds: Funds) -> None:
 def if_cancelled(event: Event, registration: Registration, numbers: Set[int], now_ms: int) -> Registration:
     """Return the registration as it would be if its holder cancelled these tickets now."""
     registration = _with_day_refunds(event, registration)
-    after = _draft(event, registration)
+    after = _settled_copy(event, registration)
     if all(ticket.number in numbers for ticket in registration.tickets()):
         after.status = RegistrationStatus.CANCELLED
     else:
         after.seats = tuple(
             replace(ticket, active=False) if ticket.number in numbers else ticket for ticket in after.seats
         )
-    charged = waive_called_off(event, registration, after, numbers)
+    charged = waive_fees_for_cancelled_times(event, registration, after, numbers)
     charge_cancellation_fees(event, registration, after, charged, now_ms)
     settle(event, after)
     return after
@@ -425,7 +427,7 @@ def if_decided(
     unused: bool = False,
 ) -> Registration:
     """The registration as it would be after this decision of the organizer; see `ReturnMoney`."""
-    after = _draft(event, registration)
+    after = _settled_copy(event, registration)
     apply_decision(
         event,
         after,
@@ -463,9 +465,11 @@ def remainder_refund_minor(event: Event, registration: Registration, from_day: s
     return max(0, after.owed_minor - statement_of(event, registration).owed_minor)
 
 
-def if_changed(event: Event, registration: Registration, change: Callable[[Ticket], Ticket]) -> Registration:
+def with_changed_tickets(
+    event: Event, registration: Registration, change: Callable[[Ticket], Ticket]
+) -> Registration:
     """Return the registration as it would be with this change to each ticket, and no new fee."""
-    after = _draft(event, registration)
+    after = _settled_copy(event, registration)
     after.seats = tuple(map(change, after.seats))
     settle(event, after)
     return after
@@ -488,8 +492,8 @@ def if_moved(
     tickets = {other.number: other for other in registration.seats}
     item = tickets[item.part_of or item.number]
     ticket = registration.group_of(tickets[item.addon.ticket])[0] if item.addon else item
-    moved = repriced(event, registration, item, target, ticket_code_at(event.spec, ticket, now_ms))
-    after = _draft(event, registration)
+    moved = reprice_ticket(event, registration, item, target, ticket_code_at(event.spec, ticket, now_ms))
+    after = _settled_copy(event, registration)
     after.seats = tickets_with(after, moved)
     if as_checkout:
         share_quantity_discount(event, after)
@@ -501,9 +505,9 @@ def if_withdrawn(
     event: Event, registration: Registration, now_ms: int, admitted: tuple[str, ...]
 ) -> Registration:
     """The registration as it would be after a withdrawal from the purchase of its passes; see `Withdraw`."""
-    after = _draft(event, registration)
+    after = _settled_copy(event, registration)
     after.status = RegistrationStatus.CANCELLED
-    set_withdrawn(event.spec, after, now_ms, admitted)
+    apply_withdrawal(event.spec, after, now_ms, admitted)
     settle(event, after)
     return after
 
@@ -511,20 +515,20 @@ def if_withdrawn(
 def if_rebooked(event: Event, registration: Registration) -> Handover:
     """Return the prices and payments that a rebooking would move to another occurrence."""
     numbers = [ticket.number for ticket in registration.active_tickets()]
-    return hand_over_tickets(event, _draft(event, registration), to="", numbers=numbers)
+    return hand_over_tickets(event, _settled_copy(event, registration), to="", numbers=numbers)
 
 
 def _with_day_refunds(event: Event, registration: Registration) -> Registration:
     """Return the registration with pending refunds for cancelled days applied, as before any command."""
     if not pending_days(event, registration):
         return registration
-    draft = _draft(event, registration)
+    draft = _settled_copy(event, registration)
     apply_missed_reductions(event.spec, draft)
     settle(event, draft)
     return draft
 
 
-def _draft(event: Event, registration: Registration) -> Registration:
+def _settled_copy(event: Event, registration: Registration) -> Registration:
     """Return a copy of the registration with an up-to-date account, which a preview may modify."""
     draft = copy(registration)
     open_account(event.spec, registration, draft)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left, insort
 from collections.abc import Iterator
 
-Need = tuple[tuple[str, int], ...]
+PoolDemand = tuple[tuple[str, int], ...]
 """What a party takes from each pool, sorted by pool: `(("main", 2), ("vegetarian", 1))`."""
 
 
@@ -24,7 +24,7 @@ def split_key(key: str) -> tuple[str, int | None]:
     return registration, int(number) if slash else None
 
 
-class WaitingLine:
+class WaitlistQueue:
     """The waitlisted parties and add-ons in order of arrival, grouped by the seats that they need.
 
     An add-on can wait only while its ticket has a seat. It counts as a separate party, keyed by `addon_key`.
@@ -39,10 +39,10 @@ class WaitingLine:
     def __init__(self) -> None:
         self.parties = 0
         self.addons = 0
-        self._needs: dict[str, Need] = {}
-        self._by_need: dict[Need, list[tuple[int, str]]] = {}
+        self._needs: dict[str, PoolDemand] = {}
+        self._by_need: dict[PoolDemand, list[tuple[int, str]]] = {}
         self._per_pool: dict[str, int] = {}
-        self._addons: dict[Need, int] = {}
+        self._addons: dict[PoolDemand, int] = {}
 
     def __len__(self) -> int:
         return self.parties
@@ -50,7 +50,7 @@ class WaitingLine:
     def __contains__(self, registration: str) -> bool:
         return registration in self._needs
 
-    def add(self, registration: str, arrival: int, need: Need) -> None:
+    def add(self, registration: str, arrival: int, need: PoolDemand) -> None:
         """Add a party at the position of its arrival number."""
         self.parties += 1
         self._needs[registration] = need
@@ -58,7 +58,7 @@ class WaitingLine:
         for pool, _ in need:
             self._per_pool[pool] = self._per_pool.get(pool, 0) + 1
 
-    def add_addon(self, registration: str, number: int, arrival: int, need: Need) -> None:
+    def add_addon(self, registration: str, number: int, arrival: int, need: PoolDemand) -> None:
         """Add an add-on at the position of its arrival number."""
         self.addons += 1
         self._addons[need] = self._addons.get(need, 0) + 1
@@ -70,7 +70,7 @@ class WaitingLine:
         self._addons[self._needs[key]] -= 1
         self.remove(key, arrival)
 
-    def add_alike(self, need: Need, arrivals: list[tuple[int, str]]) -> None:
+    def add_many(self, need: PoolDemand, arrivals: list[tuple[int, str]]) -> None:
         """Add many parties with the same need, given as (arrival, registration)."""
         self.parties += len(arrivals)
         self._needs.update({registration: need for _, registration in arrivals})
@@ -90,15 +90,15 @@ class WaitingLine:
         for pool, _ in need:
             self._per_pool[pool] -= 1
 
-    def addons_for(self, need: Need) -> int:
+    def addons_for(self, need: PoolDemand) -> int:
         """How many add-ons with this need wait."""
         return self._addons.get(need, 0)
 
-    def waits_for(self, need: Need) -> bool:
+    def waits_for(self, need: PoolDemand) -> bool:
         """Whether any party waits for any of these pools."""
         return any(self._per_pool.get(pool, 0) > 0 for pool, _ in need)
 
-    def lines(self) -> Iterator[tuple[Need, list[tuple[int, str]]]]:
+    def lines(self) -> Iterator[tuple[PoolDemand, list[tuple[int, str]]]]:
         """Return each need with its sorted queue of (arrival, key) pairs.
 
         Callers must not modify the queues.

@@ -1,9 +1,9 @@
 """Decides who gets free seats, who must wait, and who is promoted from the waitlist.
 
-A party is the tickets of one registration. Its `Need` is the number of seats that it takes from each pool (a
-capacity shared by ticket types). A pool is "short" for a party if it has fewer free seats than the party
-needs. Parties with the same need form a queue of (arrival number, waitlist key) pairs, and `heads` maps each
-need to the first pair of its queue.
+A party is the tickets of one registration. Its `PoolDemand` is the number of seats that it takes from each
+pool (a capacity shared by ticket types). A pool is "short" for a party if it has fewer free seats than the
+party needs. Parties with the same need form a queue of (arrival number, waitlist key) pairs, and `heads` maps
+each need to the first pair of its queue.
 
 The module also computes holds, the time for which seats stay reserved pending payment.
 """
@@ -33,18 +33,18 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.state import EventState
-from veltrix.domain.waitlist import Need, split_key
+from veltrix.domain.waitlist import PoolDemand, split_key
 
 _Readmit = Callable[[Registration], object]
 """A callback that reprices a party before its promotion. If given, add-ons are promoted with the party."""
 
 
-def can_seat(event: EventState, need: Need) -> bool:
+def can_seat(event: EventState, need: PoolDemand) -> bool:
     """Whether a newcomer gets these seats now: they are free, and nobody on the waitlist comes first."""
     return _fits(event, need) and not must_queue(event, need)
 
 
-def wins_seats(event: EventState, need: Need, arrival: int) -> bool:
+def wins_seats(event: EventState, need: PoolDemand, arrival: int) -> bool:
     """Return whether a draw entry gets the seats in `need`, whatever the waitlist mode.
 
     The seats must be free, and no earlier party that also fits may be waiting for one of the same pools.
@@ -56,7 +56,7 @@ def wins_seats(event: EventState, need: Need, arrival: int) -> bool:
     )
 
 
-def _fits(event: EventState, need: Need) -> bool:
+def _fits(event: EventState, need: PoolDemand) -> bool:
     pools = event.pools
     for key, count in need:
         pool = pools[key]
@@ -65,7 +65,7 @@ def _fits(event: EventState, need: Need) -> bool:
     return True
 
 
-def could_ever_fit(event: EventState, need: Need) -> bool:
+def could_ever_fit(event: EventState, need: PoolDemand) -> bool:
     """Whether the party would fit into the empty event."""
     for pool, count in need:  # noqa: SIM110 - `all` is slower, and this is a hot path once an event is full
         if event.pools[pool].capacity < count:
@@ -73,12 +73,12 @@ def could_ever_fit(event: EventState, need: Need) -> bool:
     return True
 
 
-def has_room(free: Mapping[str, int], need: Need) -> bool:
+def has_room(free: Mapping[str, int], need: PoolDemand) -> bool:
     """Whether the free seats of each pool are enough for the whole party."""
     return all(free[pool] >= count for pool, count in need)
 
 
-def take_seats(free: dict[str, int], need: Need) -> None:
+def take_seats(free: dict[str, int], need: PoolDemand) -> None:
     for pool, count in need:
         free[pool] -= count
 
@@ -95,7 +95,7 @@ def counted_pools(tickets: Iterable[Collection[str]]) -> Iterator[str]:
         uncovered = [pools for pools in uncovered if pool not in pools]
 
 
-def must_queue(event: EventState, need: Need, free: Mapping[str, int] | None = None) -> bool:
+def must_queue(event: EventState, need: PoolDemand, free: Mapping[str, int] | None = None) -> bool:
     """Return whether a new party must queue instead of taking free seats.
 
     It must queue if a closed draw still reserves the seats, or if a waiting party that shares a pool is ready
@@ -109,7 +109,9 @@ def must_queue(event: EventState, need: Need, free: Mapping[str, int] | None = N
     if free is None:
         free = event.free_seats()
     strict, pools = _is_strict(event), {pool for pool, _ in need}
-    if event.has_slots and event.settled:  # any party that fits is waiting for a slot that has begun
+    if (
+        event.has_slots and event.is_waitlist_checked
+    ):  # any party that fits is waiting for a slot that has begun
         return strict and any(_is_short(other_need, pools, free) for other_need, _ in event.waiting.lines())
     heads = {other_need: queue[0] for other_need, queue in event.waiting.lines()}
     competing = [other_need for other_need in heads if any(pool in pools for pool, _ in other_need)]
@@ -127,7 +129,7 @@ def _is_strict(event: EventState) -> bool:
     return waitlist is not None and waitlist.mode is WaitlistMode.STRICT
 
 
-def _is_short(need: Need, pools: set[str], free: Mapping[str, int]) -> bool:
+def _is_short(need: PoolDemand, pools: set[str], free: Mapping[str, int]) -> bool:
     """Whether one of these pools has too few seats for this need."""
     return any(free[pool] < count for pool, count in need if pool in pools)
 
@@ -256,7 +258,7 @@ def promotions(
         if tickets_on_cancelled_days(event.event.spec, waiting):
             fitting.remove(need)  # skip this group until a background job cancels these tickets
             continue
-        skipped = _skipped(_parties_ahead(heads, need, arrival, free), free)
+        skipped = _describe_skipped(_parties_ahead(heads, need, arrival, free), free)
         take_seats(free, need)
         next_head = next(queues[need], None)
         if next_head is None:
@@ -267,7 +269,7 @@ def promotions(
             kind, after = FactKind.REGISTRATION_PROMOTED, waiting.following(now_ms)
             if readmit:
                 readmit(after)
-                after.seats = tuple(_with_free_addons(event, after, heads, free))
+                after.seats = tuple(_with_available_addons(event, after, heads, free))
             give_seats(event, after, now_ms)
         else:
             kind, after = FactKind.ADDON_PROMOTED, _with_promoted_addon(event, waiting, addon, now_ms)
@@ -278,8 +280,8 @@ def promotions(
     return facts
 
 
-def _with_free_addons(
-    event: EventState, party: Registration, heads: dict[Need, tuple[int, str]], free: dict[str, int]
+def _with_available_addons(
+    event: EventState, party: Registration, heads: dict[PoolDemand, tuple[int, str]], free: dict[str, int]
 ) -> Iterator[Ticket]:
     """Yield a promoted party's tickets, and seat the add-ons ordered with them that nobody earlier waits for.
 
@@ -302,7 +304,7 @@ def _with_free_addons(
         yield ticket
 
 
-def _fitting_needs(event: EventState, now_ms: int) -> list[Need]:
+def _fitting_needs(event: EventState, now_ms: int) -> list[PoolDemand]:
     fitting = [need for need, _ in event.waiting.lines() if _fits(event, need)]
     if (draw := event.event.draw) is not None:
         fitting = [need for need in fitting if not draw.reserves(need)]
@@ -311,7 +313,7 @@ def _fitting_needs(event: EventState, now_ms: int) -> list[Need]:
     return fitting
 
 
-def _has_begun(event: EventState, need: Need, now_ms: int) -> bool:
+def _has_begun(event: EventState, need: PoolDemand, now_ms: int) -> bool:
     slots = (find_slot(event.event.spec, pool) for pool, _ in need)
     return any(slot.starts_ms <= now_ms for slot in slots if slot)
 
@@ -377,8 +379,8 @@ def _with_promoted_addon(
 
 
 def _parties_ahead(
-    heads: dict[Need, tuple[int, str]], need: Need, arrival: int, free: Mapping[str, int]
-) -> list[tuple[int, str, Need]]:
+    heads: dict[PoolDemand, tuple[int, str]], need: PoolDemand, arrival: int, free: Mapping[str, int]
+) -> list[tuple[int, str, PoolDemand]]:
     """Return the earlier parties, among the first of each need, for which a pool in `need` is short."""
     pools = {pool for pool, _ in need}
     return [
@@ -388,7 +390,7 @@ def _parties_ahead(
     ]
 
 
-def _skipped(ahead: list[tuple[int, str, Need]], free: dict[str, int]) -> tuple[Skipped, ...]:
+def _describe_skipped(ahead: list[tuple[int, str, PoolDemand]], free: dict[str, int]) -> tuple[Skipped, ...]:
     skipped: list[Skipped] = []
     for _, key, need in sorted(ahead)[: limits.SKIPPED_SHOWN]:
         pool, count = next((pool, count) for pool, count in need if free[pool] < count)

@@ -46,10 +46,10 @@ DOOR_LINK_PREFIX: Final = "dlk_"
 DOOR_DEVICE_PREFIX: Final = "dev_"
 _SECRET_BYTES: Final = 24
 # How long a link stays valid after its event ends, by default.
-_AFTER_EVENT_MS: Final = 6 * 3_600_000
+_VALID_AFTER_EVENT_MS: Final = 6 * 3_600_000
 _RETENTION_MS: Final = 30 * limits.DAY_MS
 # The minimum interval between updates of a device's last-seen time.
-_SEEN_EVERY_MS: Final = 60_000
+_LAST_SEEN_INTERVAL_MS: Final = 60_000
 
 
 class DoorLink(msgspec.Struct, omit_defaults=True):
@@ -238,7 +238,7 @@ class DoorAccess:
         )
         devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
         for device in devices:
-            await self._follow_link(device)
+            await self._refresh_device_expiry(device)
         conflicts = await self.conflicts.page(organizer, limits.DOOR_CONFLICTS_SHOWN, event=event)
         device_names = {device.id: device.value.name for device in devices}
         attendee_names = await self._attendee_names({conflict.value.registration for conflict in conflicts})
@@ -256,12 +256,14 @@ class DoorAccess:
         ORGANIZER,
         "A link stays valid until it expires or is revoked, even if its creator leaves the team.",
         scope=Scope.WRITE,
-        by_event=True,
+        filters_by_event=True,
         returns="The links that are valid",
     )
     async def list_all_links(self, key: ApiKey) -> DoorLinkList:
         links = await self.links.page(key.organizer, limits.PAGE_MAX_ROWS)
-        valid = await self._unexpired_links(link for link in links if key.sees(link.document.event))
+        valid = await self._unexpired_links(
+            link for link in links if key.can_access_event(link.document.event)
+        )
         return DoorLinkList([self._link_out(link) for link in valid])
 
     @Operation(
@@ -284,7 +286,7 @@ class DoorAccess:
         event, now_ms = cached_event.event, self._ports.clock.now_ms()
         series = event.spec.series.id if body.all_dates and event.spec.series else ""
         dates = await self.dates_of(event.organizer, series)
-        if not all(key.sees(date.event) for date in dates):
+        if not all(key.can_access_event(date.event) for date in dates):
             raise Problem("unknown_event")
         last_date_offset_ms = (
             instant_ms(dates[-1].starts, event.spec.time_zone) - event.spec.starts_ms() if dates else 0
@@ -299,7 +301,7 @@ class DoorAccess:
             await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
         )
         # The secret is derived from the request, so that a retry creates the same link.
-        secret = base64.urlsafe_b64encode(request.derive("door link", _SECRET_BYTES)).decode()
+        secret = base64.urlsafe_b64encode(request.derive_bytes("door link", _SECRET_BYTES)).decode()
         request.result = link_id = _hashed_id(DOOR_LINK_PREFIX, secret)
         if sum(other.id != link_id for other in existing) >= limits.DOOR_LINKS_MAX:
             raise Problem("too_many_doors", params={"most": limits.DOOR_LINKS_MAX})
@@ -373,14 +375,14 @@ class DoorAccess:
             with suppress(Problem):  # the event was deleted
                 event = (await self._event_cache.find(link.document.event)).event
                 if _follows_event(link.value, event):
-                    link.value.until_ms = await self._following_expiry_ms(link, event)
+                    link.value.until_ms = await self._current_expiry_ms(link, event)
                     if link.document.expires_ms < link.value.until_ms:
-                        await self.keep_links(event, link.value.until_ms)
+                        await self.extend_link_retention(event, link.value.until_ms)
             if link.value.until_ms > self._ports.clock.now_ms():
                 valid.append(link)
         return valid
 
-    async def _following_expiry_ms(self, link: Record[DoorLink], event: Event) -> int:
+    async def _current_expiry_ms(self, link: Record[DoorLink], event: Event) -> int:
         """Return a link's expiry by its event's current time. Dates added to a series later do not count."""
         spec = extended_to_last_slot(event.spec)
         ends_ms = [
@@ -388,15 +390,15 @@ class DoorAccess:
             for date in await self.dates_of(event.organizer, link.value.series)
             if instant_ms(date.at, spec.time_zone) < link.value.until_ms
         ]
-        return max(link.document.created_ms, spec.ends_ms(), *ends_ms) + _AFTER_EVENT_MS
+        return max(link.document.created_ms, spec.ends_ms(), *ends_ms) + _VALID_AFTER_EVENT_MS
 
-    async def _follow_link(self, device: Record[DoorDevice]) -> None:
+    async def _refresh_device_expiry(self, device: Record[DoorDevice]) -> None:
         """Update the device's expiry, in memory only, to the current expiry of its link."""
         if device.value.link and (link := await self.links.get(device.document.organizer, device.value.link)):
             await self._unexpired_links([link])
             device.value.until_ms = link.value.until_ms
 
-    async def following_links(self, event: Event) -> list[Record[DoorLink]]:
+    async def links_following_event(self, event: Event) -> list[Record[DoorLink]]:
         """The links whose expiry follows this event, including those for its series."""
         series = event.spec.series.id if event.spec.series else None
         links = await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event="" if series else event.id)
@@ -407,12 +409,12 @@ class DoorAccess:
             and _follows_event(link.value, event)
         ]
 
-    async def keep_links(self, event: Event, ends_ms: int) -> None:
+    async def extend_link_retention(self, event: Event, ends_ms: int) -> None:
         """Keep the records of the event's links stored long enough for the event's new end, `ends_ms`.
 
         Retention is never shortened, so the call is harmless if the event is then not rescheduled.
         """
-        for link in await self.following_links(event):
+        for link in await self.links_following_event(event):
             link.value.follows_event = True
             await self.links.change(
                 link, link.value, expires_ms=max(link.document.expires_ms, ends_ms + _RETENTION_MS)
@@ -493,7 +495,7 @@ class DoorAccess:
             key is None
             or not has_scope(key, Scope.DOOR)
             or key.organizer != device.document.organizer
-            or not key.sees(device.document.event)
+            or not key.can_access_event(device.document.event)
         )
 
     async def authenticate_device(self, cached_event: CachedEvent, secret: str) -> Record[DoorDevice] | None:
@@ -507,10 +509,12 @@ class DoorAccess:
         now_ms = self._ports.clock.now_ms()
         if device is None or device.document.event != cached_event.event.id:
             return None
-        await self._follow_link(device)
+        await self._refresh_device_expiry(device)
         if device.value.until_ms <= now_ms or await self._has_ended(device):
             return None
-        if device.value.seen_ms + _SEEN_EVERY_MS <= now_ms:  # losing to a concurrent update is harmless
+        if (
+            device.value.seen_ms + _LAST_SEEN_INTERVAL_MS <= now_ms
+        ):  # losing to a concurrent update is harmless
             await self.devices.change(device, msgspec.structs.replace(device.value, seen_ms=now_ms))
         return device
 
@@ -585,7 +589,7 @@ class DoorAccess:
 def _follows_event(link: DoorLink, event: Event) -> bool:
     """Whether the link's expiry moves with its event. Older links do so if they have the default expiry."""
     if link.follows_event is None:
-        return link.until_ms - _AFTER_EVENT_MS in (event.spec.ends_ms(), event.moves.extended_from_ms)
+        return link.until_ms - _VALID_AFTER_EVENT_MS in (event.spec.ends_ms(), event.moves.extended_from_ms)
     return link.follows_event
 
 
@@ -601,7 +605,7 @@ def _validated_expiry_ms(body: DoorLinkIn, cached_event: CachedEvent, now_ms: in
         if key not in list_keys:
             expected = ", ".join(list_keys) or "none, because this event has no lists"
             faults.append(FieldFault(f"/lists/{index}", "wrong_value", {"expected": expected}))
-    default_expiry_ms = max(event_end_ms, now_ms) + _AFTER_EVENT_MS
+    default_expiry_ms = max(event_end_ms, now_ms) + _VALID_AFTER_EVENT_MS
     until_ms = default_expiry_ms if body.expires_at is None else parse_instant(body.expires_at)
     if until_ms is None:
         faults.append(FieldFault("/expires_at", "no_time"))

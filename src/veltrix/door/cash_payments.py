@@ -85,7 +85,7 @@ class DoorPaymentOperations:
         self._event_cache = event_cache
         self._submitter = submitter
         self._reads = reads
-        self._all_dates = all_dates
+        self._booking_actions = all_dates
 
     @Operation(
         "POST",
@@ -147,7 +147,7 @@ class DoorPaymentOperations:
     async def _may_reverse(self, key: ApiKey, event: Event, registration: Registration) -> bool:
         """Whether the caller may reverse the last payment. Reversing another device's needs refund rights."""
         rights = await self._access.rights(key)
-        if rights.may_refund and rights.admits_sold(event.spec, registration, registration.tickets()):
+        if rights.may_refund and rights.covers_sold_tickets(event.spec, registration, registration.tickets()):
             return True
         cashiers = [
             numbered.fact.device
@@ -173,15 +173,17 @@ class DoorPaymentOperations:
             undo=body.undo,
             device=await commands.device(),
         )
-        is_retry = await self._all_dates.was_requested(request.organizer_key, registration, idempotency_key)
+        is_retry = await self._booking_actions.was_requested(
+            request.organizer_key, registration, idempotency_key
+        )
         if not body.offline and not is_retry:
-            occurrences = await self._all_dates.dates.occurrences_of(registration)
+            occurrences = await self._booking_actions.booking_lookup.occurrences_of(registration)
             max_minor = total_reversible_cash(occurrences) if body.undo else total_amount_due(occurrences)
             offered = body.undo or (terms is not None and terms.cash_at_door)
             if not offered or max_minor < body.amount_minor:
                 raise Problem(Refusal.PAYMENT_REFUSED.value)
         try:
-            await self._all_dates.pay(request.organizer_key, registration, payment, idempotency_key)
+            await self._booking_actions.pay(request.organizer_key, registration, payment, idempotency_key)
         except Problem as problem:
             raise Problem("scan_reused") if problem.code == "key_reused" else problem from None
         updated = await self._queries.registration(registration.id) or registration

@@ -76,7 +76,7 @@ class CheckInOperations:
         "keys of the ticket's `valid_days`.",
         scope=Scope.CHECK_IN,
         idempotency=Idempotency.SCAN,
-        waits=True,
+        awaits_decision=True,
         example={"ticket": "T1AAAAAAAAAAAAAAAAAAAAAAA", "scan_id": "door-1-0001"},
         returns="The seat after the scan",
         problems=(
@@ -103,15 +103,15 @@ class CheckInOperations:
         # The scan identifies the request, whichever scanner or key sends it.
         event = cached_event.event
         scan_command_id = command_id((event.organizer, _ROUTE, event.id, "scan", body.scan_id))
-        identity = self._submitter.request(request, _ROUTE)
+        identity = self._submitter.request_identity(request, _ROUTE)
         # The client's `scan_id` serves as the idempotency key.
-        identity.generated_key = False
+        identity.is_key_generated = False
         # A repeated scan may have another time, but must have the same ticket, direction and list.
-        content = [_ROUTE, str(claim.seat), str(claim.holder), str(body.undo)]
+        content = [_ROUTE, str(claim.ticket_number), str(claim.holder), str(body.undo)]
         if body.list:
             content.append(body.list)
         check_in = CheckIn(
-            claim.seat,
+            claim.ticket_number,
             claim.holder,
             body.scan_id,
             scanned_at_ms,

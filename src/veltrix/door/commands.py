@@ -54,7 +54,7 @@ _Result = TypeVar("_Result")
 def registration_after(decided: DecidedCommand) -> Registration | None:
     """Return the registration after the command, or None if the command changed nothing."""
     # `own` is the command's own change, as opposed to waitlist promotions in the same decision.
-    return None if decided.own is None else decided.own.fact.registration
+    return None if decided.result_fact is None else decided.result_fact.fact.registration
 
 
 @contextmanager
@@ -99,7 +99,7 @@ class DoorCommands:
         """
         submitter, gateway = self.submitter, self.submitter.gateway
         envelope = submitter.envelope(
-            submitter.request(self.request, self.route),
+            submitter.request_identity(self.request, self.route),
             self.cached_event,
             command,
             content or fingerprint_content((self.route, step), self.body),
@@ -117,7 +117,7 @@ class DoorCommands:
         if isinstance(decided, QueuedCommand):
             raise Problem("overloaded").retry_after(5)
         if decided.decision.outcome is not Outcome.ACCEPTED:
-            raise submitter.refused(self.request, decided)
+            raise submitter.refusal_problem(self.request, decided)
         self.is_replayed = decided.replayed
         return decided
 

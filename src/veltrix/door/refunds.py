@@ -21,7 +21,7 @@ from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.commands import Cancel, RecordRefund
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.allocation import bookkeeper_of, settle
-from veltrix.domain.money.fees import charge_cancellation_fees, waive_called_off
+from veltrix.domain.money.fees import charge_cancellation_fees, waive_fees_for_cancelled_times
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules_versions import Fix, Since
@@ -87,7 +87,7 @@ class DoorRefundOperations:
         if not rights.may_refund:
             raise Problem("forbidden", params={"scope": "may_refund"})
         registration, ticket = await self._find_ticket(event, body.ticket)
-        if not rights.admits_sold(event.spec, registration, [ticket]):
+        if not rights.covers_sold_tickets(event.spec, registration, [ticket]):
             raise Problem(Refusal.NOT_ON_LIST.value)
         group = registration.group_of(ticket)
         numbers = tuple(ticket.number for member in group for ticket in with_addons(registration, member))
@@ -104,7 +104,7 @@ class DoorRefundOperations:
         paid_at_door = _refundable(
             _preview_cancellation(event, registration, numbers) if is_valid else registration, numbers
         )
-        if not (paid_at_door or already_refunded or await self._kept_whole_price(commands, numbers)):
+        if not (paid_at_door or already_refunded or await self._cancelled_without_refund(commands, numbers)):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         applies_refund_terms = await self._submitter.gateway.has_rules(
             cached_event.partition, Fix.DOOR_KEEPS_FEES.since
@@ -119,7 +119,7 @@ class DoorRefundOperations:
                 cancel = Cancel(registration.id, ticket.number, returned=applies_refund_terms or UNSET)
                 registration = registration_after(await commands.submit("cancel", cancel)) or registration
             amounts = already_refunded | _refundable(registration, numbers)
-            if not (amounts or await self._kept_whole_price(commands, numbers)):
+            if not (amounts or await self._cancelled_without_refund(commands, numbers)):
                 raise Problem(Refusal.PAYMENT_REFUSED.value)  # another device has undone or refunded the sale
             await _record_refunds(commands, registration, numbers, amounts)
         cash_minor, terminal_minor = amounts[MoneySource.AT_DOOR], amounts[MoneySource.TERMINAL]
@@ -137,7 +137,7 @@ class DoorRefundOperations:
                     return registration, ticket
         raise Problem(Refusal.TICKET_REPLACED.value)
 
-    async def _kept_whole_price(self, commands: DoorCommands, numbers: tuple[int, ...]) -> bool:
+    async def _cancelled_without_refund(self, commands: DoorCommands, numbers: tuple[int, ...]) -> bool:
         """Whether this request cancelled the tickets, and a fee or a lost discount left nothing to refund."""
         decision, numbered = await self._queries.decision(commands.command_id("cancel")) or (None, None)
         if (
@@ -194,7 +194,7 @@ def _preview_cancellation(
     after = replace(registration, seats=tuple(tickets))
     if returned_ms is not None:
         active = {ticket.number for ticket in registration.active_tickets() if ticket.number in numbers}
-        charged = waive_called_off(event, registration, after, active)
+        charged = waive_fees_for_cancelled_times(event, registration, after, active)
         charge_cancellation_fees(event, registration, after, charged, returned_ms)
     settle(event, after)
     return after

@@ -29,7 +29,9 @@ class DoorRights:
         if not all(self.admits(spec, [ticket, *ticket.addons]) for ticket in tickets):
             raise Problem(Refusal.NOT_ON_LIST.value)
 
-    def admits_sold(self, spec: EventSpec, registration: Registration, tickets: Iterable[Ticket]) -> bool:
+    def covers_sold_tickets(
+        self, spec: EventSpec, registration: Registration, tickets: Iterable[Ticket]
+    ) -> bool:
         """Return whether the caller's check-in lists cover all these tickets of an existing registration."""
         return all(self.admits(spec, with_addons(registration, ticket)) for ticket in tickets)
 

@@ -238,7 +238,7 @@ class DoorSaleOperations:
             line.payment.source in DOOR_SOURCES for line in lines
         )
         link_rights = await self._access.rights(request.organizer_key)
-        may_sell = link_rights.may_sell and link_rights.admits_sold(
+        may_sell = link_rights.may_sell and link_rights.covers_sold_tickets(
             cached_event.event.spec, registration, registration.tickets()
         )
         may_undo = may_sell and took_all_payments and cached_event.event.status is not EventStatus.CANCELLED

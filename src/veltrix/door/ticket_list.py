@@ -102,7 +102,7 @@ class DoorTicketCache(RecentFactsCache):
         self.last_erasure_seq = 0
         # By registration id: (fact sequence number, registration), and (registration version, tickets).
         self._changed: OrderedDict[str, tuple[int, Registration]] = OrderedDict()
-        self._built: dict[str, tuple[int, list[DoorTicket]]] = {}
+        self._decrypted_tickets: dict[str, tuple[int, list[DoorTicket]]] = {}
 
     def publish(self, numbered: NumberedFact) -> None:
         if numbered.seq <= self.last:
@@ -111,7 +111,7 @@ class DoorTicketCache(RecentFactsCache):
         registration = numbered.fact.registration
         if numbered.fact.kind is FactKind.PERSON_ERASED:
             self.last_erasure_seq = numbered.seq
-            self._built.clear()
+            self._decrypted_tickets.clear()
         elif registration is not None and registration.status in _SYNCED_STATUSES:
             self._changed[registration.id] = (numbered.seq, registration)
             self._changed.move_to_end(registration.id)
@@ -121,7 +121,7 @@ class DoorTicketCache(RecentFactsCache):
     def reset(self) -> None:
         """Empty the cache after the feed lost facts. Devices get what they missed from the ledger."""
         self._changed.clear()
-        self._built.clear()
+        self._decrypted_tickets.clear()
         self._initializing = None
 
     async def changed_after(self, seq: int) -> list[DoorTicket]:
@@ -139,15 +139,15 @@ class DoorTicketCache(RecentFactsCache):
         by_id = {
             registration.id: cached[1]
             for registration in registrations
-            if (cached := self._built.get(registration.id)) and cached[0] == registration.version
+            if (cached := self._decrypted_tickets.get(registration.id)) and cached[0] == registration.version
         }
         missing = [registration for registration in registrations if registration.id not in by_id]
         built = await self._reader.tickets_of(missing)
-        if len(self._built) + len(missing) > limits.DOOR_TICKETS_KEPT:
-            self._built.clear()
+        if len(self._decrypted_tickets) + len(missing) > limits.DOOR_TICKETS_KEPT:
+            self._decrypted_tickets.clear()
         for registration, tickets in zip(missing, built, strict=True):
             by_id[registration.id] = tickets
-            self._built[registration.id] = (registration.version, tickets)
+            self._decrypted_tickets[registration.id] = (registration.version, tickets)
         return [ticket for registration in registrations for ticket in by_id[registration.id]]
 
 

@@ -122,11 +122,11 @@ class WalkInOperations:
         )
         rights.require_sale(cached_event.event.spec, tickets)
         if body.undo:
-            return await self._submitter.decided(request, await self._undo(commands))
+            return await self._submitter.decided_response(request, await self._undo(commands))
         order = await commands.new_order(tickets, body.name, body.email)
         registration = await commands.register(order, MoneySource.AT_DOOR if body.paid else None)
         scans = [await commands.check_in(registration, index, body.list) for index in range(len(tickets))]
-        return await self._submitter.decided(request, scans[0])
+        return await self._submitter.decided_response(request, scans[0])
 
     def _validate(self, body: WalkInBody, cached_event: CachedEvent) -> None:
         """Raise `Problem` for an invalid body. Hidden ticket types are not sold at the door."""

@@ -18,12 +18,12 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain.accounts.account import Account, Refund, RefundStatus
 from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.facts import (
-    CARD_CORRECTED,
-    CARD_USED,
     DATE_CHANGED,
     REFUND,
     REFUND_FAILED,
     REFUND_PROGRESS,
+    VISIT_USED,
+    VISITS_CORRECTED,
     FactKind,
     NumberedFact,
 )
@@ -187,13 +187,13 @@ def changes_of(numbered_fact: NumberedFact) -> list[FactChange]:
         if spec is None or spec.series is None or spec.sells_passes or sends_no_webhook:
             return []
         return [FactChange(ChangeKind.OCCURRENCE_CHANGED, spec.series.id)]
-    changes = [] if registration.account is UNSET else [*_refunds(numbered_fact, registration.account)]
+    changes = [] if registration.account is UNSET else [*_refund_changes(numbered_fact, registration.account)]
     for invoice in registration.invoices or ():
         # Only documents issued by this change count, not copies that came with a transferred ticket.
         if invoice.version == registration.version and not invoice.received:
             kind = ChangeKind.CREDIT_NOTE_ISSUED if invoice.cancels else ChangeKind.INVOICE_ISSUED
             changes.append(FactChange(kind, invoice.name, invoice))
-    if fact.reason in (CARD_USED, CARD_CORRECTED):
+    if fact.reason in (VISIT_USED, VISITS_CORRECTED):
         changes.append(FactChange(ChangeKind.PASS_CHANGED, registration.id))
     return changes
 
@@ -202,7 +202,7 @@ def invitation_subject(event: str, number: int) -> str:
     return f"{event}/{number}"
 
 
-def _refunds(numbered_fact: NumberedFact, account: Account) -> Iterator[FactChange]:
+def _refund_changes(numbered_fact: NumberedFact, account: Account) -> Iterator[FactChange]:
     """Yield a change if this fact completed or failed a refund, which is always the last of its account.
 
     The fact's reason alone is not enough, because other changes use some of the same reasons. Where no
@@ -235,17 +235,17 @@ def encode_fact_change(numbered_fact: NumberedFact, position: int, base_url: str
         data.invoice = _public_invoice(registration, change.detail, base_url)
     elif isinstance(change.detail, Refund):
         data.refund = _public_refund(registration, change.detail)
-    event = _event(f"{fact.id}-{position}", change.kind, change.subject, fact.time, data, base_url)
+    event = _cloud_event(f"{fact.id}-{position}", change.kind, change.subject, fact.time, data, base_url)
     event.partitionkey, event.sequence, event.traceparent = fact.partitionkey, fact.sequence, fact.traceparent
     return msgspec.json.encode(event)
 
 
 def encode_record_change(change: RecordChange, at_ms: int, base_url: str) -> bytes:
-    event = _event(change.id, change.kind, change.subject, rfc3339(at_ms), change.data, base_url)
+    event = _cloud_event(change.id, change.kind, change.subject, rfc3339(at_ms), change.data, base_url)
     return msgspec.json.encode(event)
 
 
-def _event(
+def _cloud_event(
     change_id: str, kind: ChangeKind, subject: str, time: str, data: ChangeData, base_url: str
 ) -> ChangeEvent:
     type_ = f"veltrix.{kind}.v{FACT_VERSION}"

@@ -22,12 +22,12 @@ from cryptography.hazmat.primitives.hmac import HMAC
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.formatting.sanitizing import code_spellings, code_variants
 
-BOX_VERSION: Final = 1
+PAYLOAD_VERSION: Final = 1
 NONCE_BYTES: Final = 12
 KEY_BYTES: Final = 32
 _TAG_BYTES: Final = 16
 _HASH_BYTES: Final = 16
-_VERSION_BYTE: Final = bytes([BOX_VERSION])
+_VERSION_BYTE: Final = bytes([PAYLOAD_VERSION])
 
 Answer = str | bool | int | float | list[str]
 """An answer to a form question."""
@@ -137,12 +137,12 @@ def encrypt_person(
 
 
 def encrypt_content(
-    plaintext: bytes, key: bytes, nonce: bytes, event: str, command: str, key_id: str, form: int = 0
+    plaintext: bytes, key: bytes, nonce: bytes, event: str, command: str, key_id: str, form_version: int = 0
 ) -> EncryptedPayload:
     """Encrypt other content of a command in the same way as personal data, such as an invoice."""
-    aad = _aad(event, command, key_id, form)
+    aad = _associated_data(event, command, key_id, form_version)
     return EncryptedPayload(
-        key_id, command, form, _VERSION_BYTE + nonce + AESGCM(key).encrypt(nonce, plaintext, aad)
+        key_id, command, form_version, _VERSION_BYTE + nonce + AESGCM(key).encrypt(nonce, plaintext, aad)
     )
 
 
@@ -161,16 +161,16 @@ def decrypt_content(payload: EncryptedPayload, event: str, key: bytes | None) ->
     if key is None:
         return None
     encrypted = payload.sealed
-    if len(encrypted) < 1 + NONCE_BYTES + _TAG_BYTES or encrypted[0] != BOX_VERSION:
+    if len(encrypted) < 1 + NONCE_BYTES + _TAG_BYTES or encrypted[0] != PAYLOAD_VERSION:
         raise DecryptionError(f"box of key {payload.key_id} has no known version")
-    aad = _aad(event, payload.command, payload.key_id, payload.form_version)
+    aad = _associated_data(event, payload.command, payload.key_id, payload.form_version)
     try:
         return AESGCM(key).decrypt(encrypted[1 : 1 + NONCE_BYTES], encrypted[1 + NONCE_BYTES :], aad)
     except InvalidTag as error:
         raise DecryptionError(f"box of key {payload.key_id} does not open: {type(error).__name__}") from None
 
 
-def _aad(event: str, command: str, key_id: str, form_version: int) -> bytes:
+def _associated_data(event: str, command: str, key_id: str, form_version: int) -> bytes:
     return f"{event}\0{command}\0{key_id}\0{form_version}".encode()
 
 
@@ -268,7 +268,7 @@ def encrypt_secret(secret: bytes, key: bytes, nonce: bytes, owner: str, name: st
 def decrypt_secret(encrypted: bytes, key: bytes, owner: str, name: str) -> bytes:
     """Decrypt the result of `encrypt_secret`. Raises `DecryptionError`, also for the key of another
     deployment."""
-    if len(encrypted) < 1 + NONCE_BYTES + _TAG_BYTES or encrypted[0] != BOX_VERSION:
+    if len(encrypted) < 1 + NONCE_BYTES + _TAG_BYTES or encrypted[0] != PAYLOAD_VERSION:
         raise DecryptionError(f"secret {name} has no known version")
     try:
         return AESGCM(key).decrypt(

@@ -56,7 +56,7 @@ def upload_token(seed: bytes, name: str, content: bytes) -> str | None:
 def stored_answer(text: str) -> str:
     """Convert an upload token to the answer that is stored. Other texts are returned unchanged."""
     return (
-        f"filekey_{_derive(text, b'answer', 16).hex()}/{file_name(text)}"
+        f"filekey_{_derive_hash(text, b'answer', 16).hex()}/{file_name(text)}"
         if text.startswith("upload_")
         else text
     )
@@ -74,12 +74,12 @@ def shown_answers(answers: Mapping[str, A] | None) -> dict[str, A | str]:
 
 
 def file_id(answer: str) -> str:
-    return _derive(answer, b"id", 16).hex()
+    return _derive_hash(answer, b"id", 16).hex()
 
 
 def file_key(answer: str) -> bytes:
-    return _derive(answer, b"key", 32)
+    return _derive_hash(answer, b"key", 32)
 
 
-def _derive(text: str, purpose: bytes, size: int) -> bytes:
+def _derive_hash(text: str, purpose: bytes, size: int) -> bytes:
     return blake2b(text.encode(errors="replace"), digest_size=size, person=purpose).digest()

@@ -52,9 +52,9 @@ NUMBER_MAX: Final = 2**53 - 1
 PENDING_DRAW: Final = '"draw_pending":true'
 """Marks a pending draw in `encode_stored_spec`. User text cannot match, because its quotes are escaped."""
 
-_NUMBER_CHARS: Final = 19
-_OPTIONAL_IDS: Final = ("order", "payer", "payment")
-_WITH_SPEC: Final = (CreateEvent, ChangeEvent)
+_NUMBER_MAX_DIGITS: Final = 19
+_OPTIONAL_ID_FIELDS: Final = ("order", "payer", "payment")
+_COMMANDS_WITH_SPEC: Final = (CreateEvent, ChangeEvent)
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _TYPE_OF: Final = {kind: f"veltrix.{kind}.v{FACT_VERSION}" for kind in FactKind}
 _KIND_OF_TYPE: Final = {written: kind for kind, written in _TYPE_OF.items()}
@@ -177,7 +177,7 @@ def _integer_getter(command: type[Command]) -> Callable[[Any], Iterable[int | No
         elif field.type == "EncryptedPayload":
             names.append(f"body.{field.name}.form_version")
     get_integers = attrgetter(*names)
-    if command in _WITH_SPEC:
+    if command in _COMMANDS_WITH_SPEC:
         return lambda decoded: (*get_integers(decoded), *_integers_in(msgspec.to_builtins(decoded.body.spec)))
     if command in (LeaveOccurrence, JoinOccurrence):
         return lambda decoded: (*get_integers(decoded), *_integers_in(msgspec.to_builtins(decoded.body)))
@@ -204,7 +204,7 @@ def _string_field_names(command: type[Command]) -> tuple[str, ...]:
     """The names of all ids, hashes and references in an envelope with a command of this type."""
     names = ["organizer", "event", "fingerprint"]
     for field in dataclasses.fields(command):
-        if field.type in ("str", "str | None") or field.name in _OPTIONAL_IDS:
+        if field.type in ("str", "str | None") or field.name in _OPTIONAL_ID_FIELDS:
             names.append(f"body.{field.name}")
         elif field.type == "EncryptedPayload":
             names += [f"body.{field.name}.key_id", f"body.{field.name}.command"]
@@ -244,8 +244,8 @@ _string_getters = {
     for command in KINDS.values()
 }
 # The first bytes of a command of each kind as written here, up to the quotation mark after the kind.
-_HEADS: Final = {f'{{"v":{COMMAND_VERSION},"kind":"{kind}'.encode(): kind for kind in KINDS}
-_KIND_AT: Final = len(f'{{"v":{COMMAND_VERSION},"kind":"')
+_KIND_BY_PREFIX: Final = {f'{{"v":{COMMAND_VERSION},"kind":"{kind}'.encode(): kind for kind in KINDS}
+_KIND_OFFSET: Final = len(f'{{"v":{COMMAND_VERSION},"kind":"')
 _is_command_id = re.compile(COMMAND + "[0-9a-f]{32}").fullmatch
 _BACKSLASH: Final = ord(
     "\\"
@@ -270,7 +270,7 @@ def encode_command(envelope: Envelope) -> bytes:
             envelope.stamp_ms,
             envelope.fingerprint,
             envelope.holder,
-            without_added_defaults(body) if isinstance(body, _WITH_SPEC) else body,
+            without_added_defaults(body) if isinstance(body, _COMMANDS_WITH_SPEC) else body,
             msgspec.UNSET if envelope.version is None else envelope.version,
             msgspec.UNSET if envelope.seat is None else envelope.seat,
         )
@@ -363,7 +363,7 @@ def _describe_invalid_note(body: Decline) -> str:
 
 def _kind_of(value: bytes) -> str:
     """Return an encoded command's kind. The version is checked first, because it determines the fields."""
-    kind = _HEADS.get(value[: value.find(b'"', _KIND_AT)])
+    kind = _KIND_BY_PREFIX.get(value[: value.find(b'"', _KIND_OFFSET)])
     if kind is not None:
         return kind
     try:
@@ -398,14 +398,14 @@ def _integers_in(value: object) -> Iterator[int]:
             yield from _integers_in(item)
 
 
-def encode_fact(numbered: NumberedFact, registered: str | bytes = b"") -> bytes:
+def encode_fact(numbered: NumberedFact, encoded_registration: str | bytes = b"") -> bytes:
     """Encode a fact as a CloudEvent (structured mode, JSON).
 
     `encoded_registration` is the fact's registration as canonical JSON, if the caller has that already.
     """
     fact = numbered.fact
     registration = fact.registration
-    registration_json: Any = msgspec.Raw(registered) if registered else registration
+    registration_json: Any = msgspec.Raw(encoded_registration) if encoded_registration else registration
     return _encoder.encode(
         _CloudEvent(
             specversion="1.0",
@@ -477,7 +477,7 @@ def decode_fact(value: bytes) -> NumberedFact:
 
 
 def _parse_integer(text: str) -> int:
-    if not (text.isascii() and text.isdecimal() and len(text) <= _NUMBER_CHARS):
+    if not (text.isascii() and text.isdecimal() and len(text) <= _NUMBER_MAX_DIGITS):
         raise ValueError(f"{text[:64]!r} is no number")
     return int(text)
 

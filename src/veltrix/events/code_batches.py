@@ -75,7 +75,7 @@ class AccessCodeOperations:
         self._queries = queries
         self._clock = clock
         self._event_cache = event_cache
-        self._typed_codes = typed_codes
+        self._code_lookup = typed_codes
 
     @Operation(
         "GET",
@@ -135,7 +135,7 @@ class AccessCodeOperations:
         prices, locked = [], locked_ticket_types(cached_event.event.spec)
         for ticket_type in cached_event.event.spec.categories:
             needs_code = ticket_type.hidden or ticket_type.key in locked
-            if code.unlocks((ticket_type.key,)) if needs_code else code.opens((ticket_type.key,)):
+            if code.unlocks((ticket_type.key,)) if needs_code else code.applies_to((ticket_type.key,)):
                 prices.append(
                     CodePrice(ticket_type.key, Price(price_with(code, ticket_type), ticket_type.currency))
                 )
@@ -144,7 +144,7 @@ class AccessCodeOperations:
     def find_valid_code(self, request: HttpRequest, cached_event: CachedEvent, text: str) -> AccessCode:
         """The access code that a buyer entered. Raises `Problem` if it is unknown or not valid now, or if the
         client's address has tried too many wrong codes."""
-        code = self._typed_codes.find(request, cached_event, text)
+        code = self._code_lookup.find(request, cached_event, text)
         now_ms = self._clock.now_ms()
         if code is None or (code.valid is not None and not code.valid.contains(now_ms)):
             raise Problem(Refusal.ACCESS_CODE_INVALID.value)

@@ -20,13 +20,13 @@ from veltrix.schemas.draws import editable_draw
 from veltrix.schemas.events import EventIn
 
 _INSTANT_FIELDS: Final = ("opens_at", "closes_at")
-_NEWER_FIELDS: Final = ("draw", "join_url", "needs_approval", "quantity_discounts", "unpaid_limit")
+_OMITTED_IF_UNSET: Final = ("draw", "join_url", "needs_approval", "quantity_discounts", "unpaid_limit")
 """Fields that are omitted unless used, because a series stores the body and earlier releases reject
 unknown fields.
 """
 _ACCESS_CODE_FIELDS: Final = ("label", "uses", "categories", "discount", "locks", *_INSTANT_FIELDS)
 _MESSAGE_FIELDS: Final = ("texts", "to", "guests", "send", "pinned")
-_SCHEDULED: Final = ("before_start", "after_end", "at")
+_SCHEDULED_SEND_TIMES: Final = ("before_start", "after_end", "at")
 
 
 def copy_request_body(
@@ -39,14 +39,14 @@ def copy_request_body(
     """
     body = {name: event[name] for name in EventIn.__struct_fields__ if name in event}
     body["draw"] = editable_draw(body.get("draw"))
-    for name in _NEWER_FIELDS:
+    for name in _OMITTED_IF_UNSET:
         if not body.get(name):
             body.pop(name, None)
     for name, setting in SETTINGS.items():
         if setting.since >= BASE_RULES and body.get(name) == setting.default:
             body.pop(name, None)
     body["categories"] = [
-        {name: value for name, value in ticket_type.items() if value or name not in _NEWER_FIELDS}
+        {name: value for name, value in ticket_type.items() if value or name not in _OMITTED_IF_UNSET}
         for ticket_type in body["categories"]
     ]
     batches = [
@@ -118,7 +118,11 @@ def copy_scheduled_messages(
     stopped ones."""
     bodies = []
     for message in messages:
-        if not message["send"] or message["send"]["when"] not in _SCHEDULED or message["status"] == "stopped":
+        if (
+            not message["send"]
+            or message["send"]["when"] not in _SCHEDULED_SEND_TIMES
+            or message["status"] == "stopped"
+        ):
             continue
         send = dict(message["send"])
         if send.get("time"):

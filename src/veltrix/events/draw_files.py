@@ -33,10 +33,10 @@ from veltrix.web.shared_content import BROTLI_FASTEST, SharedContent
 
 _log = get_logger("registration")
 
-_LIST_HEADERS: Final = [(b"vary", b"Accept-Encoding"), (b"x-content-type-options", b"nosniff")]
+_FILE_HEADERS: Final = [(b"vary", b"Accept-Encoding"), (b"x-content-type-options", b"nosniff")]
 _RETRY_S: Final = 5
 # The number of entries to process before yielding to the event loop.
-_STEP_ENTRIES: Final = 2_000
+_ENTRIES_PER_YIELD: Final = 2_000
 
 
 class _File(NamedTuple):
@@ -80,7 +80,7 @@ class DrawFileOperations:
         self._queries = queries
         self._clock = clock
         self._settings = settings
-        self._lists: OrderedDict[str, SharedContent] = OrderedDict()
+        self._cached_files: OrderedDict[str, SharedContent] = OrderedDict()
         """The cached files by hash, the most recently used last."""
         self._building: dict[str, asyncio.Task[SharedContent | None]] = {}
         self._build_lock = asyncio.Lock()
@@ -163,9 +163,9 @@ class DrawFileOperations:
 
     async def _content(self, file: _File) -> SharedContent | None:
         """Return the cached file, or build it. Concurrent requests share one build, which outlives them."""
-        if file.sha256 in self._lists:
-            self._lists.move_to_end(file.sha256)
-            return self._lists[file.sha256]
+        if file.sha256 in self._cached_files:
+            self._cached_files.move_to_end(file.sha256)
+            return self._cached_files[file.sha256]
         if file.sha256 not in self._building:
             build = asyncio.create_task(self._build(file), name="registration/draw-list")
             build.add_done_callback(lambda _: self._building.pop(file.sha256))
@@ -178,16 +178,16 @@ class DrawFileOperations:
             if protocol.list_hash(body) != file.sha256:
                 _log.error("draw_list_differs", event=file.event)
                 return None
-            content = SharedContent(body, b"text/plain; charset=utf-8", _LIST_HEADERS, BROTLI_FASTEST)
+            content = SharedContent(body, b"text/plain; charset=utf-8", _FILE_HEADERS, BROTLI_FASTEST)
             await content.compress_in_steps()
-        self._lists[file.sha256] = content
-        while len(self._lists) > 1 and self._cached_bytes() > limits.DRAW_LISTS_CACHED_BYTES:
-            self._lists.popitem(last=False)
+        self._cached_files[file.sha256] = content
+        while len(self._cached_files) > 1 and self._cached_bytes() > limits.DRAW_LISTS_CACHED_BYTES:
+            self._cached_files.popitem(last=False)
         return content
 
     def _cached_bytes(self) -> int:
         """Estimate the size of the cache, including compressed copies and object overhead."""
-        return sum(2 * len(content.body) + 2_000 for content in self._lists.values())
+        return sum(2 * len(content.body) + 2_000 for content in self._cached_files.values())
 
     async def _read(self, file: _File) -> bytes:
         """Build a file from the ledger.
@@ -197,7 +197,7 @@ class DrawFileOperations:
         groups: defaultdict[str, list[str]] = defaultdict(list)
         for number, line in enumerate(file.lines(await self._queries.listed_entries(file.event))):
             groups[line[0]].append(line)
-            if number % _STEP_ENTRIES == 0:
+            if number % _ENTRIES_PER_YIELD == 0:
                 await asyncio.sleep(0)
         parts = [protocol.list_file((), file.header)]
         for digit in sorted(groups):

@@ -45,12 +45,12 @@ _log = get_logger("registration")
 
 
 @dataclass(slots=True)
-class _Pending:
+class _PendingDraw:
     """An event with a pending draw, and the retry state of the draw's next step."""
 
     event: Event
     next_try_ms: int
-    pause_s: float = limits.DRAW_RETRY_S
+    retry_delay_s: float = limits.DRAW_RETRY_S
     awaits_organizer: bool = False
     """Whether the draw is paused after a restore from backup."""
 
@@ -88,9 +88,9 @@ class DrawWorker:
         self._beacon = beacon
         self._meters = meters
         self._restores = restores
-        self._pending: dict[str, _Pending] = {}
-        self._working: set[str] = set()
-        self._woken = asyncio.Event()
+        self._pending: dict[str, _PendingDraw] = {}
+        self._events_in_progress: set[str] = set()
+        self._wakeup = asyncio.Event()
         self._next_scan_s = 0.0
 
     def apply_fact(self, numbered: NumberedFact) -> None:
@@ -100,19 +100,19 @@ class DrawWorker:
     def rescan(self) -> None:
         """Schedule a database scan for pending draws, after change notifications were missed."""
         self._next_scan_s = 0.0
-        self._woken.set()
+        self._wakeup.set()
 
     async def run(self) -> None:
         """Work until cancelled. Each draw has a task of its own, so none waits for another one's beacon."""
         async with asyncio.TaskGroup() as tasks:
             while True:
-                self._woken.clear()
+                self._wakeup.clear()
                 if self._clock.monotonic_s() >= self._next_scan_s:
                     await self._scan()
                 sleep_s = min(self._start_due(tasks), self._next_scan_s - self._clock.monotonic_s())
                 with suppress(TimeoutError):
                     async with asyncio.timeout(max(sleep_s, limits.BACKOFF_MIN_S)):
-                        await self._woken.wait()
+                        await self._wakeup.wait()
 
     async def _scan(self) -> None:
         self._next_scan_s = self._clock.monotonic_s() + limits.DRAW_SCAN_S
@@ -128,10 +128,10 @@ class DrawWorker:
         if known is not None and known.event.version >= event.version:
             return
         if event.has_pending_draw:
-            self._pending[event.id] = _Pending(event, next_step_ms(event))
+            self._pending[event.id] = _PendingDraw(event, next_step_ms(event))
         elif self._pending.pop(event.id, None) is None:
             return
-        self._woken.set()
+        self._wakeup.set()
 
     def _start_due(self, tasks: asyncio.TaskGroup) -> float:
         """Start the steps that are due, and return the seconds until the next check."""
@@ -142,14 +142,14 @@ class DrawWorker:
                 overdue_ms = max(overdue_ms, now_ms - next_step_ms(pending.event))
             if pending.next_try_ms > now_ms:
                 sleep_s = min(sleep_s, (pending.next_try_ms - now_ms) / 1000)
-            elif event_id not in self._working:
-                self._working.add(event_id)
+            elif event_id not in self._events_in_progress:
+                self._events_in_progress.add(event_id)
                 tasks.create_task(self._try_step(pending), name="draws/step")
         # Report the delay of the most overdue step as a metric.
         self._meters.oldest_due("draw", overdue_ms / 1000)
         return sleep_s
 
-    async def _try_step(self, pending: _Pending) -> None:
+    async def _try_step(self, pending: _PendingDraw) -> None:
         """Try a draw's next step, with backoff. On success, the event's new version replaces `pending`."""
         event_id = pending.event.id
         try:
@@ -159,15 +159,15 @@ class DrawWorker:
             if self._pending.get(event_id) is pending and not pending.awaits_organizer:
                 await self._submit(cached, await self._next_command(cached, pending.event))
         except (PortError, Problem) as error:
-            if pending.pause_s >= limits.DRAW_RETRY_MAX_S:  # short relay delays are normal
+            if pending.retry_delay_s >= limits.DRAW_RETRY_MAX_S:  # short relay delays are normal
                 _log.warning("draw_waits", event=event_id, error=str(error))
         except Exception:  # a bug; other draws must go on
             _log.exception("draw_failed", event=event_id)
         finally:
-            pending.next_try_ms = self._clock.now_ms() + round(pending.pause_s * 1000)
-            pending.pause_s = min(2 * pending.pause_s, limits.DRAW_RETRY_MAX_S)
-            self._working.discard(event_id)
-            self._woken.set()
+            pending.next_try_ms = self._clock.now_ms() + round(pending.retry_delay_s * 1000)
+            pending.retry_delay_s = min(2 * pending.retry_delay_s, limits.DRAW_RETRY_MAX_S)
+            self._events_in_progress.discard(event_id)
+            self._wakeup.set()
 
     async def _next_command(self, cached: CachedEvent, event: Event) -> Command:
         draw = event.draw

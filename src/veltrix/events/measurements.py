@@ -25,7 +25,7 @@ from veltrix.schemas.plans import MeasurementStatus
 
 KIND: Final = "calibration-attempt"
 _NO_ORGANIZER: Final = ""
-_ID: Final = "last"
+_DOCUMENT_ID: Final = "last"
 _RUNNING: Final = b"running"
 _ENDED: Final = b"ended"
 _log = get_logger("registration")
@@ -49,9 +49,9 @@ class Measurements:
         self._documents = documents
         self._clock = clock
         self._calibrator = calibrator
-        self._is_rush = is_rush
+        self._is_under_heavy_load = is_rush
         self._http_processes = http_processes
-        self._claimed: asyncio.Queue[Document] = asyncio.Queue()
+        self._claimed_attempts: asyncio.Queue[Document] = asyncio.Queue()
 
     async def calibration(self) -> Calibration | None:
         """Return the stored calibration, or None if it is missing or from another Veltrix version."""
@@ -76,18 +76,18 @@ class Measurements:
         now_ms = self._clock.now_ms()
         content = b"%s %d" % (_RUNNING, now_ms)
         if last is None:
-            attempt = Document(_NO_ORGANIZER, KIND, _ID, content, now_ms)
+            attempt = Document(_NO_ORGANIZER, KIND, _DOCUMENT_ID, content, now_ms)
             (is_claimed,) = await self._documents.add([attempt])
         else:
             is_claimed = await self._documents.change(replace(last, content=content))
             attempt = replace(last, content=content, version=last.version + 1)
         if is_claimed:
-            self._claimed.put_nowait(attempt)
+            self._claimed_attempts.put_nowait(attempt)
 
     async def run(self) -> None:
         """Carry out the attempts that this process has claimed, until it is cancelled."""
         while self._calibrator is not None:
-            attempt = await self._claimed.get()
+            attempt = await self._claimed_attempts.get()
             try:
                 async with asyncio.timeout(limits.PLAN_MEASURING_MAX_S):
                     await self._calibrator.calibrate()
@@ -99,7 +99,7 @@ class Measurements:
                 )
 
     async def _last_attempt(self) -> Document | None:
-        return await self._documents.document(_NO_ORGANIZER, KIND, _ID)
+        return await self._documents.document(_NO_ORGANIZER, KIND, _DOCUMENT_ID)
 
     async def _status_after(self, attempt: Document | None) -> MeasurementStatus:
         if await self.calibration():
@@ -114,4 +114,4 @@ class Measurements:
             if age_s < limits.PLAN_MEASURING_EVERY_S:
                 return MeasurementStatus.MANUAL
         # Do not run a benchmark while the server is under heavy load.
-        return MeasurementStatus.BUSY if self._is_rush() else MeasurementStatus.POSSIBLE
+        return MeasurementStatus.BUSY if self._is_under_heavy_load() else MeasurementStatus.POSSIBLE

@@ -31,13 +31,13 @@ from veltrix.domain.commands import (
     GiveUpBeacon,
     OpenEvent,
 )
-from veltrix.domain.events.event import Event, EventSpec, EventStatus, FullRefund, OfSeries
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, FullRefund, SeriesMembership
 from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rescheduling import with_following_slots
+from veltrix.domain.rescheduling import with_slots_shifted
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
-from veltrix.domain.slots.spanning import extended_to_last_slot, with_kept_slots
+from veltrix.domain.slots.spanning import extended_to_last_slot, with_stable_slot_numbers
 from veltrix.domain.validation.event import (
     check_booked_slots,
     check_change,
@@ -139,11 +139,13 @@ _EXAMPLE: Final = {
 _EXAMPLE_PATCH: Final = {"venue": "New Town Hall"}
 
 
-def edited_occurrence(series: OfSeries, old_spec: EventSpec, new_spec: EventSpec) -> OfSeries:
+def edited_occurrence(series: SeriesMembership, old_spec: EventSpec, new_spec: EventSpec) -> SeriesMembership:
     """The series reference of an occurrence that was edited individually. It records the previous start if
     the occurrence was rescheduled."""
     is_rescheduled = old_spec.starts_local != new_spec.starts_local
-    return OfSeries(series.id, moved_from=old_spec.starts_local if is_rescheduled else series.moved_from)
+    return SeriesMembership(
+        series.id, moved_from=old_spec.starts_local if is_rescheduled else series.moved_from
+    )
 
 
 def _status_operation(name: str, summary: str) -> Operation:
@@ -155,7 +157,7 @@ def _status_operation(name: str, summary: str) -> Operation:
         EVENTS,
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         etag=True,
         returns="The event after the change",
         problems=("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.NOT_OPEN),
@@ -165,7 +167,7 @@ def _status_operation(name: str, summary: str) -> Operation:
 class OccurrenceListener(Protocol):
     """Implemented by `series.occurrence_generator`."""
 
-    async def date_changed(self, event: Event) -> None:
+    async def on_occurrence_changed(self, event: Event) -> None:
         """Called after an event was changed, opened or cancelled; it may be an occurrence of a series."""
 
 
@@ -204,7 +206,7 @@ class EventOperations:
         "Only its organizer sees a draft. Open the event to let people register.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         etag=True,
         example=_EXAMPLE,
         accepts=EventOut,
@@ -212,13 +214,13 @@ class EventOperations:
         problems=(Refusal.SLUG_TAKEN, Refusal.INVALID_CHANGE, "upgrade_in_progress"),
     )
     async def create(self, request: HttpRequest, organizer: str, body: EventIn) -> Created[EventOut]:
-        identity = self._submitter.request(request, _CREATE_ROUTE)
+        identity = self._submitter.request_identity(request, _CREATE_ROUTE)
         create_id = command_id((organizer, _CREATE_ROUTE, "", identity.credential, identity.key))
         fingerprint = self._links.fingerprint(fingerprint_content((_CREATE_ROUTE,), body))
         # A retry with another slug may go to another partition, which does not know the first request.
         earlier_decision = await self._submitter.gateway.first_decision(create_id, fingerprint)
         if earlier_decision is not None:
-            return await self._submitter.decided(request, earlier_decision)
+            return await self._submitter.decided_response(request, earlier_decision)
         # Take a fresh key from the pool of prepared keys. It becomes the key for the event's keyed hashes.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         spec, faults = parse_event_spec(body, KeyedHashes(key))
@@ -252,7 +254,7 @@ class EventOperations:
         "List your events",
         EVENTS,
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(CURSOR, LIMIT, _STATUS, _ORDER, METADATA_PARAM, _SERIES),
         returns="A page",
         problems=("bad_cursor",),
@@ -265,7 +267,9 @@ class EventOperations:
         views = await self._queries.events(organizer, after_id, limit + 1)
         page = views[:limit]
         next_cursor = encode_cursor("events", organizer, page[-1].event.id) if len(views) > limit else None
-        visible = [await self._event_out(view, full=True) for view in page if key.sees(view.event.id)]
+        visible = [
+            await self._event_out(view, full=True) for view in page if key.can_access_event(view.event.id)
+        ]
         return EventPage(visible, next_cursor)
 
     async def _list_filtered(self, request: HttpRequest, query: dict[str, str], limit: int) -> EventPage:
@@ -282,7 +286,7 @@ class EventOperations:
         views = [
             view
             for view in candidates
-            if status in ("", view.event.status) and request.organizer_key.sees(view.event.id)
+            if status in ("", view.event.status) and request.organizer_key.can_access_event(view.event.id)
         ]
         if order != "id":
             views.sort(key=lambda view: view.event.spec.starts_ms(), reverse=order == "-start")
@@ -312,7 +316,9 @@ class EventOperations:
         series_by_event = await self._series_reader.series_ids_by_event(organizer)
         if series == "none":
             series_by_event = {
-                event: series_id for event, series_id in series_by_event.items() if key.sees(series_id)
+                event: series_id
+                for event, series_id in series_by_event.items()
+                if key.can_access_event(series_id)
             }
         wanted_series = "" if series == "none" else series
         ids = [
@@ -362,7 +368,7 @@ class EventOperations:
         accepts=EventOut,
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         etag=True,
         if_match=True,
         body=(
@@ -396,14 +402,14 @@ class EventOperations:
     ) -> JsonResponse[EventOut]:
         """Apply the merge patch that `build_patch` derives from the event's editable fields. `route` and
         `body` identify a repeated request."""
-        identity = self._submitter.request(request, route)
+        identity = self._submitter.request_identity(request, route)
         accepted_versions = request.if_match()
         content = fingerprint_content((route, *map(str, sorted(accepted_versions or ()))), body)
         earlier_decision = await self._submitter.gateway.first_decision(
             self._submitter.command_id(identity, cached_event), cached_event.hashes.request(content)
         )
         if earlier_decision is not None:
-            return await self._submitter.decided(request, earlier_decision)
+            return await self._submitter.decided_response(request, earlier_decision)
         view = await self.load_view(request)
         event = view.event
         if accepted_versions is not None and event.version not in accepted_versions:
@@ -413,7 +419,7 @@ class EventOperations:
         response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
         # Notify the series, unless the series itself made this request.
         if event.spec.series is not None and request.series is None:
-            await self._occurrences.date_changed(replace(event, spec=command.spec))
+            await self._occurrences.on_occurrence_changed(replace(event, spec=command.spec))
         return response
 
     async def _change_command(
@@ -466,7 +472,9 @@ class EventOperations:
     async def open(self, request: HttpRequest) -> JsonResponse[EventOut]:
         response = await self._submit_action(request, "open", OpenEvent())
         if response.status == 200:
-            await self._occurrences.date_changed((await load_own_event(self._event_cache, request)).event)
+            await self._occurrences.on_occurrence_changed(
+                (await load_own_event(self._event_cache, request)).event
+            )
         return response
 
     @_status_operation("close", "Close registration")
@@ -478,7 +486,7 @@ class EventOperations:
         response = await self._submit_action(request, "cancel", CancelEvent())
         if response.status == 200:
             event = (await load_own_event(self._event_cache, request)).event
-            await self._occurrences.date_changed(replace(event, status=EventStatus.CANCELLED))
+            await self._occurrences.on_occurrence_changed(replace(event, status=EventStatus.CANCELLED))
         return response
 
     @Operation(
@@ -491,7 +499,7 @@ class EventOperations:
         "The secret alone then decides. That is weaker, and the proof says so.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         etag=True,
         returns="The event",
         problems=(
@@ -514,7 +522,7 @@ class EventOperations:
         EVENTS,
         "Also deletes a cancelled event. The event must have no registrations. Its slug can be reused.",
         scope=Scope.WRITE,
-        waits=True,
+        awaits_decision=True,
         problems=("unknown_event", Refusal.NOT_DELETABLE, "upgrade_in_progress"),
     )
     async def delete(self, request: HttpRequest, key: ApiKey, event: Event) -> JsonResponse[None]:
@@ -577,7 +585,7 @@ class EventOperations:
         cached_event = await load_own_event(self._event_cache, request)
         await request.discard_body(self._settings.current.body_max_bytes)
         route = f"POST /v1/events/{{event}}/{name}"
-        identity = self._submitter.request(request, route)
+        identity = self._submitter.request_identity(request, route)
         envelope = self._submitter.envelope(identity, cached_event, command, fingerprint_content((route,)))
         return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
@@ -587,17 +595,17 @@ class EventOperations:
             hashes = (await self._event_cache.find(view.event.id)).hashes
         url = self._links.event_page(view.event.id)
         return event_out(
-            view.event if full else view.event.for_strangers(), url, view.code_uses, full=full, hashes=hashes
+            view.event if full else view.event.public_view(), url, view.code_uses, full=full, hashes=hashes
         )
 
     async def _adjust_slots_and_links(self, view: EventView, spec: EventSpec) -> EventSpec:
         """Adjust slots and helper links to the event's new times, keeping the numbers of booked slots."""
         old_spec = view.event.spec
         if spec.slot_rows and await self._submitter.gateway.has_rules(view.partition, Fix.RESCHEDULING.since):
-            adjusted = with_following_slots(old_spec, with_kept_slots(old_spec, spec))
+            adjusted = with_slots_shifted(old_spec, with_stable_slot_numbers(old_spec, spec))
             spec = spec if check_spec(adjusted) else adjusted
         if (ends_ms := extended_to_last_slot(spec).ends_ms()) != old_spec.ends_ms():
-            await self._helper_links.keep_links(view.event, ends_ms)
+            await self._helper_links.extend_link_retention(view.event, ends_ms)
         return spec
 
     async def _with_full_refund(self, event: Event, spec: EventSpec) -> EventSpec:

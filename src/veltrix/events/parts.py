@@ -31,14 +31,14 @@ _REFUSALS: Final = (Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.INVALI
 
 
 @dataclass(frozen=True, slots=True)
-class _Part:
+class _EditableList:
     """A description of one editable list of an event: its ticket types, access codes or questions."""
 
     field: str
     """The name of the list in the event's JSON."""
-    identity: str
+    id_field: str
     """The name of the field that identifies an entry."""
-    parameter: str
+    path_parameter: str
     """The name of the URL path parameter that selects an entry."""
     noun: str
     request_type: type
@@ -57,7 +57,7 @@ class _Part:
         entry = BodySchema(self.response_type, meaning=f"The {self.noun}")
         return Operation(
             method,
-            path if method == "POST" else f"{path}/{{{self.parameter}}}",
+            path if method == "POST" else f"{path}/{{{self.path_parameter}}}",
             verb + self.request_type.__name__.removesuffix("In"),
             f"{verb.title()} a {self.noun}",
             EVENTS,
@@ -66,7 +66,7 @@ class _Part:
             else "",
             scope=Scope.WRITE if is_change else Scope.READ,
             idempotency=Idempotency.COMMAND,
-            waits=is_change,
+            awaits_decision=is_change,
             etag=True,
             if_match=is_change,
             body=bodies.get(method, ()),
@@ -82,7 +82,7 @@ class _Part:
     def entries(self, event: Json) -> dict[str, Json]:
         """The entries in an event's body, by their key or id."""
         parent = event["form"] if self is _QUESTIONS else event
-        return {entry[self.identity]: entry for entry in parent[self.field]}
+        return {entry[self.id_field]: entry for entry in parent[self.field]}
 
     def find(self, event: Json, key: str) -> Json:
         if (entry := self.entries(event).get(key)) is None:
@@ -96,15 +96,15 @@ class _Part:
         return {"form": {self.field: entries, "version": event["form"]["version"] + 1}}
 
 
-_TICKET_TYPES: Final = _Part(
+_TICKET_TYPES: Final = _EditableList(
     "categories", "key", "category", "ticket type", CategoryIn, CategoryOut,
     {"key": "reduced", "price": {"amount_minor": 1500}},
 )  # fmt: skip
-_CODES: Final = _Part(
+_CODES: Final = _EditableList(
     "access_codes", "id", "code", "code", AccessCodeIn, AccessCodeOut,
     {"code": "MEMBER-2031", "discount": {"percent": 10}},
 )  # fmt: skip
-_QUESTIONS: Final = _Part(
+_QUESTIONS: Final = _EditableList(
     "questions", "key", "question", "question", QuestionIn, QuestionOut, {"key": "diet", "label": "Diet"}
 )
 _BY_FIELD: Final = {part.field: part for part in (_TICKET_TYPES, _CODES, _QUESTIONS)}
@@ -186,14 +186,14 @@ class EventPartOperations:
             raise
 
 
-def _target(request: HttpRequest) -> tuple[_Part, str]:
+def _target(request: HttpRequest) -> tuple[_EditableList, str]:
     """Return the list that the URL addresses, and the entry's key ("" when an entry is being added)."""
     # The path is /v1/events/{event}/{list}, so segment 4 names the list.
     part = _BY_FIELD[request.scope["path"].split("/")[4].replace("-", "_")]
-    return part, request.params.get(part.parameter, "")
+    return part, request.params.get(part.path_parameter, "")
 
 
-def _entry_response(event_response: HttpResponse, part: _Part, key: str) -> HttpResponse:
+def _entry_response(event_response: HttpResponse, part: _EditableList, key: str) -> HttpResponse:
     if event_response.status != HTTPStatus.OK:
         return event_response
     return json_response(

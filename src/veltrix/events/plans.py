@@ -16,7 +16,7 @@ from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.events.measurements import Measurements
 from veltrix.events.operations import load_own_event
 from veltrix.observability.logging import get_logger
-from veltrix.planning.events import arrival_at, situation_of
+from veltrix.planning.events import load_arrival_pattern, situation_of
 from veltrix.planning.inputs import Arrival, Setup
 from veltrix.planning.task import predict_isolated
 from veltrix.ports.access import ApiKey, Scope
@@ -40,12 +40,12 @@ _PEOPLE: Final = QueryParam(
         "default": limits.PLAN_PEOPLE_DEFAULT,
     },
 )
-_WITHIN: Final = QueryParam(
+_ARRIVAL_PERIOD: Final = QueryParam(
     "within_s",
     "Arrivals are spread evenly over this many seconds; 0 means all at once.",
     {"type": "integer", "minimum": 0, "maximum": limits.PLAN_DURATION_MAX_S, "default": 0},
 )
-_LIKE: Final = QueryParam(
+_REFERENCE_EVENT: Final = QueryParam(
     "like",
     "Instead of `within_s`: the id of another event of yours. Arrivals follow its busiest hour.",
     {"type": "string"},
@@ -81,12 +81,12 @@ class PlanOperations:
         "Predicts whether the server can handle this many buyers, and how long they wait. Times count from "
         "the start of the sale. Other sales at the same time are not considered.",
         scope=Scope.READ,
-        query=(_PEOPLE, _WITHIN, _LIKE),
+        query=(_PEOPLE, _ARRIVAL_PERIOD, _REFERENCE_EVENT),
         returns="The prediction, if the server has been measured",
         problems=("unknown_event",),
     )
     async def plan(self, request: HttpRequest, key: ApiKey, query: Query) -> PlanOut:
-        people = _integer(query, _PEOPLE)
+        people = _parse_integer_param(query, _PEOPLE)
         event = (await load_own_event(self._event_cache, request)).event
         arrival = await self._arrival(query, key)
         if (view := await self._queries.event(event.id)) is None:
@@ -117,7 +117,7 @@ class PlanOperations:
         "Predictions need one measurement for each version. It takes a minute or two, at low priority. "
         "It starts only while a plan's `measurement` is `possible`.",
         scope=Scope.WRITE,
-        by_event=True,
+        filters_by_event=True,
         replay="_measurement",
         returns="The status of the measurement",
     )
@@ -131,22 +131,22 @@ class PlanOperations:
     async def _arrival(self, query: Mapping[str, str], key: ApiKey) -> Arrival:
         """Return the arrival pattern that the query asks for. Other organizers' events count as unknown."""
         if "like" not in query:
-            return Arrival(_integer(query, _WITHIN))
+            return Arrival(_parse_integer_param(query, _ARRIVAL_PERIOD))
         if "within_s" in query:
             raise invalid_query("like", "two_arrivals")
         reference_event_id = query["like"]
         view = (
             await self._queries.event(reference_event_id)
-            if is_id(EVENT, reference_event_id) and key.sees(reference_event_id)
+            if is_id(EVENT, reference_event_id) and key.can_access_event(reference_event_id)
             else None
         )
         is_own = view is not None and view.event.organizer == key.organizer
-        if not is_own or (arrival := await arrival_at(self._queries, reference_event_id)) is None:
+        if not is_own or (arrival := await load_arrival_pattern(self._queries, reference_event_id)) is None:
             raise invalid_query("like", "no_arrivals")
         return arrival
 
 
-def _integer(query: Mapping[str, str], param: QueryParam) -> int:
+def _parse_integer_param(query: Mapping[str, str], param: QueryParam) -> int:
     minimum, maximum = param.schema["minimum"], param.schema["maximum"]
     text = query.get(param.name, str(param.schema["default"]))
     if not (

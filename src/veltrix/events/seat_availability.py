@@ -47,15 +47,15 @@ class _Snapshot:
     @cached_property
     def bitmap(self) -> str:
         """The taken seats as a base64 bitmap, with one bit per seat in plan order, most significant first."""
-        bits = bytearray((len(self.hall.spots) + 7) // 8)
-        for index, key in enumerate(self.hall.spots):
+        bits = bytearray((len(self.hall.seats) + 7) // 8)
+        for index, key in enumerate(self.hall.seats):
             if key in self.taken:
                 bits[index // 8] |= 0x80 >> index % 8
         return b64encode(bits).decode()
 
 
 @dataclass
-class _Entry:
+class _CacheEntry:
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     snapshot: _Snapshot | None = None
 
@@ -65,7 +65,7 @@ class SeatAvailability:
         self._queries = queries
         self._clock = clock
         self._event_cache = event_cache
-        self._entries: dict[tuple[str, int], _Entry] = {}
+        self._entries: dict[tuple[str, int], _CacheEntry] = {}
 
     @Operation(
         "GET",
@@ -103,7 +103,7 @@ class SeatAvailability:
         taken = set[str]().union(*(snapshot.taken for snapshot in snapshots))
         unavailable = (
             key
-            for key, seat in hall.spots.items()
+            for key, seat in hall.seats.items()
             if seat.is_for_sale and (key in taken or not all(plan.offers(key, seat.pool) for plan in plans))
         )
         return Occupancy(hall, unavailable)
@@ -112,7 +112,7 @@ class SeatAvailability:
         hall, key = hall_of(event.spec), (event.id, event.version)
         if hall is None:
             return _Snapshot(Hall(()), frozenset(), 0)
-        entry = self._entries[key] = self._entries.pop(key, _Entry())
+        entry = self._entries[key] = self._entries.pop(key, _CacheEntry())
         if len(self._entries) > limits.HALLS_CACHED:
             del self._entries[next(iter(self._entries))]
         now_s = self._clock.monotonic_s()

@@ -30,13 +30,13 @@ class AmbiguousDate(Exception):
     """The date may be in either of two months."""
 
 
-_SERIAL_EPOCH: Final = date(1899, 12, 30)
-_SERIALS: Final = range(3_653, 73_051)
+_SPREADSHEET_EPOCH: Final = date(1899, 12, 30)
+_SPREADSHEET_DAY_NUMBERS: Final = range(3_653, 73_051)
 """The numbers that spreadsheets store for the days from 1910 to 2099."""
-_NEAR_DAYS: Final = 366
-_TIME: Final = re.compile(r"(?<=\d)[T ,]+\d{1,2}[:.]\d\d(?:[:.]\d\d)?.*$")
-_NUMBERS: Final = re.compile(r"(\d{1,4})([./\\-]|\s)(\d{1,2})\2(\d{1,4})")
-_ASIAN: Final = re.compile(r"(\d{4})\s*[年년]\s*(\d{1,2})\s*[月월]\s*(\d{1,2})\s*[日일]?")
+_NEAR_EVENT_DAYS: Final = 366
+_TRAILING_TIME: Final = re.compile(r"(?<=\d)[T ,]+\d{1,2}[:.]\d\d(?:[:.]\d\d)?.*$")
+_NUMERIC_DATE: Final = re.compile(r"(\d{1,4})([./\\-]|\s)(\d{1,2})\2(\d{1,4})")
+_CJK_DATE: Final = re.compile(r"(\d{4})\s*[年년]\s*(\d{1,2})\s*[月월]\s*(\d{1,2})\s*[日일]?")
 _DIGITS: Final = re.compile(r"(\d+)(?:[.,]\d+)?")
 _DAY: Final = r"(\d{1,2})(?:st|nd|rd|th)?"
 _MONTH: Final = r"([^\W\d]{3,})"
@@ -64,7 +64,7 @@ class _DateParts(NamedTuple):
     """The numbers of a date as written. `first` and `second` are the day and the month, in either order."""
 
     year: int
-    short: bool
+    has_short_year: bool
     """Whether the year was written with two digits."""
     first: int
     second: int
@@ -100,8 +100,8 @@ class DateColumn:
         self._event_day = date.fromisoformat(event_day) if event_day else None
         all_parts = [parts for cell in cells if (parts := _parse_cell(cell)) and not isinstance(parts, date)]
         self.order = DayMonth(order) if order else _infer_order(all_parts, default_order)
-        self._this_century = self._event_day is not None and all(
-            abs((day - self._event_day).days) <= _NEAR_DAYS for day in self._in_this_century(all_parts)
+        self._all_near_event = self._event_day is not None and all(
+            abs((day - self._event_day).days) <= _NEAR_EVENT_DAYS for day in self._in_this_century(all_parts)
         )
 
     def read(self, text: str) -> date | None:
@@ -128,7 +128,7 @@ class DateColumn:
     def _full_year(self, parts: _DateParts, order: DayMonth) -> int:
         """Expand a two-digit year. If all dates of the column are near the event, they are in this century;
         otherwise, as with birthdays, they are before the event."""
-        if not parts.short or self._this_century or self._event_day is None:
+        if not parts.has_short_year or self._all_near_event or self._event_day is None:
             return parts.year
         day = parts.to_date(parts.year, order)
         return parts.year - 100 if day is None or day > self._event_day else parts.year
@@ -142,7 +142,7 @@ def parse_date(text: str, language: str) -> date | None:
     # English without a region is British.
     is_month_first = language != "en" and str(babel_locale(language).date_formats["short"]).startswith("M")
     order = DayMonth.MONTH_FIRST if is_month_first else DayMonth.DAY_FIRST
-    return None if parts.short else DateColumn((), "", order).read(text)
+    return None if parts.has_short_year else DateColumn((), "", order).read(text)
 
 
 def parse_clock(text: str) -> time | None:
@@ -176,13 +176,13 @@ def _has_two_readings(parts: _DateParts) -> bool:
 
 
 def _parse_cell(text: str) -> date | _DateParts | None:
-    text = _TIME.sub("", plain_text(text).rstrip("."))
+    text = _TRAILING_TIME.sub("", plain_text(text).rstrip("."))
     text = re.sub(r"(?<=[./]) (?=\d)", "", text)  # 24. 12. 1990
-    if match := _ASIAN.match(text):
+    if match := _CJK_DATE.match(text):
         return _plausible_date(*map(int, match.groups()))
     if match := _DIGITS.fullmatch(text):
         return _parse_digits(match[1])
-    if match := _NUMBERS.fullmatch(_WEEKDAY.sub("", text, count=1)):
+    if match := _NUMERIC_DATE.fullmatch(_WEEKDAY.sub("", text, count=1)):
         return _parse_numeric_date(match)
     if match := _WITH_MONTH_NAME.search(text):
         name = fold_name(match[2] or match[3])
@@ -212,7 +212,7 @@ def _parse_digits(digits: str) -> date | _DateParts | None:
             int(digits[4:]), int(digits[2:4]), int(digits[:2])
         )
     number = int(digits[:9])
-    return _SERIAL_EPOCH + timedelta(days=number) if number in _SERIALS else None
+    return _SPREADSHEET_EPOCH + timedelta(days=number) if number in _SPREADSHEET_DAY_NUMBERS else None
 
 
 def _parse_numeric_date(match: re.Match[str]) -> date | _DateParts | None:

@@ -43,9 +43,9 @@ class InvalidAddress(ValueError):
         self.ending = ending
 
 
-_PLAIN: Final = re.compile(r"[A-Za-z0-9_+-]+(?:\.[A-Za-z0-9_+-]+)*@(?:[A-Za-z0-9]+\.)+[A-Za-z]+")
+_SIMPLE_ADDRESS: Final = re.compile(r"[A-Za-z0-9_+-]+(?:\.[A-Za-z0-9_+-]+)*@(?:[A-Za-z0-9]+\.)+[A-Za-z]+")
 """Most addresses match this and need no other check."""
-_PLAIN_CHARS: Final = 64  # short enough that no part can be too long
+_SIMPLE_MAX_CHARS: Final = 64  # short enough that no part can be too long
 
 
 def canonical_email(text: str) -> str | None:
@@ -53,7 +53,7 @@ def canonical_email(text: str) -> str | None:
 
     Addresses in private networks have one too; `accepted_email` rejects them.
     """
-    if len(text) <= _PLAIN_CHARS and _PLAIN.fullmatch(text):
+    if len(text) <= _SIMPLE_MAX_CHARS and _SIMPLE_ADDRESS.fullmatch(text):
         return text.lower()
     try:
         return _canonical(*_parse(text))
@@ -67,7 +67,7 @@ def accepted_email(text: str, private: Collection[str] = ()) -> str:
     `private` are domains of the installation's own network, whose top-level domain need not exist in the
     public DNS.
     """
-    plain = len(text) <= _PLAIN_CHARS and _PLAIN.fullmatch(text)
+    plain = len(text) <= _SIMPLE_MAX_CHARS and _SIMPLE_ADDRESS.fullmatch(text)
     canonical = text.lower() if plain else _canonical(*_parse(text))
     ending = canonical.rpartition(".")[2]
     if ending in PRIVATE_ENDINGS and not _is_private_domain(canonical.rpartition("@")[2], private):
@@ -77,7 +77,7 @@ def accepted_email(text: str, private: Collection[str] = ()) -> str:
 
 def cleaned_email(text: str) -> str:
     """An address as it is stored and shown: as typed, without characters that were copied along with it."""
-    if len(text) <= _PLAIN_CHARS and _PLAIN.fullmatch(text):
+    if len(text) <= _SIMPLE_MAX_CHARS and _SIMPLE_ADDRESS.fullmatch(text):
         return text
     try:
         local, domain, _ = _parse(text)
@@ -92,7 +92,7 @@ def mailable_email(text: str) -> str | None:
     None if it is not valid. A host name without a dot is a valid domain here, because mail may be sent from
     one. A non-ASCII local part needs a server with SMTPUTF8 (RFC 6531).
     """
-    if len(text) <= _PLAIN_CHARS and _PLAIN.fullmatch(text):
+    if len(text) <= _SIMPLE_MAX_CHARS and _SIMPLE_ADDRESS.fullmatch(text):
         return text
     try:
         local, typed, domain = _parse(text)
@@ -109,7 +109,7 @@ def stored_email_forms(text: str) -> tuple[str, ...]:
     `same_email`. The tuple starts with the old form if the address is not valid any more, and is empty if it
     never was. An address that was stored with an invisible character is found by the stored text.
     """
-    if len(text) <= _PLAIN_CHARS and _PLAIN.fullmatch(text):
+    if len(text) <= _SIMPLE_MAX_CHARS and _SIMPLE_ADDRESS.fullmatch(text):
         return (text.lower(),)
     canonical = canonical_email(text)
     forms = [canonical, _legacy_canonical(text)]
@@ -159,11 +159,11 @@ _TYPED_MAX_CHARS: Final = 4 * limits.EMAIL_MAX_CHARS  # with a name and percent-
 _ANY_SPACE: Final = re.compile(r"\s")
 # No quoted local parts, comments or characters with a meaning in headers or SMTP commands; no control
 # characters, surrogates, private-use characters or noncharacters.
-_NOT_LOCAL: Final = re.compile(
+_FORBIDDEN_IN_LOCAL_PART: Final = re.compile(
     '[\\s\x00-\x1f\x7f-\x9f()<>\\[\\]:;@\\\\,"\ud800-\udfff\ue000-\uf8ff\ufdd0-\ufdef\ufffe\uffff\U000f0000-\U0010ffff]'
 )
 _LABEL: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?")
-_DOTTED_NUMBERS: Final = re.compile(r"\[.*|[0-9]+(?:\.[0-9]+){3}|[0-9a-f]*:[0-9a-f:.]*", re.IGNORECASE)
+_IP_ADDRESS: Final = re.compile(r"\[.*|[0-9]+(?:\.[0-9]+){3}|[0-9a-f]*:[0-9a-f:.]*", re.IGNORECASE)
 
 
 def _parse(text: str) -> tuple[str, str, str]:
@@ -180,7 +180,7 @@ def _parse(text: str) -> tuple[str, str, str]:
         raise InvalidAddress("email_with_space")
     if not local:
         raise InvalidAddress("email_without_name")
-    if _NOT_LOCAL.search(local):
+    if _FORBIDDEN_IN_LOCAL_PART.search(local):
         raise InvalidAddress("email_name_characters")
     if local.startswith(".") or local.endswith(".") or ".." in local:
         raise InvalidAddress("email_name_dots")
@@ -214,7 +214,7 @@ def _strip_decoration(text: str) -> str:
 
 def ascii_domain(domain: str) -> str:
     """A domain in lower-case ASCII (Punycode). Raises `InvalidAddress`."""
-    if _DOTTED_NUMBERS.fullmatch(domain):
+    if _IP_ADDRESS.fullmatch(domain):
         raise InvalidAddress("email_ip_address")
     labels = (domain.lower() if domain.isascii() else _map_domain(domain)).split(".")
     if "" in labels:
@@ -274,14 +274,14 @@ def _canonical(local: str, _: str, domain: str) -> str:
 def _map_domain(domain: str) -> str:
     """A domain mapped by UTS 46 (non-transitional): in lower case, and ß, final sigma and joiners are
     kept."""
-    return _apply_until_stable(re.sub("[\ufe00-\ufe0f]", "", domain), _map)
+    return _apply_until_stable(re.sub("[\ufe00-\ufe0f]", "", domain), _map_uts46)
 
 
 def _fold(text: str) -> str:
     return unicodedata.normalize("NFC", unicodedata.normalize("NFC", text).casefold())
 
 
-def _map(text: str) -> str:
+def _map_uts46(text: str) -> str:
     lower = (
         char if char in "\u00df\u03c2" else unicodedata.normalize("NFKC", char).casefold()
         for char in unicodedata.normalize("NFC", text)
@@ -320,7 +320,7 @@ def _legacy_canonical(text: str) -> str | None:
     if text.isascii():
         local = text.lower()
         return None if ".." in local or local.startswith(".") or ".@" in local else local
-    local, _, domain = _fold_whole(text).rpartition("@")
+    local, _, domain = _fold_until_stable(text).rpartition("@")
     try:
         domain = domain.encode("idna").decode("ascii").lower()
     except UnicodeError:
@@ -336,7 +336,7 @@ def _legacy_canonical(text: str) -> str | None:
     return canonical if len(canonical) <= limits.EMAIL_MAX_CHARS else None
 
 
-def _fold_whole(text: str) -> str:
+def _fold_until_stable(text: str) -> str:
     while (folded := _fold(text)) != text:
         text = folded
     return text

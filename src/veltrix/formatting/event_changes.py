@@ -34,7 +34,11 @@ NO_CHANGE: Final = ChangeText()
 
 
 def change_text(
-    changes: Iterable[Change], spec: EventSpec, locale: str, fmt: Formatter, own: Sequence[ScheduleMove] = ()
+    changes: Iterable[Change],
+    spec: EventSpec,
+    locale: str,
+    fmt: Formatter,
+    reader_moves: Sequence[ScheduleMove] = (),
 ) -> ChangeText:
     """Describe the changes that led to `spec`.
 
@@ -46,15 +50,15 @@ def change_text(
     for change in changes:
         is_place = change.aspect is ChangeAspect.PLACE
         old, new = _places(change, spec, locale, fmt) if is_place else _times(change, spec, fmt)
-        if not is_place and (move := _main_move(own, change, spec)):
+        if not is_place and (move := _main_move(reader_moves, change, spec)):
             old, new = (event_time(spec.on_day(period), fmt) for period in move)
         notes.append(change.note)
         if old != new:
             headlines.append(words[change.aspect.value].format(new=new) if new else words["no_place"])
             previous.append(old)
             has_new_place |= is_place
-    instead = words["instead"].format(old=_joined(previous)) if any(previous) else ""
-    return ChangeText(_joined(headlines), instead, _joined(notes, " "), has_new_place)
+    instead = words["instead"].format(old=_join_unique(previous)) if any(previous) else ""
+    return ChangeText(_join_unique(headlines), instead, _join_unique(notes, " "), has_new_place)
 
 
 def _main_move(reader_moves: Sequence[ScheduleMove], change: Change, spec: EventSpec) -> ScheduleMove | None:
@@ -74,7 +78,7 @@ def slot_move_lines(reader_moves: Sequence[ScheduleMove], spec: EventSpec, fmt: 
     """Describe each moved slot, as in "Maths (17:00 to 17:10) · Instead of Wed 20 Jan, 16:00"."""
     instead = texts(fmt.language, "pages")["announcement"]["instead"]
     return [
-        _joined(
+        _join_unique(
             (
                 slot_label(spec, slot, fmt),
                 instead.format(old=fmt.when(old.starts_local, spec.time_zone, short=True)),
@@ -85,7 +89,7 @@ def slot_move_lines(reader_moves: Sequence[ScheduleMove], spec: EventSpec, fmt: 
     ]
 
 
-def _joined(parts: Iterable[str], separator: str = " · ") -> str:
+def _join_unique(parts: Iterable[str], separator: str = " · ") -> str:
     return separator.join(dict.fromkeys(filter(None, parts)))
 
 

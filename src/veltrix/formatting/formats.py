@@ -20,8 +20,8 @@ from veltrix.formatting import locales
 from veltrix.texts import LANGUAGES, STANDARD_LANGUAGES, texts
 
 NO_BREAK: Final = locales.NO_BREAK
-_NIGHT: Final = timedelta(hours=16)
-_MORNING_H: Final = 9
+_OVERNIGHT_MAX_DURATION: Final = timedelta(hours=16)
+_OVERNIGHT_END_HOUR: Final = 9
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=ZoneInfo("UTC"))
 
 
@@ -128,7 +128,7 @@ def format_time_span(starts_ms: int, ends_ms: int, zone: str, language: str) -> 
 
 def is_overnight(starts: datetime, ends: datetime) -> bool:
     """Whether an event is short enough, and ends early enough, to belong to the day on which it starts."""
-    return ends - starts < _NIGHT and ends.hour < _MORNING_H
+    return ends - starts < _OVERNIGHT_MAX_DURATION and ends.hour < _OVERNIGHT_END_HOUR
 
 
 def format_day_and_hours(starts_ms: int, ends_ms: int, zone: str, language: str) -> tuple[str, str]:

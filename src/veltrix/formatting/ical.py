@@ -66,8 +66,9 @@ def calendar_slots(
         if slot is not None:
             slot_spec = replace(
                 spec.on_day(period),
-                title=_joined(slot.title if ticket.addon else None, " · ", spec.title) or spec.title,
-                venue=_joined(slot.row.place, ", ", spec.venue),
+                title=_join_translations(slot.title if ticket.addon else None, " · ", spec.title)
+                or spec.title,
+                venue=_join_translations(slot.row.place, ", ", spec.venue),
             )
             slot_uid = uid if ticket.number == main_ticket_number else f"{uid}.seat-{ticket.number}"
             entries.append((slot_uid, slot_spec, period.cancelled or not ticket.active))
@@ -82,7 +83,7 @@ def calendar_periods(
     return days + calendar_slots(spec, uid, schedule)
 
 
-def _joined(first: Text | None, separator: str, second: Text | None) -> Text | None:
+def _join_translations(first: Text | None, separator: str, second: Text | None) -> Text | None:
     if first is None or second is None:
         return first or second
     return Text(

@@ -27,7 +27,7 @@ _ROMAN: Final = {
     for tens in range(3)
     for value, ones in enumerate(("i", "ii", "iii", "iv", "v", "vi", "vii", "viii", "ix", "x"), 1)
 }
-_REFERENCE: Final = re.compile(r"\S\*(?!\w)")
+_FOOTNOTE_REFERENCE: Final = re.compile(r"\S\*(?!\w)")
 _DATE_REST: Final = re.compile(r"(?:\S{1,3} ?\d\d?\. ?)?(?:(?P<month>[^\W\d]+)|\d\d?\.)")
 """What follows the day in "3. Oktober", "3. 10." and "3. bis 5. Oktober"."""
 
@@ -66,7 +66,7 @@ def list_markers(lines: Sequence[str]) -> list[Marker | None]:
     last_markers: dict[str, dict[int, tuple[Marker, int]]] = {}
     section, previous = 0, None
     for line in lines:
-        marker, indent = _marker(line.strip(), last_markers), indentation(line)
+        marker, indent = _parse_marker(line.strip(), last_markers), indentation(line)
         markers.append(marker)
         if marker is None:
             if line.strip() and indent < 2:
@@ -98,7 +98,9 @@ def _unmark_footnote(lines: Sequence[str], markers: Sequence[Marker | None]) -> 
     starred = [(index, marker) for index, marker in enumerate(markers) if marker and marker.label == "*"]
     if len(starred) == 1:
         index, marker = starred[0]
-        marker.certain = not any(line.count("*") == 1 and _REFERENCE.search(line) for line in lines[:index])
+        marker.certain = not any(
+            line.count("*") == 1 and _FOOTNOTE_REFERENCE.search(line) for line in lines[:index]
+        )
 
 
 def _is_name(marker: Marker) -> bool:
@@ -107,7 +109,7 @@ def _is_name(marker: Marker) -> bool:
     return marker.style == "A" and marker.label.endswith(".") and all(word[0].isupper() for word in words)
 
 
-def _marker(line: str, last_markers: dict[str, dict[int, tuple[Marker, int]]]) -> Marker | None:
+def _parse_marker(line: str, last_markers: dict[str, dict[int, tuple[Marker, int]]]) -> Marker | None:
     item = _ITEM.fullmatch(line)
     if item is None:
         return None

@@ -32,7 +32,7 @@ class RenderedText(NamedTuple):
     html: str
 
 
-class _Isolated(dict[str, object]):
+class _BidiIsolatingDict(dict[str, object]):
     """A dict that wraps its values in Unicode bidi isolates, for insertion into right-to-left text."""
 
     def __getitem__(self, name: str) -> str:
@@ -67,7 +67,7 @@ def mail_wording(language: str, key: str, values: Mapping[str, object] = {}) -> 
     group, name = key.split("/")
     group_texts = texts(language, "mails")[group]
     text = group_texts[int(name) if isinstance(group_texts, list) else name]
-    return str(text.format_map(_Isolated(values) if direction(language) == "rtl" else values))
+    return str(text.format_map(_BidiIsolatingDict(values) if direction(language) == "rtl" else values))
 
 
 def compile_layouts() -> None:

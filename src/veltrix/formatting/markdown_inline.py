@@ -15,9 +15,9 @@ from markupsafe import escape
 
 _LINE_START: Final = "\u205f"
 """A Unicode space that is prefixed to each line, so that the parser recognizes no block markup."""
-_LETTER: Final = "\ufdd0"
+_PLACEHOLDER_LETTER: Final = "\ufdd0"
 """A noncharacter that counts as a letter. CommonMark needs one beside the stars in `**Price:**10`."""
-_RESERVED: Final = {ord(_LINE_START): " ", ord(_LETTER): None}
+_REMOVE_PLACEHOLDERS: Final = {ord(_LINE_START): " ", ord(_PLACEHOLDER_LETTER): None}
 _TAGS: Final = {"Strong": "b", "Emphasis": "i", "Strikethrough": "s"}
 _SCHEME: Final = r"(?i:https?://|mailto:|tel:|www\.)"
 _MAIL: Final = r"(?<![\w.+-])[\w.+-]++@\w[\w-]*+(?:\.\w[\w-]*+)+"
@@ -79,13 +79,16 @@ def inline_to_text(lines: Sequence[str]) -> str:
 
 def _events(lines: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Yield parser events as (kind, value). Images become links, so that nothing loads from other sites."""
-    source = "\n".join(_LINE_START + _escape_text(line.translate(_RESERVED)) for line in lines)
+    source = "\n".join(_LINE_START + _escape_text(line.translate(_REMOVE_PLACEHOLDERS)) for line in lines)
     events: Iterator[Any] = pyromark.events(source, options=pyromark.Options.ENABLE_STRIKETHROUGH)
     links, previous_kind = list[str](), ""
     for event in events:
         kind, value = _variant(event)
         if kind in ("Text", "Code", "InlineHtml"):
-            yield "code" if kind == "Code" else "text", value.replace(_LINE_START, "").replace(_LETTER, "")
+            yield (
+                "code" if kind == "Code" else "text",
+                value.replace(_LINE_START, "").replace(_PLACEHOLDER_LETTER, ""),
+            )
         elif kind in ("SoftBreak", "HardBreak"):
             yield "break", "\n"
         elif kind in ("Start", "End"):
@@ -132,7 +135,7 @@ def _escape_text(line: str) -> str:
             if text == "**":
                 closes = bold
                 bold = not closes and bool(after.strip())
-                return _LETTER + text if closes else text + _LETTER if bold else text
+                return _PLACEHOLDER_LETTER + text if closes else text + _PLACEHOLDER_LETTER if bold else text
             opens = bool(after.strip()) and not before.isalnum()
             closes = (italic or (bold and len(text) > 1)) and bool(before.strip()) and not after.isalnum()
             if opens or closes:

@@ -29,10 +29,10 @@ _DIGITS: Final = re.compile(r"(?:(?<![^\W\d_])[.,])?\d[\d.,' ]*")
 _NO_CENTS: Final = re.compile(r"(?<=\d)[.,:] ?(?:--?|=)(?=\D*$)")
 """Matches the suffix of `219,-`, which means "no cents" and is not a minus sign."""
 # With three decimal places, as in KWD, a fraction looks like a group of thousands.
-_FRACTION_OF_THREE: Final = 3
+_THREE_DECIMALS: Final = 3
 _WHOLE_DIGITS_MAX: Final = 18
 # A numeric form answer as it is stored, without thousands separators.
-_ANSWER: Final = re.compile(r"[-+]?\d{1,15}(?:[.,]\d{1,6})?", re.ASCII)
+_STORED_ANSWER: Final = re.compile(r"[-+]?\d{1,15}(?:[.,]\d{1,6})?", re.ASCII)
 
 
 def _pattern(point: str) -> re.Pattern[str]:
@@ -118,7 +118,7 @@ _LABELS: Final = frozenset(
     ]
 )
 # Substitutions that normalize a typed amount before it is parsed.
-_TYPING_HABITS: Final = (
+_AMOUNT_CLEANUPS: Final = (
     (re.compile(r""""|(?<!\d)'|'(?!\d)"""), " "),  # quotes
     (re.compile(r"^ +|(?<=\S) *[.,;!]? *$"), ""),  # the end of a sentence
     (re.compile(r"(?i)^(\d+) ?([€$£]|euros?|eur|francs|franken|fr) ?(\d\d)$"), r"\1,\3 \2"),  # 12€50
@@ -155,7 +155,7 @@ class ParsedNumber:
         return next(iter(self.readings)) if len(self.readings) == 1 else None
 
     @property
-    def sure(self) -> bool:
+    def is_unambiguous(self) -> bool:
         """Whether all readings are the same number."""
         return len(set(self.readings.values())) == 1
 
@@ -205,13 +205,13 @@ def answer_number(text: str) -> Decimal | None:
     """Parse a numeric form answer from the API or storage, where comma and point are both decimal
     separators.
     """
-    return Decimal(text.replace(",", ".")) if _ANSWER.fullmatch(text.strip()) else None
+    return Decimal(text.replace(",", ".")) if _STORED_ANSWER.fullmatch(text.strip()) else None
 
 
-def unambiguous(text: str) -> str:
+def pad_if_ambiguous(text: str) -> str:
     """Pad a stored number for an input field, so that `1.125` (as `1.1250`) cannot be read as 1125."""
     number = parse_number(text)
-    return text if number is None or number.sure else f"{text.strip()}0"
+    return text if number is None or number.is_unambiguous else f"{text.strip()}0"
 
 
 def parse_count(text: str) -> int | ParseFailure:
@@ -246,11 +246,11 @@ def parse_amount(text: str, currency: str, language: str) -> int | ParseFailure:
         return ParseFailure("no_number", example=format_number_input(Decimal("12.5"), digits, language))
     if any(not _denotes_currency(word, currency) for word in number.words):
         return ParseFailure("other_currency", currency=currency)
-    if number.sure or digits == 0:
+    if number.is_unambiguous or digits == 0:
         value = max(number.readings.values(), key=abs)
     else:
         value = number.readings[point]
-        if value != max(number.readings.values(), key=abs) and digits != _FRACTION_OF_THREE:
+        if value != max(number.readings.values(), key=abs) and digits != _THREE_DECIMALS:
             return _ambiguous_amount(number, currency, digits, language)
     minor = value.scaleb(digits)
     if minor != minor.to_integral_value():
@@ -276,7 +276,7 @@ def _typed_number(plain: str) -> ParsedNumber | None:
     """Parse the text of an amount field. A leading label is ignored, except for any currency it names."""
     labelled = _LABELLED.fullmatch(plain)
     label, plain = labelled.groups() if labelled else ("", plain)
-    for pattern, replacement in _TYPING_HABITS:
+    for pattern, replacement in _AMOUNT_CLEANUPS:
         plain = pattern.sub(replacement, plain)
     number = parse_number(plain)
     if number is None:
@@ -296,13 +296,13 @@ def detect_decimal_separator(texts: Iterable[str], digits: int) -> str | None:
     if votes:
         (point, top_votes), *others = votes.most_common()
         return point if not others or others[0][1] < top_votes else None
-    if digits not in (0, _FRACTION_OF_THREE):
+    if digits not in (0, _THREE_DECIMALS):
         return None
     pick = max if digits == 0 else min
     likely = {
         pick(number.readings, key=lambda point: abs(number.readings[point]))
         for number in numbers
-        if not number.sure
+        if not number.is_unambiguous
     }
     return likely.pop() if len(likely) == 1 else None
 

@@ -18,22 +18,22 @@ _TO_ASCII: Final = str.maketrans(
     | dict.fromkeys("\u201c\u201d\u201e\u201f\u00ab\u00bb\u2033\u300c\u300d\u300e\u300f", '"')
     | {"\u066b": ".", "\u060c": ",", "\u3001": ",", "\u3002": ".", "\u2800": " "}
 )
-_OTHER_DIGIT: Final = re.compile(r"(?![0-9])\d")
+_NON_ASCII_DIGIT: Final = re.compile(r"(?![0-9])\d")
 _KANA_DASH: Final = re.compile(r"(?<=\d)[\u30fc\uff70]")
 """Japanese keyboards type the long vowel mark with the key of the hyphen."""
 # The characters to strip from both ends of a value.
-_AROUND: Final = " \"'()[]<>*.,;:!?\u2022"
+_SURROUNDING_CHARS: Final = " \"'()[]<>*.,;:!?\u2022"
 
 
 def plain_text(text: str) -> str:
     """The text without invisible characters, with ASCII digits, dashes and quotes, and single spaces."""
     text = _KANA_DASH.sub("-", remove_invisible(text)).translate(_TO_ASCII)
-    return " ".join(_OTHER_DIGIT.sub(lambda digit: str(unicodedata.decimal(digit[0])), text).split())
+    return " ".join(_NON_ASCII_DIGIT.sub(lambda digit: str(unicodedata.decimal(digit[0])), text).split())
 
 
 def unwrapped(text: str) -> str:
     """A plain text without the quotes, brackets and punctuation around it."""
-    return text.strip(_AROUND)
+    return text.strip(_SURROUNDING_CHARS)
 
 
 class Labels:

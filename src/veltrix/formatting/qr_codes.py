@@ -26,12 +26,12 @@ from segno import consts
 
 from veltrix.domain.credentials import ticket_url
 
-ERROR: Final = "m"
+ERROR_CORRECTION_LEVEL: Final = "m"
 MASK: Final = 4
 ALPHABET: Final = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ $%*+-./:"  # ISO/IEC 18004, table 5
 QUIET_MODULES: Final = 4  # the white border on each side
 MODULE_PIXELS: Final = 4  # then two modules are one byte of the picture
-SIGNATURE: Final = b"\x89PNG\r\n\x1a\n"
+PNG_SIGNATURE: Final = b"\x89PNG\r\n\x1a\n"
 
 _ALPHANUMERIC: Final = re.compile(f"[{re.escape(ALPHABET)}]+")
 _ALPHABET_VALUES: Final = bytes.maketrans(ALPHABET.encode(), bytes(range(len(ALPHABET))))
@@ -45,7 +45,7 @@ _MODE_BITS: Final = 4
 _TIMING_COLUMN: Final = 6  # the column that has no data
 _FORMAT_ROW: Final = 8  # segno wrongly counts one data module to this row's format information
 _GF_POLYNOMIAL: Final = 0x11D  # x^8 + x^4 + x^3 + x^2 + 1, which makes the field of the error correction
-_DATA: Final = frozenset({consts.TYPE_DATA_DARK, consts.TYPE_DATA_LIGHT})
+_DATA_MODULE_TYPES: Final = frozenset({consts.TYPE_DATA_DARK, consts.TYPE_DATA_LIGHT})
 _PNG_FILTER_UP: Final = 2  # the filter "Up" of a row of pixels
 
 
@@ -141,7 +141,7 @@ def poster_qr_file(url: str, file_format: str, png_module_pixels: int) -> bytes:
     Paper gets creased and the download is rare, so this code has the best mask, and the strongest error
     correction that fits its size.
     """
-    file, code = io.BytesIO(), segno.make_qr(url, error=ERROR)
+    file, code = io.BytesIO(), segno.make_qr(url, error=ERROR_CORRECTION_LEVEL)
     if file_format == "svg":
         code.save(file, kind="svg", xmldecl=False, omitsize=True, light="#fff")
     else:
@@ -166,7 +166,7 @@ def _svg_strokes(width: int) -> tuple[list[str], list[str]]:
 def _png_head(modules: int) -> bytes:
     side = (modules + 2 * QUIET_MODULES) * MODULE_PIXELS
     header = side.to_bytes(4, "big") * 2 + bytes((1, 0, 0, 0, 0))  # one bit a pixel, grey
-    return SIGNATURE + _png_chunk(b"IHDR", header)
+    return PNG_SIGNATURE + _png_chunk(b"IHDR", header)
 
 
 def _png_chunk(kind: bytes, data: bytes) -> bytes:
@@ -179,7 +179,9 @@ _PNG_END: Final = _png_chunk(b"IEND", b"")
 
 def _encode_with_segno(text: str, version: int | None = None) -> segno.QRCode:
     # segno prefers Latin-1, but the code of a bank transfer declares UTF-8.
-    return segno.make_qr(text, version=version, error=ERROR, mask=MASK, encoding="utf-8", boost_error=False)
+    return segno.make_qr(
+        text, version=version, error=ERROR_CORRECTION_LEVEL, mask=MASK, encoding="utf-8", boost_error=False
+    )
 
 
 def _row_octets(modules: int) -> int:
@@ -257,13 +259,13 @@ class _BlankTicket(NamedTuple):
     """A precomputed QR code for an event's ticket URL, with all bits of the ticket code set to zero."""
 
     modules: int
-    picture: int
+    bitmap: int
     """The rows of modules (the code's squares) as one integer."""
-    lead: str
+    prefix: str
     """A prefix that makes a ticket code encode to the same bits as it does within the URL."""
     spare_bits: int
     """The number of bits between the end of the ticket code and the next codeword boundary."""
-    tables: list[list[int]]
+    xor_tables: list[list[int]]
     """For each codeword of the ticket code and each of its values, the bits to XOR into `bitmap`."""
 
 
@@ -405,7 +407,7 @@ def _data_modules(code: segno.QRCode) -> Iterator[tuple[int, int]]:
         column -= column == _TIMING_COLUMN
         for row in reversed(range(side)) if upwards else range(side):
             for x in (column, column - 1):
-                if kinds[row][x] in _DATA or (row, x) == (_FORMAT_ROW, side - _FORMAT_ROW - 1):
+                if kinds[row][x] in _DATA_MODULE_TYPES or (row, x) == (_FORMAT_ROW, side - _FORMAT_ROW - 1):
                     yield row, x
         upwards, column = not upwards, column - 2
 

@@ -26,21 +26,21 @@ _INVISIBLE: Final = (
 )
 _BREAKS: Final = "\t\n\x0b\x0c\r\x85\u2028\u2029"
 # Matches anything but spaces, printable ASCII without the backslash, and European and East Asian letters.
-_NOT_USUAL: Final = re.compile(
+_MAY_NEED_SANITIZING: Final = re.compile(
     "[^ -\\[\\]-~\u00a1-\u00ac\u00ae-\u034e\u0370-\u058f\u3041-\u30ff\u4e00-\u9fff\uac00-\ud7a3]"
 )
 _INVISIBLE_RUN: Final = re.compile(f"[{_INVISIBLE}]+")
-_UNUSUAL: Final = re.compile(f"[{_INVISIBLE}{_BREAKS}]")
+_INVISIBLE_OR_BREAK: Final = re.compile(f"[{_INVISIBLE}{_BREAKS}]")
 _GAP: Final = re.compile(f"[ {_BREAKS}]+")
 _LINE_END: Final = re.compile("\r\n|[\x0b\x0c\r\x85\u2028\u2029]")
 _BLANK: Final = re.compile(r"[\s\u2800]*")
-_BROKEN: Final = re.compile("[\0\ud800-\udfff]")
+_NUL_OR_SURROGATE: Final = re.compile("[\0\ud800-\udfff]")
 
 _RIGHT_TO_LEFT: Final = re.compile(
     "[\u0590-\u061b\u061d-\u08ff\ufb1d-\ufdcf\ufdf0-\ufdff\ufe70-\ufefc\U00010800-\U00010fff\U0001e800-\U0001efff]"
 )
 # Scripts whose letters change their shape next to a joiner: Arabic and related ones, Indic ones, Mongolian.
-_SHAPED: Final = re.compile(
+_JOINING_SCRIPT: Final = re.compile(
     "[\u0600-\u08ff\u0900-\u0dff\u0f00-\u109f\u1700-\u18af\u1900-\u1cff\ua800-\uabff\ufb50-\ufdff\ufe70-\ufefc"
     "\U00010a00-\U00011fff\U0001e900-\U0001e95f]"
 )
@@ -49,12 +49,12 @@ _EMOJI: Final = re.compile(
     "\U0001f000-\U0001fbff]"
 )
 # Characters with variants for variation selectors: emoji, ideographs, signs, some scripts.
-_VARIED: Final = re.compile(
+_HAS_VARIANTS: Final = re.compile(
     "[#*0-9©®\u1000-\u109f\u203b-\u205e\u2070-\u2fff\u3001-\u33ff\u3400-\u9fff\ua840-\ua87f\uaa60-\uaa7f\uf900-\ufaff\uff00-\uff9f"
     "\U00010ac0-\U00010aff\U00013000-\U000143ff\U0001d000-\U0001fbff\U00020000-\U0003ffff]"
 )
 # Scripts without spaces, where a zero-width space allows a line break.
-_UNSPACED: Final = re.compile(
+_SCRIPT_WITHOUT_SPACES: Final = re.compile(
     "[\u0e00-\u0fff\u1000-\u109f\u1780-\u17ff\u1950-\u1aaf\ua9e0-\ua9ff\uaa60-\uaadf]"
 )
 _MONGOLIAN: Final = re.compile("[\u1800-\u180a\u1810-\u18af]")
@@ -65,20 +65,20 @@ _HEBREW_POINT: Final = re.compile("[\u0591-\u05c7]")
 _FLAG: Final = "\U0001f3f4"
 _FLAG_TAGS: Final = re.compile("[\U000e0030-\U000e0039\U000e0061-\U000e007a]{2,6}\U000e007f")
 
-_POP: Final = "\u202c"
+_POP_DIRECTION: Final = "\u202c"
 _POP_ISOLATE: Final = "\u2069"
 # Maps each control character that opens a text direction to the character that closes it.
-_OPENING: Final = dict.fromkeys("\u202a\u202b\u202d\u202e", _POP) | dict.fromkeys(
+_BIDI_CLOSER_BY_OPENER: Final = dict.fromkeys("\u202a\u202b\u202d\u202e", _POP_DIRECTION) | dict.fromkeys(
     "\u2066\u2067\u2068", _POP_ISOLATE
 )
 _OVERRIDES: Final = "\u202d\u202e"
 _HYPHENS: Final = dict.fromkeys(map(ord, "\u2010\u2011\u2012\u2013\u2014\u2015\u2212\ufe58\ufe63\uff0d"), "-")
 # Replacements from typographic to ASCII spellings; `_TO_TYPOGRAPHIC_SPELLING` has the reverse.
-_TYPEWRITTEN: Final = (
+_TO_ASCII_SPELLING: Final = (
     *(("ä", "ae"), ("ö", "oe"), ("ü", "ue")),
     *((quote, "'") for quote in "\u2019\u2018\u00b4`"),
 )
-_TYPESET: Final = (("ae", "ä"), ("oe", "ö"), ("ue", "ü"), ("'", "\u2019"))
+_TO_TYPOGRAPHIC_SPELLING: Final = (("ae", "ä"), ("oe", "ö"), ("ue", "ü"), ("'", "\u2019"))
 _DIRECTION_MARKS: Final = "\u061c\u200e\u200f"
 
 
@@ -87,7 +87,7 @@ def sanitize_line(text: str, *, hyphens: bool = False) -> str:
     `hyphens`: see `sanitize_multiline`."""
     if text.isascii() and text.isprintable():  # fast path, independent of Python's Unicode tables
         return text.strip()
-    if _UNUSUAL.search(text):
+    if _INVISIBLE_OR_BREAK.search(text):
         text = _GAP.sub(_one_space, _strip_invisible(text, hyphens))
     return text.strip()
 
@@ -97,7 +97,7 @@ def sanitize_multiline(text: str, *, hyphens: bool = False) -> str:
 
     `hyphens` keeps soft hyphens, which break an organizer's long words on narrow screens.
     """
-    if not _UNUSUAL.search(text):
+    if not _INVISIBLE_OR_BREAK.search(text):
         return text
     return _LINE_END.sub("\n", _strip_invisible(text, hyphens))
 
@@ -114,7 +114,7 @@ def is_clean_json(content: bytes) -> bool:
     """
     if b'" ' in content or b' "' in content:
         return False
-    return _NOT_USUAL.search(content.decode()) is None
+    return _MAY_NEED_SANITIZING.search(content.decode()) is None
 
 
 def has_visible_text(text: str) -> bool:
@@ -125,7 +125,7 @@ def has_visible_text(text: str) -> bool:
 
 def has_encoding_error(text: str) -> bool:
     """Whether the text has a NUL or half of a surrogate pair, which a decoding error causes."""
-    return _BROKEN.search(text) is not None
+    return _NUL_OR_SURROGATE.search(text) is not None
 
 
 def is_right_to_left(text: str) -> bool:
@@ -144,7 +144,7 @@ def code_spellings(code: str) -> tuple[str, ...]:
 
 def code_variants(code: str) -> Iterator[str]:
     """Yield variants of a normalized access code, with straight or curly apostrophes and `ä` or `ae`."""
-    for pairs in (_TYPEWRITTEN, _TYPESET):
+    for pairs in (_TO_ASCII_SPELLING, _TO_TYPOGRAPHIC_SPELLING):
         variant = code
         for old, new in pairs:
             variant = variant.replace(old, new)
@@ -176,7 +176,7 @@ def _folded_char(char: str) -> str:
 
 
 def _one_space(gap: re.Match[str]) -> str:
-    return " " if _UNUSUAL.search(gap[0]) else gap[0]
+    return " " if _INVISIBLE_OR_BREAK.search(gap[0]) else gap[0]
 
 
 def _strip_invisible(text: str, hyphens: bool) -> str:
@@ -208,7 +208,7 @@ def _effective_chars(
     for position, char in enumerate(text[tags_end:], start=run.start() + tags_end):
         if char in _DIRECTION_MARKS:
             keep = bidi_positions is not None and char != last_kept
-        elif char in _OPENING or char in (_POP, _POP_ISOLATE):
+        elif char in _BIDI_CLOSER_BY_OPENER or char in (_POP_DIRECTION, _POP_ISOLATE):
             keep = bidi_positions is not None and position in bidi_positions
         elif char in "\u200c\u200d":
             keep = not has_joiner and _joiner_has_effect(char, previous_char, next_char)
@@ -228,10 +228,10 @@ def _effective_chars(
 def _joiner_has_effect(char: str, previous_char: str, next_char: str) -> bool:
     """Whether a joiner or non-joiner changes the look of its neighbours."""
     if char == "\u200c":
-        return bool(_SHAPED.match(previous_char) and _SHAPED.match(next_char))
+        return bool(_JOINING_SCRIPT.match(previous_char) and _JOINING_SCRIPT.match(next_char))
     return bool(
-        _SHAPED.match(previous_char)
-        or _SHAPED.match(next_char)
+        _JOINING_SCRIPT.match(previous_char)
+        or _JOINING_SCRIPT.match(next_char)
         or (_EMOJI.match(previous_char) and _EMOJI.match(next_char))
     )
 
@@ -241,9 +241,9 @@ def _has_effect(char: str, previous_char: str, next_char: str, hyphens: bool) ->
     if char == SOFT_HYPHEN:
         return hyphens and bool(previous_char.strip() and next_char.strip())
     if char == "\u200b":
-        return bool(_UNSPACED.match(previous_char) and _UNSPACED.match(next_char))
+        return bool(_SCRIPT_WITHOUT_SPACES.match(previous_char) and _SCRIPT_WITHOUT_SPACES.match(next_char))
     if "\ufe00" <= char <= "\ufe0f" or "\U000e0100" <= char <= "\U000e01ef":
-        return bool(_VARIED.match(previous_char))
+        return bool(_HAS_VARIANTS.match(previous_char))
     if "\u180b" <= char <= "\u180f":
         return bool(_MONGOLIAN.match(previous_char))
     if char == "\u034f":
@@ -262,15 +262,19 @@ def _balanced_bidi_positions(text: str) -> frozenset[int]:
     open_isolates = 0
     for match in _BIDI_CONTROLS.finditer(text):
         char = match[0]
-        if char in _OPENING:
+        if char in _BIDI_CLOSER_BY_OPENER:
             open_controls.append((match.start(), char))
-            open_isolates += _OPENING[char] == _POP_ISOLATE
+            open_isolates += _BIDI_CLOSER_BY_OPENER[char] == _POP_ISOLATE
         elif char == _POP_ISOLATE and open_isolates:
-            while _OPENING[open_controls[-1][1]] != char:  # it also closes everything opened inside
+            while (
+                _BIDI_CLOSER_BY_OPENER[open_controls[-1][1]] != char
+            ):  # it also closes everything opened inside
                 open_controls.pop()
             positions += open_controls.pop()[0], match.start()
             open_isolates -= 1
-        elif char == _POP and open_controls and _OPENING[open_controls[-1][1]] == char:
+        elif (
+            char == _POP_DIRECTION and open_controls and _BIDI_CLOSER_BY_OPENER[open_controls[-1][1]] == char
+        ):
             start, opening = open_controls.pop()
             if opening not in _OVERRIDES:
                 positions += start, match.start()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.events.programme import split_seat_kind
+from veltrix.domain.events.programme import split_ticket_kind_key
 from veltrix.domain.slots.timetable import Slot, find_slot
 from veltrix.formatting.formatter import Formatter
 
@@ -39,7 +39,7 @@ def ticket_kind_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = 
     An add-on in a slot is named after the slot's programme item. A ticket is named after its type, plus the
     programme item if the type offers several.
     """
-    key, slot_key = split_seat_kind(kind)
+    key, slot_key = split_ticket_kind_key(kind)
     ticket_type, slot = spec.ticket_type(key), find_slot(spec, slot_key)
     if ticket_type is None:
         return key

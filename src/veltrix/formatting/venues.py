@@ -19,8 +19,8 @@ _ONLINE: Final = re.compile(
     re.IGNORECASE,
 )
 _MEETING_ROOM: Final = re.compile(r"zoom(?:[- ]meeting)?|https?://\S+", re.IGNORECASE)
-_HOST_FIRST: Final = re.compile(r"[\w-]+(?:\.[\w-]+)+(?::\d+)?(?:[/?#]|$)")
-_AND: Final = re.compile(r" (?:and|or|und|oder|et|ou|[+&/]) ", re.IGNORECASE)
+_STARTS_WITH_HOST: Final = re.compile(r"[\w-]+(?:\.[\w-]+)+(?::\d+)?(?:[/?#]|$)")
+_CONJUNCTION: Final = re.compile(r" (?:and|or|und|oder|et|ou|[+&/]) ", re.IGNORECASE)
 _PUNCTUATION: Final = re.compile(r"[,;()]|: | [-–] ")
 
 
@@ -77,7 +77,7 @@ def is_joined_by_link(spec: EventSpec) -> bool:
 def with_https(typed: str) -> str:
     """Add `https://` to a web address that was typed without a scheme."""
     text = typed.strip()
-    return f"https://{text}" if _HOST_FIRST.match(text) else text
+    return f"https://{text}" if _STARTS_WITH_HOST.match(text) else text
 
 
 def attendance_of(spec: EventSpec) -> Attendance:
@@ -110,7 +110,7 @@ def _attendance_at(venue: Text | None) -> Attendance:
     if _MEETING_ROOM.fullmatch(text):
         return Attendance.ONLINE
     online_flags_by_part = [
-        [bool(_ONLINE.fullmatch(alternative.strip())) for alternative in _AND.split(part)]
+        [bool(_ONLINE.fullmatch(alternative.strip())) for alternative in _CONJUNCTION.split(part)]
         for part in _PUNCTUATION.split(text)
     ]
     if all(online_flags_by_part[0]):

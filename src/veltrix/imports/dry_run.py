@@ -54,8 +54,8 @@ class DryRun:
         self._queries = queries
         self._clock = clock
         self._cached_event = cached_event
-        self._state = state
-        self._event = event
+        self._partition_state = state
+        self._event_state = event
 
     @staticmethod
     async def load(queries: Queries, clock: Clock, cached_event: CachedEvent) -> DryRun:
@@ -68,7 +68,7 @@ class DryRun:
         for slot in event_slots(view.event.spec):
             pools[slot.key] = Pool(slot.capacity, view.slots_taken.get(slot.key, 0))
         event = EventState(view.event, pools, code_uses=dict(view.code_uses))
-        event.occupy(await queries.taken_seats(view.event.id))
+        event.load_occupancy(await queries.taken_seats(view.event.id))
         waitlisted = Filter(view.event.id, frozenset({RegistrationStatus.WAITLISTED}))
         for row_filter, enqueue in (
             (waitlisted, event.load_waitlisted),
@@ -94,8 +94,8 @@ class DryRun:
         seat_planner: SeatPlanner | None,
     ) -> tuple[Decision, Registration | None]:
         """The decision about a row, and its registration if accepted."""
-        if row.person not in self._event.people:
-            self._event.people[row.person] = await self._load_person(row.person)
+        if row.person not in self._event_state.people:
+            self._event_state.people[row.person] = await self._load_person(row.person)
         event, now_ms = self._cached_event.event, self._clock.now_ms()
         request = replace(request, seats=with_whole_groups(event.spec, request.seats))
         type_keys = tuple(ticket.category for ticket in request.seats)
@@ -103,13 +103,13 @@ class DryRun:
         body.arrangement = arrangement
         add_ticket_choices(request, body)
         if seat_planner:
-            seat_planner.add_wishes(body)
+            seat_planner.fill_seat_requests(body)
         envelope = Envelope(
             row.command, event.organizer, event.id, body, Actor.ORGANIZER, now_ms, row.command
         )
         # `judge` applies the rules and updates the state. `own_seq` identifies the change made for this row,
         # as opposed to waitlist promotions in the same decision.
-        result = judge(self._state, envelope, self._state.next_offset, now_ms)
+        result = judge(self._partition_state, envelope, self._partition_state.next_offset, now_ms)
         decision = result.decision
         if decision.own_seq is None:
             return decision, None
@@ -117,8 +117,8 @@ class DryRun:
 
     async def _load_person(self, person: str) -> Person:
         """A person's current numbers of registrations and tickets; loaded only if the event limits them."""
-        if not self._event.event.spec.limits_people:
+        if not self._event_state.event.spec.has_per_person_limit:
             return Person()
-        row_filter = Filter(self._event.event.id, frozenset(ACTIVE), person)
+        row_filter = Filter(self._event_state.event.id, frozenset(ACTIVE), person)
         registrations = await self._queries.registrations(row_filter, after=-1, limit=limits.PAGE_MAX_ROWS)
         return Person(len(registrations), sum(len(registration.tickets()) for registration in registrations))

@@ -37,7 +37,7 @@ class RowIdentity:
     """The keyed hash of the e-mail address."""
     name: str
     """The normalized name."""
-    categories: tuple[str, ...]
+    ticket_types: tuple[str, ...]
     """The sorted ticket type keys."""
     command: str
     """The id of the command that registers this row."""
@@ -50,13 +50,13 @@ class _ExistingRegistration:
     command: str
     name: str | None
     """The normalized name, or None if the person was erased."""
-    categories: tuple[str, ...]
+    ticket_types: tuple[str, ...]
     registration: Registration
     order: str
 
 
 def _has_same_tickets(row: RowIdentity, existing: _ExistingRegistration) -> bool:
-    return existing.categories == row.categories and existing.name in (row.name, None)
+    return existing.ticket_types == row.ticket_types and existing.name in (row.name, None)
 
 
 def _is_same_order(row: RowIdentity, existing: _ExistingRegistration) -> bool:

@@ -68,14 +68,14 @@ class ImportRow:
     raw: bytes
     sheet_row: int = 0
     """The row number in the spreadsheet, or 0 for NDJSON."""
-    unknown_categories: list[str] = field(default_factory=list)
+    unknown_ticket_types: list[str] = field(default_factory=list)
     """The ticket names in the row that match no ticket type."""
     problem: Problem | None = None
     registration: str = ""
     """The registration id, if the file is a Veltrix export."""
-    ended: bool = False
+    is_inactive: bool = False
     """Whether the exported registration was cancelled, expired or refused."""
-    left_out: FieldFault | None = None
+    skip_reason: FieldFault | None = None
     """The reason why the file's own content marks this row to be skipped, if it does."""
     warnings: list[FieldFault] = field(default_factory=list)
     arrangement: Arrangement | None = None
@@ -166,7 +166,7 @@ def build_read_options(
         starts=spec.starts_local[:10],
         dates=dates,
         seats_max=spec.seats_per_registration,
-        spots=list(hall.spots) if hall else [],
+        spots=list(hall.seats) if hall else [],
         slots={
             ticket_type.key: {
                 slot.key: local_time(slot.starts_ms, spec.time_zone)[:16]
@@ -236,11 +236,11 @@ async def _run_isolated(isolation: Isolation, task: Task, raw: bytes, options: R
 def _import_row(line: bytes) -> ImportRow:
     parsed = _row_decoder.decode(line)
     row = ImportRow(parsed.row, bytes(parsed.body), parsed.sheet_row, parsed.unknown_categories)
-    row.registration, row.ended = parsed.registration, parsed.ended
+    row.registration, row.is_inactive = parsed.registration, parsed.ended
     row.arrangement, row.warnings = parsed.arrangement, list(map(_field_fault, parsed.warnings))
     row.amount_paid = parsed.amount_paid
     if parsed.left_out is not None:
-        row.left_out = _field_fault(parsed.left_out)
+        row.skip_reason = _field_fault(parsed.left_out)
     if parsed.faults:
         row.problem = invalid_body(*map(_field_fault, parsed.faults))
     return row

@@ -58,7 +58,7 @@ from veltrix.web.requests import (
 )
 
 UPLOAD_PREFIX: Final = "upl_"
-_TYPES: Final = tuple(media_type for media_type in IMPORT_MEDIA_TYPES if media_type != NDJSON)
+_UPLOAD_MEDIA_TYPES: Final = tuple(media_type for media_type in IMPORT_MEDIA_TYPES if media_type != NDJSON)
 _FIELDS: Final = (
     *(
         "name",
@@ -181,7 +181,7 @@ class ImportJobs:
         self._jobs = jobs
         self._files = files
         self._reports = reports
-        self._requests = requests
+        self._api_client = requests
         self._isolation = isolation
         self._importer = importer
         self._uploads = RecordStore(ports.documents, signer, ports.entropy, "upload", _StoredUpload)
@@ -196,13 +196,13 @@ class ImportJobs:
         "A spreadsheet (.xlsx, .ods, .xls) or CSV. The response lists its columns, each with a suggested "
         "field. Nobody is registered before `importUpload`. The list is deleted after a day.",
         scope=Scope.WRITE,
-        body=tuple(BodySchema(None, media_type, "The list") for media_type in _TYPES),
+        body=tuple(BodySchema(None, media_type, "The list") for media_type in _UPLOAD_MEDIA_TYPES),
         returns="The list's columns",
         problems=("unknown_event",),
     )
     async def upload(self, request: HttpRequest, organizer: str) -> Created[UploadOut]:
         """Store a file and detect its columns."""
-        media_type = require_media_type(request.headers.get(b"content-type"), _TYPES)
+        media_type = require_media_type(request.headers.get(b"content-type"), _UPLOAD_MEDIA_TYPES)
         event = (await load_own_event(self._event_cache, request)).event
         raw = await request.body(self._settings.current.import_max_bytes, limits.UPLOAD_TIMEOUT_S)
         read_options = build_read_options(event.spec, self._settings.current.import_max_rows)
@@ -214,7 +214,10 @@ class ImportJobs:
             yield raw
 
         file = await self._files.write(organizer, event.id, "list", media_type, content())
-        upload_id, now_ms = UPLOAD_PREFIX + request.derive("upload", 16).hex(), self._ports.clock.now_ms()
+        upload_id, now_ms = (
+            UPLOAD_PREFIX + request.derive_bytes("upload", 16).hex(),
+            self._ports.clock.now_ms(),
+        )
         record = self._uploads.new(
             organizer, upload_id, _StoredUpload(file, overview), now_ms,
             event=event.id, about=event_files_subject(event.id), expires_ms=file.expires_ms,
@@ -268,7 +271,7 @@ class ImportJobs:
         params = ImportParams(**msgspec.structs.asdict(body), upload=upload_id)
         started = await self._jobs.start(
             key, self.job_kind, params, event=event.id, total=upload.seen.rows,
-            once=request.recorded_key, language=request.language,
+            dedup_key=request.recorded_key, language=request.language,
         )  # fmt: skip
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)
@@ -317,16 +320,16 @@ class ImportJobs:
             f"/v1/events/{context.event}/imports",
         )
         # The importer expects an HTTP request, so build one. The job's id is the idempotency key.
-        http_request = self._requests.build_request(
+        http_request = self._api_client.build_request(
             context, "POST", path, b"", {"accept-language": job.language}
         )
         identity = RequestIdentity(
-            IMPORT_ROUTE, job.by, context.id, generated_key=False, actor=Actor.ORGANIZER
+            IMPORT_ROUTE, job.by, context.id, is_key_generated=False, actor=Actor.ORGANIZER
         )
         options = ImportOptions(
             dry_run=not job.begun,
-            again=params.again,
-            incomplete=params.incomplete is True,
+            reregister_cancelled=params.again,
+            allow_missing_answers=params.incomplete is True,
             quiet=params.quiet is True,
         )
         import_run = self._importer.prepare(
@@ -342,7 +345,7 @@ class ImportJobs:
                     if len(results) == limits.JOB_CHUNK:
                         chunk, results = results, []
                         await self._add_results(context, chunk)
-                        await context.give_way()
+                        await context.throttle()
                     if not line.startswith(_SUMMARY_PREFIX):
                         row = _row_decoder.decode(line)
                         is_interrupted = is_interrupted or _is_interrupted(row)
@@ -391,7 +394,7 @@ class ImportJobs:
         return record.value
 
     async def _supports_arrangements(self, event: Event) -> bool:
-        return await self._importer.may_arrange(await self._event_cache.find(event.id))
+        return await self._importer.supports_arrangements(await self._event_cache.find(event.id))
 
     async def _may_map_statuses(self, event: Event) -> bool:
         return await self._importer.may_map_statuses(await self._event_cache.find(event.id))

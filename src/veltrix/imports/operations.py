@@ -153,11 +153,11 @@ class ImportOperations:
             request.headers.get(b"content-type"), (*IMPORT_MEDIA_TYPES, _NDJSON_ALIAS)
         )
         cached_event = await load_own_event(self._event_cache, request)
-        identity = self._submitter.request(request, IMPORT_ROUTE)
-        organizer, slots = cached_event.event.organizer, settings.imports_at_once
+        identity = self._submitter.request_identity(request, IMPORT_ROUTE)
+        organizer, slots = cached_event.event.organizer, settings.concurrent_imports_max
         # One organizer cannot use all slots.
         if self._running.total() >= slots or (slots > 1 and self._running[organizer] >= slots - 1):
-            self._meters.turned_away("imports_busy")
+            self._meters.request_rejected("imports_busy")
             raise Problem("imports_busy").retry_after(5)
         self._running[organizer] += 1
 
@@ -173,7 +173,7 @@ class ImportOperations:
             release_slot()
             raise
         import_run = self._importer.prepare(ImportSpec(request, cached_event, identity, import_list, options))
-        return StreamingResponse(import_run.report, NDJSON.encode(), closed=release_slot)
+        return StreamingResponse(import_run.report, NDJSON.encode(), on_close=release_slot)
 
     async def _parse_file(
         self,
@@ -190,9 +190,9 @@ class ImportOperations:
                 row.arrangement = options.arrangement
             return import_list
         read_options = build_read_options(
-            cached_event.event.spec, rows_max, _charset(request), options.unknown_columns, options.dates
+            cached_event.event.spec, rows_max, _charset(request), options.unknown_columns, options.date_order
         )
-        read_options.again, read_options.arrangement = options.again, options.arrangement
+        read_options.again, read_options.arrangement = options.reregister_cancelled, options.arrangement
         read_options.guess = options.guess
         return await cancel_on_disconnect(request, read_spreadsheet(self._isolation, raw, read_options))
 
@@ -206,7 +206,7 @@ def _parse_options(query: Query) -> ImportOptions:
         query.get("unknown_columns", ""),
         "again" in query,
         query.get("dates", ""),
-        incomplete="unanswered" in query,
+        allow_missing_answers="unanswered" in query,
         quiet=query.get("mail") == "false",
         arrangement=Arrangement(query["arrangement"]) if "arrangement" in query else None,
         guess=Guess(query.get("guess", Guess.HEADINGS)),

@@ -27,7 +27,7 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.money.currencies import MINOR_DIGITS
-from veltrix.domain.orders.groups import first_seats
+from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.orders.registration import Arrangement, Registration, RegistrationStatus, Source
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
@@ -69,7 +69,7 @@ _BATCH_SIZE: Final = 100
 """Rows that are validated without a pause for other requests."""
 _PREFETCH_ROWS: Final = 32
 # The length at which a preview truncates names, addresses and ticket types.
-_SHOWN_CHARS: Final = 254
+_PREVIEW_MAX_CHARS: Final = 254
 _encoder = msgspec.json.Encoder()
 
 
@@ -80,11 +80,11 @@ class ImportOptions:
     dry_run: bool = False
     unknown_columns: str = ""
     """Whether to "refuse" or "ignore" unknown columns. Empty selects the default."""
-    again: bool = False
+    reregister_cancelled: bool = False
     """Whether to register people again whose registration was cancelled."""
-    dates: str = ""
+    date_order: str = ""
     """The `DayMonth` order of ambiguous dates, or empty to infer it."""
-    incomplete: bool = False
+    allow_missing_answers: bool = False
     """Whether to accept rows that lack answers to required questions."""
     quiet: bool = False
     """Whether to register people without mailing them."""
@@ -97,41 +97,41 @@ class ImportOptions:
 class _ValidatedRow:
     """A row after validation: either with a `problem`, or with its body, identity and `form_version`."""
 
-    row: ImportRow
+    source: ImportRow
     problem: Problem | None = None
     body: RegisterBody | None = None
     identity: RowIdentity | None = None
-    version: int = 0
+    form_version: int = 0
     warnings: list[FieldFault] = field(default_factory=list)
     arrangement: Arrangement | UnsetType = UNSET
 
 
-class _LooseTicket(msgspec.Struct):
+class _PreviewTicket(msgspec.Struct):
     category: str
     addons: list[str] = []
     attendee: dict[str, str | None] | None = None
 
 
-class _LooseBody(msgspec.Struct):
+class _PreviewBody(msgspec.Struct):
     """What a preview shows of a row, which may be invalid."""
 
     contact: dict[str, str | None]
-    seats: list[_LooseTicket] = []
+    seats: list[_PreviewTicket] = []
     metadata: dict[str, object] = {}
 
 
 def _listed_person(row: _ValidatedRow) -> ListedPerson | UnsetType:
     try:
-        body = msgspec.json.decode(row.row.raw, type=_LooseBody)
+        body = msgspec.json.decode(row.source.raw, type=_PreviewBody)
     except (msgspec.DecodeError, RecursionError):
         return UNSET
 
     def name_and_email(person: dict[str, str | None] | None) -> tuple[str, str]:
         name, email = ((person or {}).get(key) or "" for key in ("name", "email"))
-        return name[:_SHOWN_CHARS], email[:_SHOWN_CHARS]
+        return name[:_PREVIEW_MAX_CHARS], email[:_PREVIEW_MAX_CHARS]
 
     tickets = [
-        ListedTicket(ticket.category[:_SHOWN_CHARS], ticket.addons, *name_and_email(ticket.attendee))
+        ListedTicket(ticket.category[:_PREVIEW_MAX_CHARS], ticket.addons, *name_and_email(ticket.attendee))
         for ticket in body.seats[: limits.SEATS_PER_REGISTRATION_MAX]
     ]
     amount = str(body.metadata.get(AMOUNT_KEY, ""))
@@ -167,9 +167,9 @@ class Importer:
         self._submitter = submitter
         self._locks = locks
         self._state = state
-        self._intake = intake
+        self._register_handler = intake
 
-    async def may_arrange(self, cached_event: CachedEvent) -> bool:
+    async def supports_arrangements(self, cached_event: CachedEvent) -> bool:
         """Whether the event's rules version supports payment arrangements."""
         return await self._submitter.gateway.has_journal(cached_event.partition)
 
@@ -186,7 +186,7 @@ class Importer:
             self._submitter,
             self._locks,
             self._state,
-            self._intake,
+            self._register_handler,
             import_spec,
         )
 
@@ -210,11 +210,11 @@ class ImportRun:
         self._submitter = submitter
         self._locks = locks
         self._state = state
-        self._intake = intake
+        self._register_handler = intake
         self._http_request = http_request
         self._cached_event = cached_event
-        self._request = request
-        self._file = import_list
+        self._request_identity = request
+        self._import_list = import_list
         self._options = options
         self._headings = import_list.headings
         if import_list.file is not None:  # errors also name questions that have no column
@@ -223,7 +223,7 @@ class ImportRun:
                 for question in cached_event.event.spec.form.questions
             }
             self._headings = question_labels | self._headings
-        self._form = cached_event.event.spec.form.with_choices().with_files_later()
+        self._form = cached_event.event.spec.form.with_former_choices().with_deferrable_files()
         self.mail_count = 0
         """The number of recipients of the accepted rows."""
         self._dry_run: DryRun | None = None
@@ -238,7 +238,7 @@ class ImportRun:
         Imports of one event are serialized by a lock, because each must see the registrations of the previous
         one.
         """
-        summary, event = Summary(len(self._file.rows)), self._cached_event.event
+        summary, event = Summary(len(self._import_list.rows)), self._cached_event.event
         async with self._locks.hold(event.organizer, f"import {event.id}") as lock:
             rows = await self._validate_rows()
             duplicates = DuplicateFinder(
@@ -253,11 +253,11 @@ class ImportRun:
                     yield _encoder.encode(report) + b"\n"
             finally:
                 duplicates.close()
-        summary_line = ImportSummary(summary, self._request.key)
+        summary_line = ImportSummary(summary, self._request_identity.key)
         if self._options.dry_run:
             summary_line.dry_run = True
-        if self._file.file is not None:
-            summary_line.file = self._file.file
+        if self._import_list.file is not None:
+            summary_line.file = self._import_list.file
         yield _encoder.encode(summary_line) + b"\n"
 
     def _request_body(self, row: ImportRow) -> RegisterBody:
@@ -265,7 +265,9 @@ class ImportRun:
         body = row.body()
         if row.registration:
             type_keys = [ticket.category for ticket in body.seats]
-            for index, group_start in enumerate(first_seats(self._cached_event.event.spec, type_keys)):
+            for index, group_start in enumerate(
+                group_start_indexes(self._cached_event.event.spec, type_keys)
+            ):
                 if index != group_start:
                     body.seats[index].joins_group = body.seats[index].answers_later = True
         return body
@@ -273,24 +275,24 @@ class ImportRun:
     async def _validate_rows(self) -> list[_ValidatedRow]:
         rows = []
         first_rows: dict[tuple[str, str], int] = {}
-        for index, row in enumerate(self._file.rows):
+        for index, row in enumerate(self._import_list.rows):
             if index % _BATCH_SIZE == 0:
                 await asyncio.sleep(0)
             checked = _ValidatedRow(row)
             rows.append(checked)
-            if row.left_out is not None:
+            if row.skip_reason is not None:
                 continue
             try:
                 checked.body, spec = self._request_body(row), self._cached_event.event.spec
                 # Sanitize a copy, because the fingerprint is made of the original.
                 body = sanitize_body(self._request_body(row))
                 form, private_domains = self._form, self._settings.current.private_domains
-                email, checked.version = validate_registration(
+                email, checked.form_version = validate_registration(
                     body,
                     form,
                     spec,
                     private_domains,
-                    incomplete=self._options.incomplete,
+                    incomplete=self._options.allow_missing_answers,
                 )
                 checked.identity = RowIdentity(
                     self._cached_event.hashes.person(email),
@@ -299,7 +301,7 @@ class ImportRun:
                     self._submitter.command_id(self._request_of(row), self._cached_event),
                     str(body.metadata.get(ORDER_KEY, "")),
                 )
-                checked.warnings = row.warnings + self._missing_answers(body, checked.version)
+                checked.warnings = row.warnings + self._missing_answers(body, checked.form_version)
                 checked.warnings += self._missing_slots(body)
                 checked.arrangement = self._arrangement(row, body)
                 person_key, row_number = (
@@ -330,7 +332,7 @@ class ImportRun:
     def _missing_answers(self, body: RegisterBody, version: int) -> list[FieldFault]:
         """The required questions that a row does not answer."""
         form = self._form
-        if not self._options.incomplete or version != form.version:
+        if not self._options.allow_missing_answers or version != form.version:
             return []
         chosen = [(ticket.category, *(ticket.addons or ())) for ticket in body.seats]
         faults = check_answers(form, body.answers, [ticket.answers or {} for ticket in body.seats], chosen)
@@ -361,7 +363,7 @@ class ImportRun:
         ]
 
     def _request_of(self, row: ImportRow) -> RequestIdentity:
-        return replace(self._request, key=f"{self._request.key}/{row.number}")
+        return replace(self._request_identity, key=f"{self._request_identity.key}/{row.number}")
 
     async def _process_rows(
         self, rows: list[_ValidatedRow], duplicates: DuplicateFinder, lock: HeldLock
@@ -388,7 +390,7 @@ class ImportRun:
                     row.problem, existing = (
                         (blocking_problem, None)
                         if blocking_problem
-                        else await self._find_duplicate(duplicates, row.identity, row.row)
+                        else await self._find_duplicate(duplicates, row.identity, row.source)
                     )
                 task = asyncio.create_task(self._process_row(row, existing))
                 task.add_done_callback(lambda _: in_flight.release())
@@ -422,7 +424,7 @@ class ImportRun:
             if self._options.dry_run:
                 self._dry_run = await DryRun.load(self._ports.queries, self._ports.clock, self._cached_event)
         except PortError as error:
-            _log.warning("port_failed", route=self._request.route, error=str(error))
+            _log.warning("port_failed", route=self._request_identity.route, error=str(error))
             return Problem("unavailable")
         except Problem as problem:
             return problem
@@ -438,20 +440,24 @@ class ImportRun:
         try:
             existing = await duplicates.find_match(identity) or await duplicates.find_by_id(row.registration)
         except PortError as error:
-            _log.warning("port_failed", route=self._request.route, error=str(error))
+            _log.warning("port_failed", route=self._request_identity.route, error=str(error))
             return Problem("unavailable"), None
-        if existing is not None and existing.status is RegistrationStatus.CANCELLED and self._options.again:
+        if (
+            existing is not None
+            and existing.status is RegistrationStatus.CANCELLED
+            and self._options.reregister_cancelled
+        ):
             return None, None
         return None, existing
 
     async def _process_row(self, checked_row: _ValidatedRow, existing: Registration | None) -> RowReport:
-        row, http_request = checked_row.row, self._http_request
+        row, http_request = checked_row.source, self._http_request
         try:
-            if row.left_out is not None:
-                report = self._refusal_report(row, None, [row.left_out])
-            elif row.unknown_categories:
+            if row.skip_reason is not None:
+                report = self._refusal_report(row, None, [row.skip_reason])
+            elif row.unknown_ticket_types:
                 report = self._unknown_ticket_type_report(row)
-            elif row.ended and existing is None and not self._options.again:
+            elif row.is_inactive and existing is None and not self._options.reregister_cancelled:
                 report = self._refusal_report(row, None, [FieldFault("/status", "had_ended")])
             elif checked_row.problem is not None:
                 raise checked_row.problem
@@ -496,28 +502,30 @@ class ImportRun:
         locale = (
             cached_event.event.spec.title.default
         )  # the request's language is the importer's, not the guests'
-        envelope = await self._intake.build_envelope(
-            self._request_of(row.row), cached_event, row.body, Source.IMPORT, locale,
-            incomplete=self._options.incomplete, quiet=self._options.quiet,
+        envelope = await self._register_handler.build_envelope(
+            self._request_of(row.source), cached_event, row.body, Source.IMPORT, locale,
+            incomplete=self._options.allow_missing_answers, quiet=self._options.quiet,
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
         envelope.body.arrangement = row.arrangement
         if self._seat_planner:
-            self._seat_planner.add_wishes(envelope.body)
-        if row.row.amount_paid and self._supports_partial_payments:
+            self._seat_planner.fill_seat_requests(envelope.body)
+        if row.source.amount_paid and self._supports_partial_payments:
             digits = MINOR_DIGITS.get(cached_event.event.spec.categories[0].currency, 2)
-            envelope.body.covered_minor = min(int(row.row.amount_paid.scaleb(digits)), limits.PRICE_MAX_MINOR)
+            envelope.body.covered_minor = min(
+                int(row.source.amount_paid.scaleb(digits)), limits.PRICE_MAX_MINOR
+            )
         outcome = await self._submit(envelope)
         if isinstance(outcome, QueuedCommand):
             path = self._links.decision_path(
                 envelope.id, outcome.partition, outcome.offset, envelope.fingerprint
             )
-            return RowReport(row=row.row.number, result="undecided", location=self._public_path + path)
-        registration = outcome.own.fact.registration if outcome.own is not None else None
+            return RowReport(row=row.source.number, result="undecided", location=self._public_path + path)
+        registration = outcome.result_fact.fact.registration if outcome.result_fact is not None else None
         if outcome.decision.refusal is not None or registration is None:
-            problem = self._submitter.refused(http_request, outcome)
+            problem = self._submitter.refusal_problem(http_request, outcome)
             return RowReport(
-                row=row.row.number,
+                row=row.source.number,
                 result="refused",
                 refusal=problem.code,
                 explanation=problem.members.get("explanation", UNSET),
@@ -526,7 +534,7 @@ class ImportRun:
             )
         row.warnings += self._replaced_seat_warnings(registration)
         return RowReport(
-            row=row.row.number,
+            row=row.source.number,
             result="accepted",
             status=registration.status.value,
             registration=registration.id,
@@ -558,15 +566,15 @@ class ImportRun:
     async def _simulate_row(self, dry_run: DryRun, row: _ValidatedRow) -> RowReport:
         assert row.identity and row.body, "a row without a problem is complete"
         decision, registration = await dry_run.decide(
-            row.identity, row.body, row.version, row.arrangement, self._seat_planner
+            row.identity, row.body, row.form_version, row.arrangement, self._seat_planner
         )
         if decision.refusal is not None or registration is None:
             refusal = decision.refusal or Refusal.QUARANTINED
             return RowReport(
-                row=row.row.number, result="refused", refusal=refusal.value, explanation=decision.detail
+                row=row.source.number, result="refused", refusal=refusal.value, explanation=decision.detail
             )
         row.warnings += self._replaced_seat_warnings(registration)
-        return RowReport(row=row.row.number, result="accepted", status=registration.status.value)
+        return RowReport(row=row.source.number, result="accepted", status=registration.status.value)
 
     def _duplicate_report(self, row: ImportRow, existing: Registration) -> RowReport:
         cancelled = existing.status is RegistrationStatus.CANCELLED
@@ -589,7 +597,7 @@ class ImportRun:
             Refusal.UNKNOWN_CATEGORY,
             [
                 FieldFault("/seats/0/category", "no_category", {"given": unknown_text, "expected": expected})
-                for unknown_text in dict.fromkeys(row.unknown_categories)
+                for unknown_text in dict.fromkeys(row.unknown_ticket_types)
             ],
         )
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from veltrix.domain.commands import Register
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.orders.groups import first_seats
+from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.seats.hall import Hall
 from veltrix.domain.seats.occupancy import Occupancy
 
@@ -19,7 +19,7 @@ class SeatPlanner:
         self._spec = spec
         self._occupancy = Occupancy(hall, taken_or_named)
 
-    def add_wishes(self, register: Register) -> None:
+    def fill_seat_requests(self, register: Register) -> None:
         """Fill the gaps in `register.spots`, the requested seats, with seats that no row requests.
 
         If too few such seats remain, the gaps are left to automatic seating, so that earlier rows still get
@@ -35,7 +35,9 @@ class SeatPlanner:
         pools = list(pool_by_ticket.values())
         if pools and self._occupancy.has_room_for(pools):
             # `group_starts` identifies the group of each ticket by the index of the group's first ticket.
-            group_starts = first_seats(self._spec, (register.categories[index] for index in pool_by_ticket))
+            group_starts = group_start_indexes(
+                self._spec, (register.categories[index] for index in pool_by_ticket)
+            )
             seats = self._occupancy.choose(
                 pools, near=list(filter(None, requested_seats)), firsts=group_starts
             )

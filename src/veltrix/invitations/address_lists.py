@@ -23,7 +23,7 @@ from veltrix.spreadsheets.reader_protocol import ReadOptions, UnreadableFile
 from veltrix.spreadsheets.registration_rows import addresses_in, full_name, last_names_first
 
 # Maps Unicode variants of @, separators, spaces and line breaks to ASCII, and drops byte order marks.
-_PLAIN: Final = str.maketrans(
+_TO_ASCII: Final = str.maketrans(
     "\uff20\uff0c\u3001\u060c\uff1b\u061b\u00a0\r\u2028\u2029", "@,,,;; \n\n\n", "\ufeff"
 )
 # A quoted spreadsheet cell without an address, which may contain line breaks.
@@ -42,7 +42,7 @@ _SAMPLE_ROWS: Final = 20
 
 def read_people(text: str) -> Iterator[PastedPerson]:
     """Yield a person for each address in the text, in order, and for each line that has no address."""
-    text = text.replace("\r\n", "\n").translate(_PLAIN)
+    text = text.replace("\r\n", "\n").translate(_TO_ASCII)
     text = _QUOTED_CELL.sub(lambda cell: cell[0].replace("\n", " "), text)
     lines = _WRAPPED_NAME.sub(r"\1 ", _REPEATED_LINK.sub(r"\1", text)).split("\n")
     matcher = HeadingMatcher(ReadOptions({}, [], len(lines)))
@@ -80,7 +80,7 @@ def _read_lines(lines: Sequence[str]) -> Iterator[PastedPerson]:
     name, in which case names may follow their addresses.
     """
     pending_name, previous_lacks_name = "", False
-    for line in filter(str.strip, _with_whole_names(lines)):
+    for line in filter(str.strip, _join_name_cells(lines)):
         has_one_address = line.count("@") == 1 and "," not in line.strip(", ")
         for person in read_line(line):
             is_bare_address = has_one_address and "@" in person.address and not person.name
@@ -109,7 +109,7 @@ def _read_lines(lines: Sequence[str]) -> Iterator[PastedPerson]:
         yield PastedPerson("", pending_name)
 
 
-def _with_whole_names(lines: Sequence[str]) -> Iterator[str]:
+def _join_name_cells(lines: Sequence[str]) -> Iterator[str]:
     """Join the cells `Juan Carlos` and `Ortega` if other lines show that their columns make up a name."""
     given_name_columns = {}
     for line in lines[:_SAMPLE_ROWS]:
@@ -157,4 +157,4 @@ def _read_table(lines: Sequence[str], matcher: HeadingMatcher) -> Iterator[Paste
         if main_address:
             yield PastedPerson(greeting_name, main_address, bool(name) and not greeting_name)
         extra_addresses += [cell.strip() for cell in row if "@" in cell and cell.strip() != address]
-        yield from (PastedPerson("", other, left_out=LeftOutReason.FURTHER) for other in extra_addresses)
+        yield from (PastedPerson("", other, skip_reason=LeftOutReason.FURTHER) for other in extra_addresses)

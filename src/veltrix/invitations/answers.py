@@ -28,7 +28,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
 # The statuses of the registrations from which an invitation's answer is derived.
-_ANSWERING: Final = ACTIVE | {RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED}
+_ANSWER_STATUSES: Final = ACTIVE | {RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED}
 
 
 class OpenedInvitation(NamedTuple):
@@ -189,8 +189,8 @@ class InvitationAnswers:
         """Return the invitation's answer, and the registrations with the invitee as contact or guest."""
         guests, registrations = GuestList(), dict[str, Registration]()
         for query in (
-            Filter(event, _ANSWERING, person=invitation.person),
-            Filter(event, _ANSWERING, guest=invitation.person),
+            Filter(event, _ANSWER_STATUSES, person=invitation.person),
+            Filter(event, _ANSWER_STATUSES, guest=invitation.person),
         ):
             for registration in await self._queries.registrations(
                 query, after=-1, limit=limits.PAGE_MAX_ROWS
@@ -205,7 +205,7 @@ class InvitationAnswers:
         cached_event, submitter = opened.cached_event, self._submitter
         key = f"{registration.id} version {registration.version} of {cached_event.event.version}"
         identity = RequestIdentity(
-            "POST /i/{invitation} no", opened.link, key, generated_key=False, actor=Actor.REGISTRANT
+            "POST /i/{invitation} no", opened.link, key, is_key_generated=False, actor=Actor.REGISTRANT
         )
         envelope = submitter.envelope(
             identity, cached_event, Cancel(registration.id, declines=True), key.encode()
@@ -220,4 +220,4 @@ class InvitationAnswers:
         if not isinstance(outcome, DecidedCommand):
             raise Problem("overloaded").retry_after(1)
         if outcome.decision.outcome is not Outcome.ACCEPTED:
-            raise submitter.refused(request, outcome)
+            raise submitter.refusal_problem(request, outcome)

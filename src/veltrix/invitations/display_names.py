@@ -16,7 +16,7 @@ from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line
 # Text that is not part of a name: brackets, a quoted nickname, or a suffix such as " - Sales".
 _REMARK: Final = re.compile(r"\([^()]*\)|\[[^\[\]]*\]|(?<= )\"[^\"]*\"(?= )| (?:[|/–—-]|via) .*")
 # The punctuation to strip from both ends of a name.
-_AROUND: Final = " \"'<>:,;-–—“”„«»"
+_SURROUNDING_PUNCTUATION: Final = " \"'<>:,;-–—“”„«»"
 _TITLE: Final = re.compile(r"(?:(?:dr|prof|dipl|ing|med|mag|mrs?|ms|mme|herr|frau)\b[. -]*)+", re.IGNORECASE)
 _SUFFIX: Final = re.compile(
     r"(?:Jr|Sr|Ph\.?D|M\.?D|Esq|II|III|IV|MBA|Inc|Ltd|LLC|GmbH|AG|[MB]\.?(?:A|Sc))\.?"
@@ -26,13 +26,15 @@ _FAMILY_NAME: Final = re.compile(
     r"(?:(?:v[ao]n|de[lnrs]?|d[aiu]|dos|l[ae]|te[nr]?|zu[mr]?|[ae]l|st\.|dr\.|prof\.) )*\S+", re.IGNORECASE
 )
 # Characters and domain endings that do not occur in a name.
-_NO_NAME: Final = re.compile(r"[@()\[\]<>\"=:;|/?!]|\w\.[a-z]{2}")
+_NOT_IN_NAME: Final = re.compile(r"[@()\[\]<>\"=:;|/?!]|\w\.[a-z]{2}")
 
 
 def display_name(text: str, address: str, *, is_last_first: bool = False) -> str:
     """Normalize a display name, so that `Wolf, Tom, Dr. (Sales)` becomes `Dr. Tom Wolf`."""
     text = " ".join(sanitize_line(_decoded(unquote(text.strip()[: 2 * limits.NAME_MAX_CHARS]))).split())
-    text = _REMARK.sub("", text).strip(_AROUND) or text.strip(_AROUND + "()[]")
+    text = _REMARK.sub("", text).strip(_SURROUNDING_PUNCTUATION) or text.strip(
+        _SURROUNDING_PUNCTUATION + "()[]"
+    )
     parts = [part for part in map(str.strip, text.split(",")) if part and not _SUFFIX.fullmatch(part)]
     titles = [part for part in parts if _TITLE.fullmatch(part)]
     match [part for part in parts if part not in titles]:
@@ -82,7 +84,9 @@ def name_among(cells: Sequence[str], address: str, leading: int) -> str:
 
 
 def is_name(text: str) -> bool:
-    return len(text) <= limits.NAME_MAX_CHARS and any(map(str.isalpha, text)) and not _NO_NAME.search(text)
+    return (
+        len(text) <= limits.NAME_MAX_CHARS and any(map(str.isalpha, text)) and not _NOT_IN_NAME.search(text)
+    )
 
 
 def occurs_in(name: str, address: str) -> bool:

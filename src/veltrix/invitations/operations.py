@@ -91,9 +91,9 @@ class InvitationOperations:
         recipients = await self._selector.select(key, cached_event, selection)
         return InvitationPreview(
             len(recipients.invitations),
-            recipients.doubtful + recipients.clear[: limits.INVITATION_PREVIEW_ROWS],
-            list(recipients.left_out.values()),
-            await self._quota.left(cached_event.event.organizer),
+            recipients.doubtful + recipients.unambiguous[: limits.INVITATION_PREVIEW_ROWS],
+            list(recipients.skipped.values()),
+            await self._quota.remaining_today(cached_event.event.organizer),
         )
 
     @Operation(
@@ -136,7 +136,7 @@ class InvitationOperations:
                     params,
                     event=event.id,
                     total=len(invitations),
-                    once=request.seed.hex() if job is None else "",
+                    dedup_key=request.seed.hex() if job is None else "",
                     due_ms=now_ms + limits.INVITATION_JOB_DELAY_MS,
                 )
             for invitation in invitations:
@@ -144,7 +144,7 @@ class InvitationOperations:
                 invitation.host, invitation.answer_by = selection.host, selection.answer_by
             if invitations:
                 # Start the background check that sends webhooks for answers and mails about event changes.
-                await self._reviews.follow(event)
+                await self._reviews.start_reviewing(event)
                 await self._store.add(event, first_number, invitations, selection.message)
         # The invitations are stored, so start the delayed job now, without waiting for it to finish.
         return job_created(await self._jobs.run_now(job, wait_s=0), request.language)
@@ -173,7 +173,7 @@ class InvitationOperations:
             params,
             event=event.id,
             total=counts.to_remind,
-            once=request.seed.hex(),
+            dedup_key=request.seed.hex(),
         )
         return job_created(job, request.language)
 

@@ -29,7 +29,9 @@ class InvitationData(PersonalDataStore):
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         if subject.email is None or subject.by_link:
             return
-        for cached_event in subject.searched or [presence.cached_event for presence in subject.presences]:
+        for cached_event in subject.searched_events or [
+            presence.cached_event for presence in subject.presences
+        ]:
             event = cached_event.event
             async for invitation, message in self._find(cached_event, [subject.email]):
                 if all(exported_event.event != event.id for exported_event in export.events):

@@ -18,7 +18,7 @@ class InvitationQuota:
     def next_day_ms(self) -> int:
         return (self._clock.now_ms() // limits.DAY_MS + 1) * limits.DAY_MS
 
-    async def left(self, organizer: str) -> int:
+    async def remaining_today(self, organizer: str) -> int:
         """Return how many more mails the organizer may send today."""
         record = await self._records.get(organizer, str(self.next_day_ms()))
         return max(0, self._settings.current.invitations_per_day - (0 if record is None else record.value))

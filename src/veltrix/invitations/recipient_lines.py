@@ -15,7 +15,7 @@ from veltrix.invitations.display_names import display_name, is_name, name_among,
 from veltrix.invitations.schemas import LeftOutReason
 
 # Bounds the number of words after an address that are read as its name.
-_NAME_WORDS: Final = 10
+_NAME_MAX_WORDS: Final = 10
 # Quote markers, and a header label such as "To:" or a list bullet, at the start of a line.
 _PREFIX: Final = re.compile(
     r"[> ]*(?:(?:to|cc|bcc|from|an|von|kopie|à|de|cci|e?-?mail|courriel)\s?:|(?:[-*•]|\d{1,5}[.)]) )?",
@@ -28,7 +28,7 @@ _WORD: Final = re.compile(r"<[^<>@]{0,400}@[^<>@]{0,400}>|[^\s<>]+")
 _LABEL_END: Final = re.compile(r"(?<!mailto):(?=[\w.+-]{1,64}@)", re.IGNORECASE)
 _CONNECTIVE: Final = re.compile(r"and|or|und|oder|et|ou|[&/+]|:::|e?-?mail:", re.IGNORECASE)
 # The start of an address before a stray space, such as `ada.` in `ada. king@example.org`.
-_CUT_OFF: Final = re.compile(r"(?!(?:Jr|Sr|Dr|[A-Z])\.$).*\w[._+-]")
+_ADDRESS_START_FRAGMENT: Final = re.compile(r"(?!(?:Jr|Sr|Dr|[A-Z])\.$).*\w[._+-]")
 # The end of a domain after a stray space, such as `.org` in `ada@example .org`.
 _DOMAIN_END: Final = re.compile(r"\.[a-z.]+|[b-z]|com?|org|net|uk")
 # Text that ends like a domain, and so may be an address that lacks its @.
@@ -42,7 +42,7 @@ class PastedPerson(NamedTuple):
     address: str
     is_doubtful: bool = False
     """Whether the organizer should check the name."""
-    left_out: LeftOutReason | None = None
+    skip_reason: LeftOutReason | None = None
     """A reason to skip even a valid address. `FURTHER` marks a person's additional address."""
 
 
@@ -83,14 +83,14 @@ def _parse_recipients(text: str, separators: str) -> Iterator[PastedPerson]:
                 pending_cells.append(cell)
             continue
         entry = cell
-        if pending_cells and separator in ",|" and _continues(pending_cells[-1], cell):
+        if pending_cells and separator in ",|" and _continues_previous_cell(pending_cells[-1], cell):
             entry, pending_cells = separator.join([*pending_cells, cell]), []
         for position, person in enumerate(_parse_recipients(entry, remaining_separators)):
             if position == 0 and not person.name and (is_row or (is_alternating and pending_cells)):
                 yield with_adjacent_name(person, pending_cells, cells[index + 1 :] if is_row else ())
                 pending_cells = []
             elif separator == "\t" and is_alternating and not person.name:
-                yield person._replace(left_out=LeftOutReason.FURTHER)
+                yield person._replace(skip_reason=LeftOutReason.FURTHER)
             else:
                 yield person
         yield from (PastedPerson("", unused_cell.strip()) for unused_cell in pending_cells)
@@ -108,7 +108,7 @@ def _split(text: str, separator: str) -> list[str]:
     return [*cells, text[start:]]
 
 
-def _continues(previous: str, cell: str) -> bool:
+def _continues_previous_cell(previous: str, cell: str) -> bool:
     """Whether a comma is within a name, as in `Wolf, Tom <…>`, or a mistyped dot, as in `tom,wolf@…`."""
     if "@" not in cell.replace("<", " ").split()[0]:
         return not cell.lstrip().startswith('"')
@@ -135,19 +135,19 @@ def _parse_mailboxes(entry: str) -> Iterator[PastedPerson]:
         elif following.startswith("<") and address.casefold() in following.casefold():
             continue  # part of the display name
         elif following.startswith("<"):
-            yield PastedPerson("", address, left_out=LeftOutReason.FURTHER)
+            yield PastedPerson("", address, skip_reason=LeftOutReason.FURTHER)
             continue
-        elif _is_cut(words, token, following):
+        elif _is_split_by_space(words, token, following):
             typed = entry.strip() if is_single else " ".join([*words, token])
-            yield PastedPerson("", typed, left_out=LeftOutReason.INVALID)
+            yield PastedPerson("", typed, skip_reason=LeftOutReason.INVALID)
         else:
-            after = takewhile(lambda word: "@" not in word, tokens[index + 1 : index + _NAME_WORDS])
+            after = takewhile(lambda word: "@" not in word, tokens[index + 1 : index + _NAME_MAX_WORDS])
             yield _from_bare_address(list(after) if names_follow else words, address)
         words = []
     yield from (PastedPerson("", word) for word in words if _BROKEN_ADDRESS.search(word))
 
 
-def _is_cut(before: Sequence[str], address: str, following: str) -> bool:
+def _is_split_by_space(before: Sequence[str], address: str, following: str) -> bool:
     """Whether a stray space may have split the address, so that the remainder could be a stranger's."""
     if address.startswith("@") or _DOMAIN_END.fullmatch(following):
         return True
@@ -156,7 +156,7 @@ def _is_cut(before: Sequence[str], address: str, following: str) -> bool:
     if not before or not address[0].isalnum():
         return False
     *earlier, word = before
-    if _CUT_OFF.fullmatch(word) or word in (".", "_") or (word.endswith(".") and not earlier):
+    if _ADDRESS_START_FRAGMENT.fullmatch(word) or word in (".", "_") or (word.endswith(".") and not earlier):
         return True
     if not word[-1].isalnum() or occurs_in(word, address):
         return False

@@ -39,7 +39,7 @@ from veltrix.records.invitations import Invitation, InvitationStore
 from veltrix.schemas.email_typos import suggest_email_correction
 from veltrix.web.problems import FieldFault, invalid_body
 
-_PASTED_AT_ONCE: Final = 100  # a few milliseconds of work
+_PASTED_BATCH_SIZE: Final = 100  # a few milliseconds of work
 
 
 class _Candidate(NamedTuple):
@@ -50,7 +50,7 @@ class _Candidate(NamedTuple):
     locale: str
     categories: tuple[str, ...] = (INVITATIONS,)
     is_doubtful: bool = False
-    left_out: LeftOutReason | None = None
+    skip_reason: LeftOutReason | None = None
 
 
 @dataclass(slots=True)
@@ -58,20 +58,20 @@ class Recipients:
     """The invitations to create, and the skipped addresses grouped by reason."""
 
     invitations: list[Invitation] = field(default_factory=list)
-    left_out: dict[LeftOutReason, LeftOut] = field(default_factory=dict)
+    skipped: dict[LeftOutReason, LeftOut] = field(default_factory=dict)
     doubtful: list[Invitee] = field(default_factory=list)
     """The invitees whose name is uncertain or whose address may have a typo."""
-    clear: list[Invitee] = field(default_factory=list)
+    unambiguous: list[Invitee] = field(default_factory=list)
     """The invitees who need no check by the organizer."""
 
     def invite(self, invitation: Invitation, *, is_name_doubtful: bool) -> None:
         self.invitations.append(invitation)
         suggestion = suggest_email_correction(invitation.email)
         invitee = Invitee(invitation.name, invitation.email, is_name_doubtful or UNSET, suggestion or UNSET)
-        (self.doubtful if is_name_doubtful or suggestion else self.clear).append(invitee)
+        (self.doubtful if is_name_doubtful or suggestion else self.unambiguous).append(invitee)
 
-    def leave_out(self, reason: LeftOutReason, address: str) -> None:
-        group = self.left_out.setdefault(reason, LeftOut(reason, 0, []))
+    def skip(self, reason: LeftOutReason, address: str) -> None:
+        group = self.skipped.setdefault(reason, LeftOut(reason, 0, []))
         group.count += 1
         if len(group.examples) < limits.INVITATIONS_AT_ONCE_MAX:
             group.examples.append(sanitize_line(address[: limits.EMAIL_MAX_CHARS]).strip("<>"))
@@ -124,7 +124,7 @@ class RecipientSelector:
                     invitation = Invitation(typed, candidate.name, candidate.locale, person)
                     recipients.invite(invitation, is_name_doubtful=candidate.is_doubtful)
                 else:
-                    recipients.leave_out(reason, typed)
+                    recipients.skip(reason, typed)
             if len(recipients.invitations) > limits.INVITATIONS_AT_ONCE_MAX:
                 fault_params = {"most": limits.INVITATIONS_AT_ONCE_MAX}
                 raise invalid_body(FieldFault("/addresses", "too_many_invitees", fault_params))
@@ -132,13 +132,13 @@ class RecipientSelector:
 
     def _email(self, candidate: _Candidate, recipients: Recipients) -> str:
         """Return the candidate's canonical address, or record the candidate as skipped and return ""."""
-        if candidate.left_out is not None:
-            recipients.leave_out(candidate.left_out, candidate.address)
+        if candidate.skip_reason is not None:
+            recipients.skip(candidate.skip_reason, candidate.address)
             return ""
         try:
             return accepted_email(candidate.address, self._settings.current.private_domains)
         except InvalidAddress:
-            recipients.leave_out(LeftOutReason.INVALID, candidate.address)
+            recipients.skip(LeftOutReason.INVALID, candidate.address)
             return ""
 
     async def _candidates(
@@ -150,9 +150,9 @@ class RecipientSelector:
             raise invalid_body(FieldFault("/locale", "no_locale"))
         past_events = await self._past_attendees.load_events(key, cached_event.event, body.earlier)
         pasted = read_people(body.addresses)
-        while people := list(islice(pasted, _PASTED_AT_ONCE)):
+        while people := list(islice(pasted, _PASTED_BATCH_SIZE)):
             yield [
-                _Candidate(name, address, locale, is_doubtful=is_doubtful, left_out=skip_reason)
+                _Candidate(name, address, locale, is_doubtful=is_doubtful, skip_reason=skip_reason)
                 for name, address, is_doubtful, skip_reason in people
             ]
             await asyncio.sleep(0)
@@ -163,8 +163,8 @@ class RecipientSelector:
         )
         for index, past_event in enumerate(past_events):
             ids = await self._past_attendees.opted_in_ids(past_event)
-            for start in range(0, len(ids), limits.EARLIER_READ_AT_ONCE):
-                id_batch = ids[start : start + limits.EARLIER_READ_AT_ONCE]
+            for start in range(0, len(ids), limits.PAST_ATTENDEES_BATCH_SIZE):
+                id_batch = ids[start : start + limits.PAST_ATTENDEES_BATCH_SIZE]
                 contacts = await self._past_attendees.recipients(cached_event, past_events, index, id_batch)
                 yield [
                     _Candidate(contact.name, contact.email, contact.locale, categories)

@@ -92,7 +92,7 @@ class InvitationRemoval:
             return None
         for invitation in block.invitations:
             # Throttle the job, so that it does not delay requests.
-            await context.give_way()
+            await context.throttle()
             await self._forget_mails(invitation.mails)
         await self._store.remove_block_of(organizer, event, last)
         return len(block.invitations)

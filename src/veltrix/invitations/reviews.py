@@ -67,12 +67,12 @@ class InvitationReviews:
         self._store = store
         self._answers = answers
         self._webhooks = webhooks
-        self._sending = sending
+        self._sending_job_kind = sending
         self._records = RecordStore(ports.documents, links.signer, ports.entropy, _KIND, Review)
-        self._work = DueWork(WorkKind.INVITATION, self._records, self._review, retries, at_once=1)
+        self._work = DueWork(WorkKind.INVITATION, self._records, self._review, retries, concurrency=1)
         self._next_marking_s = 0.0
 
-    async def follow(self, event: Event) -> None:
+    async def start_reviewing(self, event: Event) -> None:
         """Start reviewing an event. Must be called before its invitations are stored."""
         now_ms = self._ports.clock.now_ms()
         due_ms = now_ms + limits.INVITATION_REVIEW_MS
@@ -122,12 +122,14 @@ class InvitationReviews:
                 is_change=is_change,
             )
             idempotency_key = f"change {changed_version}" if is_change else str(params.last)
-            await self._jobs.start(key, self._sending, params, event=record.id, once=idempotency_key)
+            await self._jobs.start(
+                key, self._sending_job_kind, params, event=record.id, dedup_key=idempotency_key
+            )
         if event is not None and await self._webhooks.endpoints_for(organizer, *_WEBHOOKS.values()):
             guests, throttle = await self._answers.guest_list(event.id), self._jobs.create_throttle()
             async for block in self._store.blocks(organizer, event.id):
                 await throttle()
-                await self._announce(event, block, guests)
+                await self._queue_answer_webhooks(event, block, guests)
         if event is None or now_ms >= event.spec.ends_ms():
             await self._records.remove(organizer, record.id)
         else:
@@ -135,7 +137,7 @@ class InvitationReviews:
                 record, Review(is_cancelled, changed_version), due_ms=now_ms + limits.INVITATION_REVIEW_MS
             )
 
-    async def _announce(self, event: Event, block: Block, guests: GuestList) -> None:
+    async def _queue_answer_webhooks(self, event: Event, block: Block, guests: GuestList) -> None:
         """Queue webhooks for changed answers, then record them. Queuing is idempotent, so a retry is safe."""
         announced: dict[int, tuple[str, int]] = {}
         batches = defaultdict[tuple[ChangeKind, int], dict[str, ChangeData]](dict)

@@ -49,7 +49,10 @@ from veltrix.texts import texts
 from veltrix.web.links import Links
 
 _PAUSE_MS: Final = 1_000
-_FINISHED: Final = {EventStatus.CANCELLED: Refusal.EVENT_CANCELLED, EventStatus.ENDED: Refusal.EVENT_ENDED}
+_REFUSAL_BY_STATUS: Final = {
+    EventStatus.CANCELLED: Refusal.EVENT_CANCELLED,
+    EventStatus.ENDED: Refusal.EVENT_ENDED,
+}
 
 
 @dataclass(frozen=True)
@@ -193,7 +196,7 @@ class InvitationSender:
                     invitation, deliveries[invitation.number], now_ms
                 )
             if needs_mail and first <= invitation.number <= params.last:
-                await context.give_way()
+                await context.throttle()
                 is_notified = await self._is_notified(context, invitation)
                 if not is_notified and await self._answers.is_unanswered(context.event, invitation, uses):
                     due.append(invitation)
@@ -221,7 +224,7 @@ class InvitationSender:
     ) -> None:
         actions, settings = list[AdminAction](), self._notification.notification_settings
         for invitation in batch:
-            await context.give_way()
+            await context.throttle()
             message = None if context.params.is_cancellation else block.messages[invitation.message]
             change = await self._unseen_change(event, invitation) if context.params.is_change else NO_CHANGE
             actions.append(await self._prepare_mail(event, invitation, message, change))
@@ -350,7 +353,7 @@ def _deadline(spec: EventSpec, invitation: Invitation, fmt: Formatter) -> str:
 def closed_reason(event: Event, now_ms: int) -> Refusal | None:
     """Return why nobody can accept an invitation to the event, or None if accepting is possible."""
     if event.status is not EventStatus.OPEN:
-        return _FINISHED.get(event.status, Refusal.NOT_OPEN)
+        return _REFUSAL_BY_STATUS.get(event.status, Refusal.NOT_OPEN)
     windows = event.spec.windows
     is_over = windows and all(_is_over(window, now_ms) for window in windows)
     return Refusal.WINDOW_OVER if is_over else None

@@ -87,7 +87,7 @@ class AccountingExport:
             key,
             self.job_kind,
             body,
-            once=request.recorded_key,
+            dedup_key=request.recorded_key,
             language=request.language,
         )
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
@@ -100,7 +100,7 @@ class AccountingExport:
         """
         params, progress, language = context.params, context.progress, language_of(context.job.language)
         # `give_way` throttles the job, so that it does not delay requests.
-        books = await self._reader.read(context.organizer, params.month, context.give_way)
+        books = await self._reader.read(context.organizer, params.month, context.throttle)
         if books is None:
             return 0
         report = books.report
@@ -109,7 +109,7 @@ class AccountingExport:
         listed = report.open_invoices(language)[: limits.OPEN_INVOICES_LISTED]
         progress.open_invoices = [summary for _, summary in listed]
         progress.open_questions = (
-            await self._unmatched_payments.count_of_month(context.organizer, params.month) or UNSET
+            await self._unmatched_payments.count_open_in_month(context.organizer, params.month) or UNSET
         )
         progress.missing_statements = [
             name for name, is_read in books.provider.statements.items() if not is_read
@@ -133,7 +133,7 @@ class AccountingExport:
         with zipfile.ZipFile(sink, "w") as archive:
             archive.writestr(f"{context.params.month}.xlsx", workbook)
             for batches in _batches(documents):
-                await context.give_way()
+                await context.throttle()
                 inputs_by_batch = [await _render_inputs(batch) for batch in batches]
                 brandings = await self._operations.load_brandings(
                     batches[0][0].event, chain(*inputs_by_batch)
@@ -179,7 +179,7 @@ def _batches(documents: Sequence[ReportDocument]) -> Iterator[list[list[ReportDo
     """Yield up to two batches of documents at a time, all of the same event, to be rendered concurrently."""
     start = 0
     while start < len(documents):
-        candidates = documents[start : start + 2 * limits.INVOICES_TOGETHER]
+        candidates = documents[start : start + 2 * limits.INVOICE_RENDER_BATCH]
         same_event = [document for document in candidates if document.event is candidates[0].event]
         start += len(same_event)
         half = (len(same_event) + 1) // 2

@@ -42,11 +42,11 @@ class CashDetails(NamedTuple):
 
     reference: str
     """The reference assigned by the bank or payment provider."""
-    own_reference: str
+    payment_reference: str
     """The payment reference that Veltrix assigned to the registration."""
     payer: str
     """The name on the bank statement, else the buyer's name. Empty if the person was erased."""
-    is_converted: bool
+    is_legacy: bool
     """Whether the entry was derived from data of rules 10 or earlier."""
 
 
@@ -102,9 +102,7 @@ def _join_shares(lines: Iterable[CashLine]) -> list[CashLine]:
         entry = line.entry
         key = entry.kind, entry.payer, entry.day, entry.source, line.details.reference, line.row.currency
         goes_to_payer = entry.kind in (*REFUND_KINDS, *CHARGEBACK_KINDS)
-        may_be_share = (
-            entry.source is not MoneySource.PROVIDER if goes_to_payer else line.details.is_converted
-        )
+        may_be_share = entry.source is not MoneySource.PROVIDER if goes_to_payer else line.details.is_legacy
         earlier = latest.get(key) if may_be_share else None
         if earlier is not None and earlier.registrations.isdisjoint(line.registrations):
             earlier.absorb(line)

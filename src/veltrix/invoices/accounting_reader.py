@@ -159,7 +159,7 @@ class BooksReader:
         zone = min(events.values(), key=lambda event: event.created_ms).spec.time_zone if events else "UTC"
         lines = [
             UnaccountedLine(day, entry, item)
-            for item in await self._unaccounted.for_books(organizer)
+            for item in await self._unaccounted.list_for_accounting(organizer)
             for entry in item.entries
             if (day := local_day(entry.at_ms, zone).isoformat()).startswith(month)
         ]
@@ -244,7 +244,7 @@ class BooksReader:
             references.get(cash.entry.refund or cash.entry.payment, ""),
             own_reference,
             name,
-            is_converted=original.account is UNSET,
+            is_legacy=original.account is UNSET,
         )
 
 

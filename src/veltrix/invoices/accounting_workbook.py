@@ -27,35 +27,47 @@ from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
 from veltrix.texts import texts
 
 _TEXT, _DAY, _PRICE = ColumnType.TEXT, ColumnType.DAY, ColumnType.PRICE
-_DOCUMENTS: Final = {
+_DOCUMENT_COLUMNS: Final = {
     "number": _TEXT, "date": _DAY, "event": _TEXT, "buyer": _TEXT, "country": _TEXT, "vat_id": _TEXT,
     "about": _TEXT, "gift": _PRICE, "rate": ColumnType.NUMBER, "currency": _TEXT, "net": _PRICE,
     "tax": _PRICE, "gross": _PRICE,
 }  # fmt: skip
-_MONEY: Final = {
+_CASH_COLUMNS: Final = {
     "date": _DAY, "event": _TEXT, "who": _TEXT, "number": _TEXT, "source": _TEXT, "reference": _TEXT,
     "currency": _TEXT, "amount": _PRICE,
 }  # fmt: skip
-_TAXES: Final = {
+_TAX_COLUMNS: Final = {
     "what": _TEXT, "currency": _TEXT, "rate": ColumnType.NUMBER, "net": _PRICE, "tax": _PRICE,
     "gross": _PRICE,
 }  # fmt: skip
-_OPEN: Final = {
+_OPEN_INVOICE_COLUMNS: Final = {
     "number": _TEXT, "date": _DAY, "due": _DAY, "event": _TEXT, "buyer": _TEXT, "currency": _TEXT,
     "amount": _PRICE,
 }  # fmt: skip
-_UNACCOUNTED: Final = {"date": _DAY, "source": _TEXT, "reference": _TEXT, "currency": _TEXT, "amount": _PRICE}
-_SUMS: Final = {"what": _TEXT, "currency": _TEXT, "amount": _PRICE}
-_ORDER: Final = {"event": _TEXT, "who": _TEXT, "reference": _TEXT, "currency": _TEXT}
-_SALES: Final = {"date": _DAY, **_ORDER, "rate": ColumnType.NUMBER, "gross": _PRICE}
-_OWED: Final = {**_ORDER, "number": _TEXT, "in_dispute": _PRICE, "receivable": _PRICE, "refundable": _PRICE}
-_TRANSACTIONS: Final = {
+_UNACCOUNTED_COLUMNS: Final = {
+    "date": _DAY,
+    "source": _TEXT,
+    "reference": _TEXT,
+    "currency": _TEXT,
+    "amount": _PRICE,
+}
+_TOTAL_COLUMNS: Final = {"what": _TEXT, "currency": _TEXT, "amount": _PRICE}
+_ORDER_COLUMNS: Final = {"event": _TEXT, "who": _TEXT, "reference": _TEXT, "currency": _TEXT}
+_SALE_COLUMNS: Final = {"date": _DAY, **_ORDER_COLUMNS, "rate": ColumnType.NUMBER, "gross": _PRICE}
+_OPEN_AMOUNT_COLUMNS: Final = {
+    **_ORDER_COLUMNS,
+    "number": _TEXT,
+    "in_dispute": _PRICE,
+    "receivable": _PRICE,
+    "refundable": _PRICE,
+}
+_TRANSACTION_COLUMNS: Final = {
     "date": _DAY, "provider": _TEXT, "kind": _TEXT, "reference": _TEXT, "transaction": _TEXT,
     "currency": _TEXT, "amount": _PRICE, "fee": _PRICE,
 }  # fmt: skip
 # The rows of the totals sheet.
-_SUMMED_IF_ANY: Final = ("gifts", "credited", "chargebacks", "not_offset")
-_SUMMED: Final = (
+_TOTALS_SHOWN_IF_NONZERO: Final = ("gifts", "credited", "chargebacks", "not_offset")
+_TOTALS_ALWAYS_SHOWN: Final = (
     *("invoices", "cancellations", "payments", "refunds"),
     *("uninvoiced", "unpaid", "overpaid", "open"),
 )
@@ -70,8 +82,8 @@ def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
         return Sheet(SheetSpec(columns, "UTC", title=labels[title]), _pages(rows))
 
     documents = (row for document in report.documents for row in _document_rows(report, document, language))
-    yield sheet("documents", _DOCUMENTS, documents)
-    yield sheet("money", _MONEY, (_cash_row(report, line, language) for line in books.cash_lines))
+    yield sheet("documents", _DOCUMENT_COLUMNS, documents)
+    yield sheet("money", _CASH_COLUMNS, (_cash_row(report, line, language) for line in books.cash_lines))
     taxes = [
         [
             labels[f"{kind}_taxes"],
@@ -84,36 +96,36 @@ def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
         for kind, totals in report.taxes()._asdict().items()
         for tax in totals
     ]
-    yield sheet("taxes", _TAXES, taxes)
+    yield sheet("taxes", _TAX_COLUMNS, taxes)
     sums = report.sums()
     rows = [
         [labels[kind], currency, sums[currency, kind]]
         for currency in sorted({currency for currency, _ in sums})
-        for kind in (*_SUMMED, *_SUMMED_IF_ANY)
-        if kind in _SUMMED or sums[currency, kind]
+        for kind in (*_TOTALS_ALWAYS_SHOWN, *_TOTALS_SHOWN_IF_NONZERO)
+        if kind in _TOTALS_ALWAYS_SHOWN or sums[currency, kind]
     ]
-    yield sheet("sums", _SUMS, rows)
-    yield sheet("open", _OPEN, _open_rows(report, language))
+    yield sheet("sums", _TOTAL_COLUMNS, rows)
+    yield sheet("open", _OPEN_INVOICE_COLUMNS, _open_rows(report, language))
     if books.unaccounted:
         rows = [
             [day, labels[f"unaccounted_{entry.kind}"], item.shown_id, item.currency, entry.amount_minor]
             for day, entry, item in books.unaccounted
         ]
-        yield sheet("unaccounted", _UNACCOUNTED, rows)
+        yield sheet("unaccounted", _UNACCOUNTED_COLUMNS, rows)
     if report.has_old_layout:
         return
-    yield sheet("sales", _SALES, _sale_rows(books, language))
-    yield sheet("owed", _OWED, _owed_rows(books, language))
+    yield sheet("sales", _SALE_COLUMNS, _sale_rows(books, language))
+    yield sheet("owed", _OPEN_AMOUNT_COLUMNS, _owed_rows(books, language))
     if rows := [[labels[name], *amount] for name, *amount in books.provider.lines()]:
         if books.provider.is_itemized and len(books.provider.statements) > 1:
             rows += [
                 [labels["closing_at"].format(provider=account.capitalize()), currency, amount_minor]
-                for (account, currency), amount_minor in sorted(books.provider.closings.items())
+                for (account, currency), amount_minor in sorted(books.provider.closing_balances.items())
             ]
         unread = [name for name, is_read in books.provider.statements.items() if not is_read]
         rows += [[labels["unread"].format(provider=name.capitalize()), "", None] for name in unread]
-        yield sheet("balance", _SUMS, rows)
-        yield sheet("transactions", _TRANSACTIONS, _transaction_rows(books.provider, language))
+        yield sheet("balance", _TOTAL_COLUMNS, rows)
+        yield sheet("transactions", _TRANSACTION_COLUMNS, _transaction_rows(books.provider, language))
 
 
 def _order_cells(books: Books, row: JournalRow, order: str, language: str) -> list[str]:
@@ -184,7 +196,7 @@ def _cash_row(report: MonthlyReport, line: CashLine, language: str) -> list[Any]
         kinds[line.entry.kind]
         if line.entry.kind in CHARGEBACK_KINDS
         else labels["sources"][line.entry.source],
-        line.details.own_reference if is_internal else reference,
+        line.details.payment_reference if is_internal else reference,
         line.row.currency,
         line.amount_minor,
     ]

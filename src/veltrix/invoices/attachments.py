@@ -122,7 +122,7 @@ class InvoiceAttachments:
             began_s = clock()
             first = next(iter(self._waiting.values()))
             same_event = [queued for queued in self._waiting.values() if queued.event.id == first.event.id]
-            batch = same_event[: limits.INVOICES_TOGETHER]
+            batch = same_event[: limits.INVOICE_RENDER_BATCH]
             try:
                 files = await self._render_batch(batch)
             except PortError as error:  # `find` queues these mails again when they are retried

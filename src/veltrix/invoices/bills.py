@@ -16,7 +16,7 @@ from msgspec import UNSET
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.commands import IssueInvoice
 from veltrix.domain.money.invoicing import (
-    Charged,
+    InvoiceCharges,
     amounts_of,
     is_wrongly_marked_paid,
     total_of,
@@ -45,7 +45,7 @@ from veltrix.domain.rules.bridge.accounts import charged_order
 from veltrix.domain.rules.invoices import is_billable
 from veltrix.formatting.formats import local_day
 from veltrix.invoices import bills_legacy
-from veltrix.invoices.content import asking_ends_ms
+from veltrix.invoices.content import invoice_request_deadline_ms
 from veltrix.invoices.order_parts import OrderFinder, OrderParts, Part
 from veltrix.texts import LANGUAGES
 
@@ -71,14 +71,14 @@ class Bill:
         self.registration, self.cached_event = parts.billing.registration, parts.billing.cached_event
         self.documents = invoices_of(self.registration, order)
         self.invoice = open_invoice(self.registration, order)
-        self.is_wished = order_awaiting_invoice(self.registration) == order
+        self.has_pending_request = order_awaiting_invoice(self.registration) == order
         self._split_off_tickets = bills_legacy.split_off_tickets(parts)
         # The language affects only the lines' titles, so any language serves for comparing amounts.
-        own, self._others = self._compute_charges(LANGUAGES[0], by_old_rules=not has_journal)
-        self.lines = (*own.lines, *self._others.lines)
-        self.paid_minor = own.paid_minor + self._others.paid_minor
-        self._repeated = bills_legacy.repeated(self.invoice, parts)
-        self.total_minor = total_of((*self.lines, *self._repeated.lines))
+        own, self._other_charges = self._compute_charges(LANGUAGES[0], by_old_rules=not has_journal)
+        self.lines = (*own.lines, *self._other_charges.lines)
+        self.paid_minor = own.paid_minor + self._other_charges.paid_minor
+        self._legacy_transferred_charges = bills_legacy.charges_to_repeat(self.invoice, parts)
+        self.total_minor = total_of((*self.lines, *self._legacy_transferred_charges.lines))
 
     @property
     def is_unpaid(self) -> bool:
@@ -97,9 +97,9 @@ class Bill:
         )
 
     @property
-    def asking_ends_ms(self) -> int:
+    def request_deadline_ms(self) -> int:
         """The time until which the buyer can request an invoice."""
-        return max(asking_ends_ms(part.cached_event.event.spec) for part in self.all_parts)
+        return max(invoice_request_deadline_ms(part.cached_event.event.spec) for part in self.all_parts)
 
     @property
     def invoiced_lines(self) -> tuple[InvoiceLine, ...]:
@@ -133,7 +133,12 @@ class Bill:
             self.registration.invoice_wish,
             [part.registration for part in self.all_parts],
         )
-        if invoice_request is UNSET or not self.is_wished or self.parts.is_incomplete or not self.total_minor:
+        if (
+            invoice_request is UNSET
+            or not self.has_pending_request
+            or self.parts.is_incomplete
+            or not self.total_minor
+        ):
             return False
         is_sample = self.registration.has_sample_invoice or any(part.is_test_mode for part in registrations)
         if is_sample or (invoice_request.receipt and self.is_unpaid):
@@ -152,7 +157,7 @@ class Bill:
             self.cached_event.event.spec,
         )
         if invoice_request is UNSET or not (
-            self.is_wished and registration.has_sample_invoice and self.paid_minor
+            self.has_pending_request and registration.has_sample_invoice and self.paid_minor
         ):
             return None
         own, others = self._compute_charges(invoice_request.language, by_old_rules=not self.has_journal)
@@ -209,18 +214,19 @@ class Bill:
             min(deadlines) if deadlines else UNSET,
         )
 
-    def requested_command(self, prefix: str, language: str, box: EncryptedPayload) -> IssueInvoice:
+    def reissue_command(self, prefix: str, language: str, box: EncryptedPayload) -> IssueInvoice:
         """Build the command for an invoice with a new recipient or address.
 
         Unlike `command`, it repeats the lines of tickets that were transferred under the old rules. If the
         old rules still apply, they add these lines themselves.
         """
         command = self.command(prefix, language, box)
-        repeated = self._repeated.lines if self.has_journal else ()
+        repeated = self._legacy_transferred_charges.lines if self.has_journal else ()
         return replace(
             command,
             others=(*repeated, *(command.others or ())) or UNSET,
-            others_paid_minor=(command.others_paid_minor or 0) + self._repeated.paid_minor or UNSET,
+            others_paid_minor=(command.others_paid_minor or 0) + self._legacy_transferred_charges.paid_minor
+            or UNSET,
             elsewhere=tuple(sorted(bills_legacy.corrected_tickets(self.parts))) or UNSET,
         )
 
@@ -233,17 +239,17 @@ class Bill:
         }
         if amounts_of(self.invoiced_lines, events) != amounts_of(lines, events):
             return True
-        spans_registrations = bool(self._others.lines) and not self._split_off_tickets
+        spans_registrations = bool(self._other_charges.lines) and not self._split_off_tickets
         if not spans_registrations or self.invoice is None:
             return False
         # An invoice that was paid stays right after a refund, but not after the reversal of a mistake.
         refunded_minor = sum(refunded_charges_minor(self.order, part.registration) for part in self.all_parts)
         return is_wrongly_marked_paid(self.invoice, paid_minor + refunded_minor)
 
-    def _compute_charges(self, language: str, *, by_old_rules: bool) -> tuple[Charged, Charged]:
+    def _compute_charges(self, language: str, *, by_old_rules: bool) -> tuple[InvoiceCharges, InvoiceCharges]:
         """Return the charges of the billing registration, and the combined charges of all other parts."""
         if by_old_rules:
-            own, *others = bills_legacy.charged(self.order, self.parts, language)
+            own, *others = bills_legacy.charges_by_part(self.order, self.parts, language)
         else:
             as_sample = self.registration.has_sample_invoice
             own, *others = (
@@ -253,13 +259,13 @@ class Bill:
                 for part in self.all_parts
             )
         lines = tuple(
-            self._on_invoice(line, part)
+            self._to_shared_invoice_line(line, part)
             for part, charged in zip(self.parts.others, others, strict=True)
             for line in charged.lines
         )
-        return own, Charged(lines, sum(charged.paid_minor for charged in others))
+        return own, InvoiceCharges(lines, sum(charged.paid_minor for charged in others))
 
-    def _on_invoice(self, line: InvoiceLine, part: Part) -> InvoiceLine:
+    def _to_shared_invoice_line(self, line: InvoiceLine, part: Part) -> InvoiceLine:
         """Convert another part's line for the shared invoice: renumber its tickets and add its occurrence."""
         event = part.cached_event.event
         return replace(

@@ -14,8 +14,8 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.money.invoicing import (
-    Charged,
-    box_of,
+    InvoiceCharges,
+    invoice_payload,
     total_of,
     transferred_ticket_numbers,
     without_tickets,
@@ -28,32 +28,32 @@ from veltrix.domain.rules.lookup import payment_of
 from veltrix.invoices.order_parts import OrderParts, Part
 
 
-def charged(order: str, parts: OrderParts, language: str) -> list[Charged]:
+def charges_by_part(order: str, parts: OrderParts, language: str) -> list[InvoiceCharges]:
     """Return what the old rules charge for each registration of the order, the billing registration first.
 
     Another registration is included only if it is for a different occurrence and has no invoice of its own.
     """
     billing = parts.billing.registration
     if charged_order(billing) != order:
-        return [Charged()] * (1 + len(parts.others))
+        return [InvoiceCharges()] * (1 + len(parts.others))
     invoice = open_invoice(billing, order)
     return [
-        _charged(parts.billing, billing, language),
+        _part_charges(parts.billing, billing, language),
         *(
-            _charged(part, _with_its_lines(part, invoice), language)
+            _part_charges(part, _with_own_invoice_lines(part, invoice), language)
             if part.registration.event != billing.event and not part.registration.invoices
-            else Charged()
+            else InvoiceCharges()
             for part in parts.others
         ),
     ]
 
 
-def _charged(part: Part, registration: Registration, language: str) -> Charged:
+def _part_charges(part: Part, registration: Registration, language: str) -> InvoiceCharges:
     lines = lines_by_old_rules(part.cached_event.event, registration, language)
-    return Charged(lines, min(payment_of(registration).paid_minor, total_of(lines)))
+    return InvoiceCharges(lines, min(payment_of(registration).paid_minor, total_of(lines)))
 
 
-def _with_its_lines(part: Part, invoice: Invoice | None) -> Registration:
+def _with_own_invoice_lines(part: Part, invoice: Invoice | None) -> Registration:
     """Return a copy of the part's registration whose only invoice has that part's lines of `invoice`."""
     if invoice is None:
         return part.registration
@@ -82,10 +82,10 @@ def split_off_tickets(parts: OrderParts) -> tuple[int, ...]:
 def split_off_corrections(order: str, parts: OrderParts) -> Iterator[tuple[Part, Invoice]]:
     """Yield the documents that the registrations of transferred tickets issued to this order's buyer."""
     billing = parts.billing.registration
-    keys = {box_of(billing, invoice).key_id for invoice in invoices_of(billing, order)}
+    keys = {invoice_payload(billing, invoice).key_id for invoice in invoices_of(billing, order)}
     for part, _ in _receivers(parts):
         received, *issued = part.registration.invoices or ()
-        if box_of(part.registration, received).key_id in keys:
+        if invoice_payload(part.registration, received).key_id in keys:
             # Holder version 0 marks a document that is addressed to the original buyer.
             yield from ((part, invoice) for invoice in issued if invoice.holder == 0)
 
@@ -96,7 +96,7 @@ def corrected_tickets(parts: OrderParts) -> set[int]:
     return set[int]().union(*corrected)
 
 
-def repeated(invoice: Invoice | None, parts: OrderParts) -> Charged:
+def charges_to_repeat(invoice: Invoice | None, parts: OrderParts) -> InvoiceCharges:
     """Return the open invoice's uncorrected lines of transferred tickets, which a reissued invoice
     repeats.
     """
@@ -105,4 +105,4 @@ def repeated(invoice: Invoice | None, parts: OrderParts) -> Charged:
     uncorrected = invoiced.intersection(split_off_tickets(parts)) - corrected_tickets(parts)
     receivers = [part.registration for part, numbers in _receivers(parts) if numbers & uncorrected]
     paid_minor = sum(payment_of(registration).paid_minor for registration in receivers)
-    return Charged(without_tickets(lines, invoiced - uncorrected), paid_minor)
+    return InvoiceCharges(without_tickets(lines, invoiced - uncorrected), paid_minor)

@@ -60,7 +60,9 @@ class CancelledEvents:
         self._commands = system_commands
         self._reconciler = reconciler
         self._records = RecordStore(ports.documents, signer, ports.entropy, "event_settlement", Settlement)
-        self._work = DueWork(WorkKind.CANCELLED_EVENT, self._records, self._settle_page, retries, at_once=1)
+        self._work = DueWork(
+            WorkKind.CANCELLED_EVENT, self._records, self._settle_page, retries, concurrency=1
+        )
 
     async def event_cancelled(self, organizer: str, event: str) -> None:
         """Schedule the settlement of an event that was cancelled."""
@@ -80,7 +82,7 @@ class CancelledEvents:
         Rules versions up to 10 lack `SettleAccount`, so there only the invoices are corrected.
         """
         queries = self._ports.queries
-        await queries.barrier()  # a former database primary may lack the event or its newest orders
+        await queries.sync_reads()  # a former database primary may lack the event or its newest orders
         if await queries.event(record.id) is None:
             await self._records.remove(record.document.organizer, record.id)
             return

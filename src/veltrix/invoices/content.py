@@ -78,7 +78,7 @@ class InvoiceParty(msgspec.Struct, omit_defaults=True):
     def address(self) -> PostalAddress:
         return PostalAddress(self.street, self.postal_code, self.city, self.region, self.country)
 
-    def missing(self) -> list[str]:
+    def missing_address_fields(self) -> list[str]:
         """Return the names of the required address fields that are empty."""
         required = ADDRESS_FIELDS if needs_postcode(self.country) else ("street", "city")
         return [name for name in required if not getattr(self, name).strip()]
@@ -170,7 +170,7 @@ async def read_texts(vault: Vault, registrations: Sequence[Registration]) -> lis
 
     An item is None if the retention period is over or the key is lost.
     """
-    payloads_by_registration = [_boxes_of(registration) for registration in registrations]
+    payloads_by_registration = [_invoice_payloads(registration) for registration in registrations]
     key_ids = {
         payload.key_id for payloads in payloads_by_registration for payload in payloads if payload is not None
     }
@@ -233,7 +233,7 @@ async def read_requested_invoice(vault: Vault, registration: Registration) -> In
     )
 
 
-def _boxes_of(registration: Registration) -> list[EncryptedPayload | None]:
+def _invoice_payloads(registration: Registration) -> list[EncryptedPayload | None]:
     """Return the encrypted payload of each invoice: its own, or else that of the previous invoice."""
     payloads: list[EncryptedPayload | None] = []
     for invoice in registration.invoices or ():
@@ -250,7 +250,7 @@ def _decrypt_texts(payload: EncryptedPayload, event: str, key: bytes | None) -> 
         return None
 
 
-def asking_ends_ms(spec: EventSpec) -> int:
+def invoice_request_deadline_ms(spec: EventSpec) -> int:
     """Return until when buyers can request an invoice: the end of the day `INVOICE_MONTHS` after the
     event.
     """
@@ -283,7 +283,7 @@ def lacks_address(invoice: Invoice, texts: InvoiceTexts) -> bool:
     request.
     """
     needed = needs_address(invoice.currency, invoice.total_minor())
-    return needed and bool(texts.buyer.missing()) and not texts.receipt and not invoice.cancels
+    return needed and bool(texts.buyer.missing_address_fields()) and not texts.receipt and not invoice.cancels
 
 
 def kind_of(invoice: Invoice, content: InvoiceTexts, language: str) -> str:

@@ -204,7 +204,9 @@ class InvoiceDetailsOperations:
         basic = _BasicDetails(**{name: getattr(body, name) for name in _BasicDetails.__struct_fields__})
         before = await self._records.get(organizer, INVOICE_DETAILS_ID)
         await _replace(self._records, organizer, INVOICE_DETAILS_ID, basic, now_ms)
-        await self._brandings.follow_seller(organizer, asdict(before.value) if before else {}, asdict(basic))
+        await self._brandings.sync_with_invoice_details(
+            organizer, asdict(before.value) if before else {}, asdict(basic)
+        )
         self._cache.invalidate(organizer, INVOICE_DETAILS_ID)
         profile = _ProfileDetails(body.contact, body.phone, body.late_penalty, body.region)
         await _replace(self._profile_records, organizer, _PROFILE_ID, profile, now_ms)

@@ -26,7 +26,7 @@ from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.money.invoicing import needs_address
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
-from veltrix.domain.money.pricing import ordered_minor
+from veltrix.domain.money.pricing import ordered_prices_minor
 from veltrix.domain.orders.registration import (
     Invoice,
     InvoiceWish,
@@ -123,7 +123,9 @@ class InvoiceService:
         registration = access.registration
         if access.link is None:
             bills = [await self.bills.load(registration, order) for order in orders_of(registration)]
-            return [bill for bill in bills if key is not None and key.sees(bill.cached_event.event.id)]
+            return [
+                bill for bill in bills if key is not None and key.can_access_event(bill.cached_event.event.id)
+            ]
         bill = await self.bills.load(registration, access.order)
         return [] if await self._has_stale_address(registration, bill) else [bill]
 
@@ -216,7 +218,7 @@ class InvoiceService:
             bill, existing, texts, by_organizer=access.link is None
         ):
             return
-        max_documents = limits.INVOICES_ASKED_MAX if access.link is None else limits.INVOICES_BY_BUYER_MAX
+        max_documents = limits.REQUESTED_INVOICES_MAX if access.link is None else limits.INVOICES_BY_BUYER_MAX
         if len(bill.documents) >= max_documents:
             raise Problem("too_many_invoices")
         event, registration = bill.cached_event.event, bill.registration
@@ -226,10 +228,10 @@ class InvoiceService:
         texts.look = await current_invoice_branding(self._brandings, event)
         language = await self._choose_language(event, language)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
-        await self.keys.keep(event.organizer, registration, key_id, texts.look.logo)
+        await self.keys.retain_invoice_key(event.organizer, registration, key_id, texts.look.logo)
         nonce, plaintext = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
         payload = encrypt_content(plaintext, key, nonce, event.id, registration.id, key_id)
-        command = bill.requested_command(prefix, language, payload)
+        command = bill.reissue_command(prefix, language, payload)
         await submit(billing, command)
         if issued := await self._ports.queries.registration(registration.id):
             await self.reconciler.review(issued, bill.order)  # another registration may have changed
@@ -243,8 +245,8 @@ class InvoiceService:
             raise Problem("unavailable").retry_after(1)
         if access.link is None:
             return RegistrationAccess(bill.registration, bill.cached_event)
-        holder = _buyer_version(bill)
-        if holder is None or not await self.may_ask(access, bill):
+        holder = _buyer_holder_version(bill)
+        if holder is None or not await self.buyer_may_request(access, bill):
             is_over = bill.invoice is None and len(orders_of(access.registration)) == 1
             raise Problem((Refusal.EVENT_ENDED if is_over else Refusal.ORGANIZER_MUST_CHANGE).value)
         link = self._signer.link(bill.registration.id, holder)
@@ -276,7 +278,7 @@ class InvoiceService:
         texts.paid_on = _paid_on(bill) if texts.receipt else ""
         return texts
 
-    async def wish(
+    async def build_invoice_request(
         self,
         cached_event: CachedEvent,
         command_id: str,
@@ -295,7 +297,7 @@ class InvoiceService:
         details = await self.details.load(event.organizer)
         buyer, prices = (
             body.invoice or Buyer(),
-            ordered_minor(event.spec, register, self._ports.clock.now_ms()),
+            ordered_prices_minor(event.spec, register, self._ports.clock.now_ms()),
         )
         currency = next(
             (ticket_type.currency for ticket_type in event.spec.categories if ticket_type.may_cost), ""
@@ -318,7 +320,7 @@ class InvoiceService:
         texts.look = await current_invoice_branding(self._brandings, event)
         language = await self._choose_language(event, locale)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
-        await self.keys.keep_wish(event, command_id, key_id, texts.look.logo)
+        await self.keys.retain_request_key(event, command_id, key_id, texts.look.logo)
         nonce, plaintext = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
         payload = encrypt_content(plaintext, key, nonce, event.id, command_id, key_id)
         return InvoiceWish(
@@ -353,14 +355,20 @@ class InvoiceService:
                 for invoice, texts in await self.read(bill.registration)
                 if invoice is bill.documents[-1]
             )
-        return await read_requested_invoice(self._ports.vault, bill.registration) if bill.is_wished else None
+        return (
+            await read_requested_invoice(self._ports.vault, bill.registration)
+            if bill.has_pending_request
+            else None
+        )
 
     async def buyer(self, registration: Registration) -> Buyer | None:
         """The recipient of the invoice for the holder's own order, if one was issued or asked for."""
         texts = await self.current_texts(await self.bills.load(registration, order_of(registration)))
         return None if texts is None else buyer_of(texts)
 
-    async def of_person(self, registration: Registration, holders: Collection[int]) -> list[PersonInvoice]:
+    async def export_person_invoices(
+        self, registration: Registration, holders: Collection[int]
+    ) -> list[PersonInvoice]:
         """Return a person's invoices for their data export.
 
         `holders` are the values of the registration's holder version, a counter that rises with each ticket
@@ -412,11 +420,11 @@ class InvoiceService:
             access.cached_event.event
         )
 
-    async def may_ask(self, access: RegistrationAccess, bill: Bill) -> bool:
+    async def buyer_may_request(self, access: RegistrationAccess, bill: Bill) -> bool:
         """Whether the buyer may request an invoice: something is charged, the deadline has not passed, and
         the order is not in test mode.
         """
-        if not bill.total_minor or _buyer_version(bill) is None or self.is_too_late(bill):
+        if not bill.total_minor or _buyer_holder_version(bill) is None or self.is_too_late(bill):
             return False
         return access.registration.is_test or not await self.uses_test_money(access)
 
@@ -426,10 +434,10 @@ class InvoiceService:
 
     def is_too_late(self, bill: Bill) -> bool:
         """Whether the last occurrence was so long ago that only the organizer issues invoices."""
-        return self._ports.clock.now_ms() >= bill.asking_ends_ms
+        return self._ports.clock.now_ms() >= bill.request_deadline_ms
 
 
-def _buyer_version(bill: Bill) -> int | None:
+def _buyer_holder_version(bill: Bill) -> int | None:
     """Return the holder version under which the buyer held the billing registration, or None if
     unrecorded.
     """
@@ -492,7 +500,7 @@ def _address_faults(
         return
     above_minor = limits.INVOICE_ADDRESS_ABOVE_MINOR[total[0]]
     above = {"above": amount(above_minor, total[0], language_of(language))}
-    for name in _buyer_party(details, buyer, "").missing():
+    for name in _buyer_party(details, buyer, "").missing_address_fields():
         yield FieldFault(f"{pointer}/{name}", "invoice_address", above)
 
 

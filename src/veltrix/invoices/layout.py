@@ -69,7 +69,7 @@ class _InvoiceLayout:
         if not content.exempt:
             content = msgspec.structs.replace(content, exempt=self._words["exempt"])
         return write_electronic(
-            self._invoice, content, self._terms() or self._correction_note(), self._legal_notes()
+            self._invoice, content, self._payment_terms() or self._correction_note(), self._legal_notes()
         )
 
     def render_input(self) -> InvoiceRenderInput:
@@ -108,8 +108,8 @@ class _InvoiceLayout:
                 self._amount(invoice.total_minor()),
             ],
             "after": self._rows_below_total(),
-            "terms": self._terms(),
-            "account": self._account(),
+            "terms": self._payment_terms(),
+            "account": self._bank_account_rows(),
             "notes": self._notes(),
             "footer": [line for line in (content.seller.name, content.seller.email) if line],
         }
@@ -236,7 +236,7 @@ class _InvoiceLayout:
             rows.append([words["open"], self._amount(due_minor)])
         return rows
 
-    def _terms(self) -> str:
+    def _payment_terms(self) -> str:
         invoice, words = self._invoice, self._words
         due_minor = owed_minor(invoice)
         if invoice.cancels:
@@ -261,7 +261,7 @@ class _InvoiceLayout:
             return "pay_at_door"
         return "pay_at_door_begun" if invoice.date <= invoice.ends else "pay"
 
-    def _account(self) -> list[list[str]]:
+    def _bank_account_rows(self) -> list[list[str]]:
         account, words = self._content.account, self._words
         if account is None or not owed_minor(self._invoice):
             return []
@@ -306,10 +306,10 @@ class _InvoiceLayout:
             exempt = f"{format_percent(0, self._invoice.language)}{colon} {exempt}"
         # The organizer's note makes a receipt valid for the tax office, so a cancellation omits it.
         note = "" if self._content.receipt and self._invoice.cancels else self._content.note
-        notes = self._reduction(), exempt, note, " ".join(self._legal_notes().values())
+        notes = self._refunded_days_note(), exempt, note, " ".join(self._legal_notes().values())
         return list(filter(None, notes))
 
-    def _reduction(self) -> str:
+    def _refunded_days_note(self) -> str:
         """Return the note that lists refunded days of the event, or "" if there are none."""
         invoice = self._invoice
         if invoice.cancels or not invoice.refunded_dates:

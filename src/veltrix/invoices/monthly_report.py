@@ -16,9 +16,9 @@ from typing import NamedTuple
 
 from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import (
-    BEYOND_ACCOUNT,
     CASH_SIGNS,
     CHARGEBACK_KINDS,
+    POTS_OUTSIDE_ACCOUNT,
     Charge,
     Entry,
     EntryKind,
@@ -30,7 +30,7 @@ from veltrix.domain.money.invoicing import rate_sums, tax_in
 from veltrix.domain.orders.registration import Invoice
 from veltrix.invoices.accounting_payments import REFUND_KINDS, CashEntry, FactPosition
 from veltrix.invoices.content import InvoiceTexts, gift_minor, lacks_address
-from veltrix.invoices.uninvoiced_sales import Sale, SalesFold
+from veltrix.invoices.uninvoiced_sales import Sale, SalesAccumulator
 from veltrix.journal.closed_months import ClosedMonths, Closing
 from veltrix.organizers.bulk.job_operations import OpenInvoice, TaxSum
 from veltrix.ports.journal import JournalRow
@@ -80,7 +80,7 @@ class VatTotals(NamedTuple):
 class _InvoicedOrder:
     """The state of an invoiced order at the end of the reported month."""
 
-    since: str
+    first_month: str
     """The month of the order's first document."""
     currency: str
     documents: list[ReportDocument] = field(default_factory=list)
@@ -133,19 +133,19 @@ class MonthlyReport:
         Its export stays as it was then: without the `credited` total and the sheets added since.
         """
         self._open_amounts: dict[tuple[str, str], OpenAmount] = {}
-        self._held = Counter[tuple[str, str, str]]()
+        self._balances = Counter[tuple[str, str, str]]()
         """The money in accounts, by payment, registration and payer."""
-        self._not_offset = Counter[str]()
+        self._pending_chargebacks = Counter[str]()
         """The charged-back amounts that are not yet deducted from (offset against) an order, by payment."""
-        self._closed = closed
-        self._position = position
+        self._closed_months = closed
+        self._journal_position = position
         self._titles = titles
-        self._shares = invoiced_order_ids
+        self._invoiced_order_ids = invoiced_order_ids
         self._orders: dict[str, _InvoicedOrder] = {}
-        self._sales = SalesFold()
+        self._sales = SalesAccumulator()
         self._origins: dict[tuple[str, str], FactPosition] = {}
         self._sums = Counter[tuple[str, str]]()
-        self._uninvoiced = Counter[tuple[str, int]]()
+        self._uninvoiced_sales = Counter[tuple[str, int]]()
         for document in sorted(documents, key=lambda document: (document.event.id, document.invoice.number)):
             self._add_document(document)
         for order in self._orders.values():
@@ -153,12 +153,12 @@ class MonthlyReport:
 
     def _add_document(self, document: ReportDocument) -> None:
         invoice = document.invoice
-        month = self._closed.month_of_document(invoice.date, document.event.id, invoice.number)
+        month = self._closed_months.month_of_document(invoice.date, document.event.id, invoice.number)
         if month > self.month:
             return
-        order_id = self._shares.get(document.order, document.order)
+        order_id = self._invoiced_order_ids.get(document.order, document.order)
         order = self._orders.setdefault(order_id, _InvoicedOrder(month, invoice.currency))
-        order.since = min(order.since, month)
+        order.first_month = min(order.first_month, month)
         order.documents.append(document)
         if month == self.month:
             self.documents.append(document)
@@ -172,13 +172,15 @@ class MonthlyReport:
     def add_fact(self, rows: Sequence[JournalRow]) -> None:
         """Add all rows of one fact. Its sales count on the day on which its money moved, if any did."""
         fact_row = rows[0]
-        if fact_row.seq > self._position.get(fact_row.partition, 0):
+        if fact_row.seq > self._journal_position.get(fact_row.partition, 0):
             return
         charges = [row.row for row in rows if isinstance(row.row, Charge)]
         entries = [row.row for row in rows if isinstance(row.row, Entry)]
         day = next((entry.day for entry in entries if entry.kind in CASH_SIGNS), fact_row.row.day)
         for charge in charges:
-            if (order := self._invoiced(charge.order)) and self._month_of(fact_row, charge.day) <= self.month:
+            if (order := self._find_invoiced_order(charge.order)) and self._month_of(
+                fact_row, charge.day
+            ) <= self.month:
                 order.charged_minor += charge.amount_minor
         for row in rows:
             if isinstance(row.row, Entry):
@@ -200,15 +202,15 @@ class MonthlyReport:
                 totals=previous.totals.plus(change)
             )
         if isinstance(entry := row.row, Entry):
-            inflow_sign = (entry.from_pot in BEYOND_ACCOUNT) - (entry.to_pot in BEYOND_ACCOUNT)
-            self._held[entry.payment, row.registration, payer] += inflow_sign * entry.amount_minor
+            inflow_sign = (entry.from_pot in POTS_OUTSIDE_ACCOUNT) - (entry.to_pot in POTS_OUTSIDE_ACCOUNT)
+            self._balances[entry.payment, row.registration, payer] += inflow_sign * entry.amount_minor
             if dispute_sign := (entry.from_pot is Pot.DISPUTED) - (entry.to_pot is Pot.DISPUTED):
-                self._not_offset[entry.payment] += dispute_sign * entry.amount_minor
+                self._pending_chargebacks[entry.payment] += dispute_sign * entry.amount_minor
 
     def open_amounts(self) -> list[OpenAmount]:
         """Return the amounts that are due, owed or disputed at the end of the month."""
-        remaining, disputed = +self._not_offset, Counter[tuple[str, str]]()
-        for (payment, registration, payer), held_minor in self._held.items():
+        remaining, disputed = +self._pending_chargebacks, Counter[tuple[str, str]]()
+        for (payment, registration, payer), held_minor in self._balances.items():
             if (part_minor := min(held_minor, remaining[payment])) > 0:
                 remaining[payment] -= part_minor
                 disputed[registration, payer] += part_minor
@@ -224,9 +226,9 @@ class MonthlyReport:
         origin = self._origins.setdefault(
             (row.registration, entry.refund or entry.payment), FactPosition(row.partition, row.seq)
         )
-        is_leaving = entry.to_pot in BEYOND_ACCOUNT
+        is_leaving = entry.to_pot in POTS_OUTSIDE_ACCOUNT
         amount_minor = -entry.amount_minor if is_leaving else entry.amount_minor
-        month, order = self._month_of(row, entry.day), self._invoiced(entry.order)
+        month, order = self._month_of(row, entry.day), self._find_invoiced_order(entry.order)
         if entry.kind in CHARGEBACK_KINDS:  # a chargeback affects an order only once it is offset
             if month == self.month:
                 for name in ("chargebacks", "not_offset"):
@@ -250,30 +252,30 @@ class MonthlyReport:
             self.cash_entries.append(CashEntry(row, entry, origin))
 
     def _add_sale(self, fact_row: JournalRow, day: str, sale: Sale) -> None:
-        order, month = self._invoiced(sale.order), self._month_of(fact_row, day)
+        order, month = self._find_invoiced_order(sale.order), self._month_of(fact_row, day)
         if order is None:
             if month == self.month:
-                self._uninvoiced[fact_row.currency, sale.tax_bp] += sale.amount_minor
+                self._uninvoiced_sales[fact_row.currency, sale.tax_bp] += sale.amount_minor
                 self.sales.append(ListedSale(fact_row, day, sale))
                 self._sums[fact_row.currency, "overpaid"] -= sale.amount_minor
-        elif month < order.since and self._month_of(fact_row, order.since) == self.month:
-            self._uninvoiced[fact_row.currency, sale.tax_bp] -= sale.amount_minor
+        elif month < order.first_month and self._month_of(fact_row, order.first_month) == self.month:
+            self._uninvoiced_sales[fact_row.currency, sale.tax_bp] -= sale.amount_minor
             reversal = sale._replace(amount_minor=-sale.amount_minor)
             self.sales.append(ListedSale(fact_row, order.documents[0].invoice.date, reversal))
             order.unpaid_minor -= sale.amount_minor
 
     def _month_of(self, fact_row: JournalRow, day: str) -> str:
-        return self._closed.month_of_fact(day, fact_row.partition, fact_row.seq)
+        return self._closed_months.month_of_fact(day, fact_row.partition, fact_row.seq)
 
-    def _invoiced(self, order_id: str) -> _InvoicedOrder | None:
-        return self._orders.get(self._shares.get(order_id, order_id))
+    def _find_invoiced_order(self, order_id: str) -> _InvoicedOrder | None:
+        return self._orders.get(self._invoiced_order_ids.get(order_id, order_id))
 
     def title(self, event: str, language: str) -> str:
         return self._titles[event].best(language)
 
     def invoice_names(self, order_ids: Iterable[str]) -> list[str]:
         """Return the numbers of the invoices that the orders had at the end of the month."""
-        orders = filter(None, map(self._invoiced, order_ids))
+        orders = filter(None, map(self._find_invoiced_order, order_ids))
         return list(dict.fromkeys(document.invoice.name for order in orders for document in order.invoices()))
 
     def sums(self) -> Counter[tuple[str, str]]:
@@ -283,7 +285,7 @@ class MonthlyReport:
         notes without a refund) and `not_offset` (chargebacks). `open` is the sum of all open invoices.
         """
         sums = self._sums.copy()
-        for (currency, _), amount_minor in self._uninvoiced.items():
+        for (currency, _), amount_minor in self._uninvoiced_sales.items():
             sums[currency, "uninvoiced"] += amount_minor
         for order in self._orders.values():
             credited_minor = (
@@ -324,7 +326,7 @@ class MonthlyReport:
                 amounts = document.signed(rate.gross_minor), document.signed(rate.tax_minor)
                 for totals in (invoiced, together):
                     _add_tax(totals, document.invoice.currency, rate.tax_bp, *amounts)
-        for (currency, tax_bp), gross_minor in self._uninvoiced.items():
+        for (currency, tax_bp), gross_minor in self._uninvoiced_sales.items():
             tax_minor = tax_in(abs(gross_minor), tax_bp) * (1 if gross_minor > 0 else -1)
             for totals in (uninvoiced, together):
                 _add_tax(totals, currency, tax_bp, gross_minor, tax_minor)
@@ -343,7 +345,7 @@ class MonthlyReport:
         events.update(amount.row.event for amount in self.open_amounts())
         return Closing(
             self.month,
-            dict(self._position),
+            dict(self._journal_position),
             {event: frozenset(event_numbers) for event, event_numbers in numbers.items()},
             {event: self._titles[event] for event in sorted(events)},
             closed_ms,

@@ -28,8 +28,8 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import UnreadBody
 
-_PREFIX: Final = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"
-_TRIES: Final = 50
+_PREFIX_PATTERN: Final = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"
+_SUFFIX_LIMIT: Final = 50
 _STEM_MAX_CHARS: Final = limits.INVOICE_PREFIX_MAX_CHARS - len("-49-")
 _ABBREVIATION_CHARS: Final = 4
 
@@ -38,7 +38,7 @@ class Prefix(msgspec.Struct, forbid_unknown_fields=True):
     """The prefix of invoice numbers: `HC27-` for HC27-0001."""
 
     prefix: Annotated[
-        str, Meta(pattern=_PREFIX, max_length=limits.INVOICE_PREFIX_MAX_CHARS, examples=["HC27-"])
+        str, Meta(pattern=_PREFIX_PATTERN, max_length=limits.INVOICE_PREFIX_MAX_CHARS, examples=["HC27-"])
     ]
 
 
@@ -136,7 +136,7 @@ class InvoicePrefixOperations:
             return records[0].value.prefix
         stem = default_stem(event.spec.slug, event.spec.starts_local)
         separator = "-" if stem[-1].isdigit() else ""
-        for number in range(1, _TRIES):
+        for number in range(1, _SUFFIX_LIMIT):
             prefix = f"{stem}{separator}{number}-" if number > 1 else f"{stem}-"
             if await self._claim(event, prefix):
                 return prefix

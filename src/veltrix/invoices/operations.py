@@ -37,7 +37,13 @@ from veltrix.registrations.actions import RegistrationAccess, RegistrationOperat
 from veltrix.schemas.registration_requests import Buyer
 from veltrix.web.authorization import Audience
 from veltrix.web.disconnects import cancel_on_disconnect
-from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, BodySchema, Operation
+from veltrix.web.operations import (
+    PUBLIC,
+    REGISTRATION_CHANGE_ERRORS,
+    REGISTRATION_READ_ERRORS,
+    BodySchema,
+    Operation,
+)
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 
@@ -150,7 +156,7 @@ class InvoiceOperations:
         example=_EXAMPLE,
         returns="The invoices",
         problems=(
-            *BY_REF_CHANGING,
+            *REGISTRATION_CHANGE_ERRORS,
             Refusal.ORGANIZER_MUST_CHANGE,
             Refusal.PAYMENT_REFUSED,
             Refusal.EVENT_ENDED,
@@ -163,7 +169,9 @@ class InvoiceOperations:
             "upgrade_in_progress",
         ),
     )
-    async def write(self, request: HttpRequest, body: InvoiceIn, access: RegistrationAccess) -> InvoiceList:
+    async def issue_invoice(
+        self, request: HttpRequest, body: InvoiceIn, access: RegistrationAccess
+    ) -> InvoiceList:
 
         async def submit(billing: RegistrationAccess, command: IssueInvoice) -> None:
             # Omit an empty `order`, so that the idempotency fingerprint matches releases without that field.
@@ -187,7 +195,7 @@ class InvoiceOperations:
         scope=Scope.READ,
         open_to=Audience.CONTACT | Audience.FORMER_HOLDER,
         returns="The invoices",
-        problems=BY_REF,
+        problems=REGISTRATION_READ_ERRORS,
     )
     async def list(self, request: HttpRequest, access: RegistrationAccess) -> InvoiceList:
         return await self._list(request, access)
@@ -202,11 +210,11 @@ class InvoiceOperations:
         scope=Scope.READ,
         open_to=Audience.CONTACT | Audience.FORMER_HOLDER,
         answers={200: BodySchema(None, PDF, "The invoice")},
-        problems=(*BY_REF, "unknown_file", "overloaded"),
+        problems=(*REGISTRATION_READ_ERRORS, "unknown_file", "overloaded"),
     )
-    async def printed(self, request: HttpRequest) -> HttpResponse:
+    async def download_pdf(self, request: HttpRequest) -> HttpResponse:
         """Render the PDF. Concurrent renders are limited, so that they cannot crowd out registrations."""
-        event, invoice, texts = await self._find(request)
+        event, invoice, texts = await self._find_document(request)
         if self._active_renders >= limits.TICKET_FILES_AT_ONCE:
             raise Problem("overloaded").retry_after(5)
         self._active_renders += 1
@@ -230,11 +238,11 @@ class InvoiceOperations:
         scope=Scope.READ,
         open_to=Audience.CONTACT | Audience.FORMER_HOLDER,
         answers={200: BodySchema(None, _XML, "The electronic invoice")},
-        problems=(*BY_REF, "unknown_file", "no_electronic_invoice"),
+        problems=(*REGISTRATION_READ_ERRORS, "unknown_file", "no_electronic_invoice"),
     )
-    async def electronic(self, request: HttpRequest) -> HttpResponse:
+    async def download_xml(self, request: HttpRequest) -> HttpResponse:
         """The electronic invoice."""
-        _, invoice, texts = await self._find(request)
+        _, invoice, texts = await self._find_document(request)
         xml = electronic_of(invoice, texts)
         if xml is None:
             raise Problem("no_electronic_invoice")
@@ -257,7 +265,7 @@ class InvoiceOperations:
         details = await invoices.details.offered(access.cached_event.event.organizer)
         return InvoiceList(
             [*items.values()],
-            may_ask=own_bill is not None and await invoices.may_ask(access, own_bill),
+            may_ask=own_bill is not None and await invoices.buyer_may_request(access, own_bill),
             total_minor=0 if default_bill is None else default_bill.total_minor,
             needs_address=default_bill is not None and await invoices.needs_address(default_bill),
             receipts=details is not None and details.receipts,
@@ -265,7 +273,7 @@ class InvoiceOperations:
             xrechnung=details is not None and details.buyer_form.xrechnung,
         )
 
-    async def _find(self, request: HttpRequest) -> tuple[Event, Invoice, InvoiceTexts]:
+    async def _find_document(self, request: HttpRequest) -> tuple[Event, Invoice, InvoiceTexts]:
         """Return the document that the path names by id or by printed number. Raises `Problem`.
 
         The number is accepted because documents of different events can have the same id.

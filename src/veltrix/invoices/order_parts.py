@@ -19,12 +19,17 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import order_of, order_of_purchase
-from veltrix.domain.orders.registration import OTHER_DATES, OTHER_DATES_BEFORE_9, Registration, Ticket
+from veltrix.domain.orders.registration import (
+    INVOICE_DATE_OFFSET,
+    LEGACY_INVOICE_DATE_OFFSET,
+    Registration,
+    Ticket,
+)
 from veltrix.domain.rules.billing import invoices_of, open_invoice, order_awaiting_invoice
 from veltrix.ports.registration import Ports
 from veltrix.records.bookings import BookingStage, booking_records
 
-_REBOOKED: Final = OTHER_DATES * 1_024
+_REBOOKED_TICKET_OFFSET: Final = INVOICE_DATE_OFFSET * 1_024
 """The first number for tickets added after a rebooking. It is above the numbers used by any booking."""
 
 
@@ -176,9 +181,11 @@ def _invoice_ticket_numbers(
     """
     invoice = open_invoice(billing, order)
     invoiced_lines = () if invoice is None else other_lines(invoice, billing)
-    uses_legacy_spacing = any(not line.event and line.seats[0] < OTHER_DATES for line in invoiced_lines)
+    uses_legacy_spacing = any(
+        not line.event and line.seats[0] < INVOICE_DATE_OFFSET for line in invoiced_lines
+    )
     spacing, first_tree_slot = (
-        OTHER_DATES_BEFORE_9 if uses_legacy_spacing else OTHER_DATES,
+        LEGACY_INVOICE_DATE_OFFSET if uses_legacy_spacing else INVOICE_DATE_OFFSET,
         billing is not nodes[0].registration,
     )
     offsets, numbers = dict[str, int](), dict[str, dict[int, int]]()
@@ -187,7 +194,9 @@ def _invoice_ticket_numbers(
         if registration is billing:
             offset = 0
         elif parent is not None:
-            offset = offsets[parent.id] + (0 if parent.event == registration.event else _REBOOKED)
+            offset = offsets[parent.id] + (
+                0 if parent.event == registration.event else _REBOOKED_TICKET_OFFSET
+            )
             inherited_numbers = {number: numbers[parent.id][origin] for number, origin in inherited.items()}
         offsets[registration.id] = offset
         numbers[registration.id] = {

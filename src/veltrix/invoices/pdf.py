@@ -21,8 +21,8 @@ from veltrix.ports.isolation import Isolation, TaskFailed
 from veltrix.printing.typesetting import PDF_LIMITS, typst_compiler, without_emoji
 from veltrix.web.problems import Problem
 
-_UNDISPLAYED: Final = re.compile(r'the text `"(.+?)"` could not be displayed')
-_ESCAPED: Final = re.compile(r"\\u\{([0-9a-f]+)\}")
+_MISSING_GLYPH_ERROR: Final = re.compile(r'the text `"(.+?)"` could not be displayed')
+_UNICODE_ESCAPE: Final = re.compile(r"\\u\{([0-9a-f]+)\}")
 _ATTEMPTS_MAX: Final = 20
 """The number of attempts to render before all `_RARE_CHARACTERS` are replaced at once."""
 _RARE_CHARACTERS: Final = re.compile("[\u0590-\u1dff\u2190-\U0010ffff]")
@@ -73,8 +73,8 @@ BrandingData = Mapping[InvoiceBranding | None, dict[str, Any]]
 class _RenderRequest(msgspec.Struct):
     """The input of the rendering process: one organizer's branding data and invoices."""
 
-    looks: list[tuple[InvoiceBranding | None, dict[str, Any]]]
-    drawings: list[InvoiceRenderInput]
+    brandings: list[tuple[InvoiceBranding | None, dict[str, Any]]]
+    invoices: list[InvoiceRenderInput]
 
 
 async def render_pdfs(
@@ -106,9 +106,9 @@ def write_invoices(source: BinaryIO, target: BinaryIO, _folder: str) -> None:
     """
     request = msgspec.json.decode(source.read(), type=_RenderRequest)
     compiler, source_text = typst_compiler(), template()
-    brandings = dict(request.looks)
+    brandings = dict(request.brandings)
     pdfs = [
-        render_pdf(compiler, source_text, brandings[invoice.look], invoice) for invoice in request.drawings
+        render_pdf(compiler, source_text, brandings[invoice.look], invoice) for invoice in request.invoices
     ]
     target.write(msgspec.json.encode([len(pdf) for pdf in pdfs]) + b"\n")
     target.writelines(pdfs)
@@ -160,8 +160,8 @@ def render_pdf(compiler: Any, source: bytes, branding: dict[str, Any], invoice: 
 
 def _missing_glyph_replacements(diagnostic: str) -> dict[int, str]:
     """Return a translation table for the characters that Typst has no font for."""
-    escaped = "".join(_UNDISPLAYED.findall(diagnostic))
-    texts = _ESCAPED.sub(lambda match: chr(int(match[1], 16)), escaped)
+    escaped = "".join(_MISSING_GLYPH_ERROR.findall(diagnostic))
+    texts = _UNICODE_ESCAPE.sub(lambda match: chr(int(match[1], 16)), escaped)
     return {ord(character): _replacement(character) for character in texts if not character.isascii()}
 
 

@@ -28,17 +28,22 @@ class InvoiceData(PersonalDataStore):
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         """Export the invoices issued while the person was the contact, even after a ticket transfer."""
         for presence in subject.presences:
-            event_export, versions = export.of_event(presence.cached_event.event.id), presence.versions()
+            event_export, versions = (
+                export.of_event(presence.cached_event.event.id),
+                presence.registration_snapshots(),
+            )
             for registration in presence.registrations:
                 if holders := {version.holder for version in versions if version.id == registration.id}:
-                    event_export.invoices += await self._invoices.of_person(registration, holders)
+                    event_export.invoices += await self._invoices.export_person_invoices(
+                        registration, holders
+                    )
 
     async def erase(self, subject: DataSubject) -> None:
         """Delete the person's own billing addresses for invoices that were never issued."""
         for presence in subject.presences:
             for registration in presence.registrations:
                 if order_awaiting_invoice(registration) in presence.orders:
-                    await self._invoices.keys.forget_wish(registration)
+                    await self._invoices.keys.destroy_request_key(registration)
 
     def report_retained(self, subject: DataSubject, erased: Erased) -> None:
         """List in the erasure's result the invoices that are retained, and until when."""

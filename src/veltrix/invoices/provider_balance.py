@@ -24,7 +24,9 @@ _MISMATCH_REASONS: Final = ("reserves", "conversions", "bypassed", "other_accoun
 never reach the balance, accounts without a statement, and the opening balance of a newly connected
 account.
 """
-_SUM_NAMES: Final = dict.fromkeys(REFUND_KINDS, "refunds") | dict.fromkeys(CHARGEBACK_KINDS, "chargebacks")
+_LINE_BY_ENTRY_KIND: Final = dict.fromkeys(REFUND_KINDS, "refunds") | dict.fromkeys(
+    CHARGEBACK_KINDS, "chargebacks"
+)
 
 
 class ProviderBalance:
@@ -42,10 +44,10 @@ class ProviderBalance:
         self.month = month
         self.statements = statements
         self.rows: list[ProviderRow] = []
-        self.closings = Counter[tuple[str, str]]()
+        self.closing_balances = Counter[tuple[str, str]]()
         self.is_itemized = is_itemized
-        self._cash = [line for line in cash if line.entry.source is MoneySource.PROVIDER]
-        self._currency_by_payment = {line.entry.payment: line.row.currency for line in self._cash}
+        self._cash_lines = [line for line in cash if line.entry.source is MoneySource.PROVIDER]
+        self._currency_by_payment = {line.entry.payment: line.row.currency for line in self._cash_lines}
         self._row_by_payment: dict[str, ProviderRow] = {}
         """For each payment of the month, a row that shows where its money went."""
         self._sums = defaultdict[str, Counter[str]](Counter)
@@ -66,7 +68,7 @@ class ProviderBalance:
         sums, net_minor = self._sums[movement.currency], movement.net_minor
         if has_statement:
             sums.update(closing=net_minor, opening=net_minor if month < self.month else 0)
-            self.closings[row.account_id, movement.currency] += net_minor
+            self.closing_balances[row.account_id, movement.currency] += net_minor
         if month == self.month:
             amounts = self._line_amounts(row)
             sums.update(amounts)
@@ -102,9 +104,9 @@ class ProviderBalance:
     def lines(self) -> Iterator[tuple[str, str, int]]:
         """Yield the name, currency and amount of each line of the reconciliation."""
         by_currency = deepcopy(self._sums)
-        for line in self._cash:
+        for line in self._cash_lines:
             sums = by_currency[line.row.currency]
-            sums[_SUM_NAMES.get(line.entry.kind, "payments")] += line.amount_minor
+            sums[_LINE_BY_ENTRY_KIND.get(line.entry.kind, "payments")] += line.amount_minor
             if reason := self._mismatch_reason(line):
                 sums[reason] -= line.amount_minor
         for currency, sums in sorted(by_currency.items()):

@@ -5,7 +5,7 @@ never see them as a whole. The journal calls `charges_changed` at least once for
 changes, such as payments, arrive through `apply_fact`. If the invoice needs work, an `InvoiceCheck` is stored
 for any process to pick up. `invoice_wish` is a buyer's request for an invoice at checkout.
 
-Reads are preceded by `queries.barrier()`, because a replaced database primary could return stale data.
+Reads are preceded by `queries.sync_reads()`, because a replaced database primary could return stale data.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import INVOICE_ISSUED, NumberedFact
 from veltrix.domain.identifiers import ORDER, REGISTRATION
-from veltrix.domain.money.invoicing import box_of, is_rebooked, transferred_ticket_numbers
+from veltrix.domain.money.invoicing import invoice_payload, is_rebooked, transferred_ticket_numbers
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.billing import order_awaiting_invoice
@@ -75,7 +75,7 @@ class InvoiceReconciler:
     async def charges_changed(self, organizer: str, orders: Collection[str]) -> None:
         if not await self._prefixes.has_any(organizer):
             return
-        await self._ports.queries.barrier()
+        await self._ports.queries.sync_reads()
         for order in orders:
             if (registration := await self._find_registration(organizer, order)) is not None:
                 await self.review(registration, order)
@@ -98,14 +98,14 @@ class InvoiceReconciler:
             return
         now_ms, event = self._ports.clock.now_ms(), bill.cached_event.event
         is_debounced = bill.documents and bill.parts.is_booking and not bill.is_only_rebooked()
-        due_ms = now_ms + (round(limits.INVOICE_QUIET_S * 1000) if is_debounced else 0)
+        due_ms = now_ms + (round(limits.INVOICE_DEBOUNCE_S * 1000) if is_debounced else 0)
         check, check_id = InvoiceCheck(order, bill.registration.id, now_ms), f"{bill.registration.id}/{order}"
         await self._checks.update(
             event.organizer, check_id, lambda _: check, now_ms, event=event.id, due_ms=due_ms
         )
         self._work.wake()
 
-    async def issue_wished(self, registration_id: str) -> None:
+    async def issue_requested_invoice(self, registration_id: str) -> None:
         """Issue the invoice of a booking now, so that it exists when the buyer gets the response."""
         registration = await self._ports.queries.registration(registration_id)
         if registration is not None and (order := order_awaiting_invoice(registration)) is not None:
@@ -142,7 +142,7 @@ class InvoiceReconciler:
     async def _review_changed_orders(self) -> None:
         if self._changed_orders:
             await asyncio.sleep(limits.INVOICE_GATHER_S)
-            await self._ports.queries.barrier()
+            await self._ports.queries.sync_reads()
         for organizer, order in list(self._changed_orders):
             registration_id = self._changed_orders.pop((organizer, order))
             if await self._prefixes.has_any(organizer) and (
@@ -151,7 +151,7 @@ class InvoiceReconciler:
                 await self.review(registration, order)
 
     async def _step(self, record: Record[InvoiceCheck]) -> None:
-        await self._ports.queries.barrier()
+        await self._ports.queries.sync_reads()
         is_done = await self._reconcile(record.value)
         await self._checks.change(
             record, record.value, due_ms=_NEVER if is_done else self._next_attempt_ms(record)
@@ -174,12 +174,14 @@ class InvoiceReconciler:
         if bill.is_outdated():
             last_document = bill.documents[-1]
             command = bill.command(
-                last_document.prefix, last_document.language, box_of(bill.registration, last_document)
+                last_document.prefix,
+                last_document.language,
+                invoice_payload(bill.registration, last_document),
             )
         elif invoice_request is not UNSET and bill.is_requested_invoice_due():
             command = bill.command(invoice_request.prefix, invoice_request.language, invoice_request.box)
         else:
-            return self._ports.clock.now_ms() >= bill.asking_ends_ms and not bill.documents
+            return self._ports.clock.now_ms() >= bill.request_deadline_ms and not bill.documents
         await self._gateway.require_rules(bill.cached_event.partition, Since.BOOKING_INVOICES)
         versions = _versions(bill)
         if _versions(await self._load(check)) != versions:  # changed during the non-atomic read
@@ -219,8 +221,10 @@ def _needs_work(bill: Bill) -> bool:
     The decider itself issues the requested invoice of an order with a single registration.
     """
     if bill.parts.is_incomplete:
-        return bool(bill.documents) or bill.is_wished
-    return bill.is_outdated() or (bill.is_wished and bool(bill.parts.others) and bill.total_minor > 0)
+        return bool(bill.documents) or bill.has_pending_request
+    return bill.is_outdated() or (
+        bill.has_pending_request and bool(bill.parts.others) and bill.total_minor > 0
+    )
 
 
 def _versions(bill: Bill | None) -> list[int]:

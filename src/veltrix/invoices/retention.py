@@ -20,7 +20,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.invoicing import transferred_ticket_numbers
 from veltrix.domain.orders.registration import Registration
-from veltrix.invoices.content import asking_ends_ms
+from veltrix.invoices.content import invoice_request_deadline_ms
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import SystemCommands
@@ -48,7 +48,9 @@ class InvoiceKeyRetention:
         self._commands = system_commands
         self.work = DueWork(WorkKind.INVOICE_DELETION, self._records, self._destroy_unless_needed, retries)
 
-    async def keep(self, organizer: str, registration: Registration, key_id: str, logo: str) -> None:
+    async def retain_invoice_key(
+        self, organizer: str, registration: Registration, key_id: str, logo: str
+    ) -> None:
         """Store the expiry of a new invoice's key, and the path of the invoice's logo."""
         now_ms = self._ports.clock.now_ms()
         year = datetime.fromtimestamp(now_ms / 1000, UTC).year
@@ -63,9 +65,9 @@ class InvoiceKeyRetention:
         )
         await self._records.add(record)
 
-    async def keep_wish(self, event: Event, command_id: str, key_id: str, logo: str) -> None:
+    async def retain_request_key(self, event: Event, command_id: str, key_id: str, logo: str) -> None:
         """Store the key expiry for a requested invoice, which is issued only once there is a charge."""
-        ends_ms = asking_ends_ms(event.spec)
+        ends_ms = invoice_request_deadline_ms(event.spec)
         value, now_ms = InvoiceKeyRecord(command=command_id), self._ports.clock.now_ms()
         await self._records.add(
             self._records.new(
@@ -73,7 +75,7 @@ class InvoiceKeyRetention:
             )
         )
 
-    async def forget_wish(self, registration: Registration) -> None:
+    async def destroy_request_key(self, registration: Registration) -> None:
         """Destroy the key of a requested but unissued invoice when its buyer is erased."""
         if registration.invoice_wish is not UNSET:
             cached_event = await self._event_cache.latest(registration.event)
@@ -81,7 +83,7 @@ class InvoiceKeyRetention:
 
     async def run(self) -> None:
         """Destroy expired keys until cancelled."""
-        await self.work.run(poll_s=limits.INVOICE_KEYS_LOOK_S)
+        await self.work.run(poll_s=limits.INVOICE_KEYS_POLL_S)
 
     async def _destroy_unless_needed(self, record: Record[InvoiceKeyRecord]) -> None:
         """Destroy an expired key unless a later document still needs it."""
@@ -122,7 +124,9 @@ class InvoiceKeyRetention:
         if registration is None:
             return 0
         if registration.invoice_wish and registration.invoice_wish.box.key_id == key_id:
-            return asking_ends_ms((await self._event_cache.latest(registration.event)).event.spec)
+            return invoice_request_deadline_ms(
+                (await self._event_cache.latest(registration.event)).event.spec
+            )
         years = self._settings.current.invoice_years
         ends_ms = [
             _year_end_ms(int(invoice.date[:4]) + years) for invoice in registration.invoices_under(key_id)

@@ -14,10 +14,10 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from veltrix.domain.accounts.account import Pot
-from veltrix.domain.accounts.amounts import spread
+from veltrix.domain.accounts.amounts import split_proportionally
 from veltrix.domain.accounts.journal import Charge, Entry, EntryKind
 
-_PAYING: Final = (Pot.PRICE, Pot.FEE)
+_PRICE_AND_FEE_POTS: Final = (Pot.PRICE, Pot.FEE)
 
 
 class Sale(NamedTuple):
@@ -42,7 +42,7 @@ class _Money:
     """
 
     def add(self, pot: Pot, amount_minor: int) -> None:
-        if pot in _PAYING:
+        if pot in _PRICE_AND_FEE_POTS:
             self.paying_minor += amount_minor
         else:
             self.refundable_minor += amount_minor
@@ -62,14 +62,14 @@ class _Ticket:
     def sales(self) -> Iterator[Sale]:
         for order, money in self.money.items():
             sold_minor = money.paying_minor + money.refundable_minor - money.late_minor
-            for tax_bp, amount_minor in spread(sold_minor, self.weights).items():
+            for tax_bp, amount_minor in split_proportionally(sold_minor, self.weights).items():
                 yield Sale(order, tax_bp, amount_minor)
 
     def money_of(self, order: str) -> _Money:
         return self.money.setdefault(order, _Money())
 
 
-class SalesFold:
+class SalesAccumulator:
     """Computes sales incrementally. The facts of each registration must be applied in order."""
 
     def __init__(self) -> None:
@@ -119,7 +119,7 @@ def _apply_entries(tickets: dict[int, _Ticket], entries: Sequence[Entry]) -> Non
         if entry.to_seat:
             money = tickets[entry.to_seat].money_of(entry.order)
             money.add(entry.to_pot, entry.amount_minor)
-            if entry.kind is EntryKind.PAYMENT and entry.to_pot not in _PAYING:
+            if entry.kind is EntryKind.PAYMENT and entry.to_pot not in _PRICE_AND_FEE_POTS:
                 money.late_minor += entry.amount_minor
     for ticket in tickets.values():
         for money in ticket.money.values():

@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.commands.submitter import RandomBytes
-from veltrix.domain.events.event import OfSeries
+from veltrix.domain.events.event import SeriesMembership
 from veltrix.jobs.runner import AnyJobContext, JobRunner
 from veltrix.observability.tracing import ENTROPY_BYTES
 from veltrix.web.authentication import call_as
@@ -28,7 +28,7 @@ class JobApiClient:
         self._router = router
 
     @property
-    def at_once(self) -> int:
+    def max_concurrent_requests(self) -> int:
         """How many requests a job may send concurrently."""
         return self._jobs.max_concurrent_requests
 
@@ -40,9 +40,9 @@ class JobApiClient:
         body: object = None,
         *,
         key: str = "",
-        once: str = "",
+        dedup_key: str = "",
         version: int | None = None,
-        series: OfSeries | None = None,
+        series: SeriesMembership | None = None,
     ) -> Any:
         """Call an API operation and return the decoded JSON response.
 
@@ -53,8 +53,8 @@ class JobApiClient:
         Raises `Problem` "overloaded" if the result is still pending (202), so that the job's step is retried.
         """
         headers = {"accept-language": context.job.language, "content-type": "application/json"}
-        if key or once:
-            headers["idempotency-key"] = once or f"{context.id}-{key}"
+        if key or dedup_key:
+            headers["idempotency-key"] = dedup_key or f"{context.id}-{key}"
         if version is not None:
             headers["if-match"] = f'"{version}"'
         request = self.build_request(

@@ -26,7 +26,7 @@ _T = TypeVar("_T")
 _DOUBLINGS_MAX: Final = 16
 INTERNAL: Final = "internal"
 """The problem code of an unexpected exception."""
-_RELEASED_MESSAGES: Final = {
+_LEGACY_LOG_MESSAGES: Final = {
     ("work_interrupted", WorkKind.BOOKING): "booking_interrupted",
     ("work_interrupted", WorkKind.INVOICE): "invoice_not_decided",
     ("work_interrupted", WorkKind.JOB): "job_interrupted",
@@ -62,7 +62,7 @@ def is_due_or_leased(record: Record[_T], now_ms: int) -> bool:
 
 
 def _message(name: str, kind: WorkKind) -> str:
-    return _RELEASED_MESSAGES.get((name, kind), name)
+    return _LEGACY_LOG_MESSAGES.get((name, kind), name)
 
 
 def _key(record: Record[_T]) -> tuple[str, str]:
@@ -82,7 +82,7 @@ class Retries:
         self._stalls = stalls
         self._entropy = entropy
 
-    async def failed(self, kind: WorkKind, work: Document, error: Exception) -> int:
+    async def record_failure(self, kind: WorkKind, work: Document, error: Exception) -> int:
         """Record a failure, and return the time of the next attempt.
 
         Jitter lets another process claim the record, in case only this process cannot reach a store.
@@ -105,7 +105,7 @@ class Retries:
         jitter = 1 - self._entropy.token(1)[0] / 512  # a random byte gives a factor between 0.5 and 1
         return self.clock.now_ms() + round(pause_s * jitter * 1000)
 
-    async def succeeded(self, work: Document) -> None:
+    async def record_success(self, work: Document) -> None:
         await self._stalls.clear(work)
 
 
@@ -125,18 +125,18 @@ class DueWork(Generic[_T]):
         step: Callable[[Record[_T]], Awaitable[Record[_T] | None]],
         retries: Retries,
         *,
-        at_once: int = limits.WORK_AT_ONCE,
+        concurrency: int = limits.WORK_AT_ONCE,
         leased: bool = True,
-        stalls_as: Callable[[_T], WorkKind] | None = None,
+        failure_kind_of: Callable[[_T], WorkKind] | None = None,
     ) -> None:
         self._kind = kind
         self._records = records
         self._step = step
         self._retries = retries
         self._clock = retries.clock
-        self._at_once = at_once
+        self._concurrency = concurrency
         self._leased = leased
-        self._stalls_as = stalls_as or (lambda _: kind)
+        self._failure_kind_of = failure_kind_of or (lambda _: kind)
         self._wake = asyncio.Event()
         self._running: dict[tuple[str, str], asyncio.Task[None]] = {}
         """The steps of `run_overlapping`, by organizer and record."""
@@ -171,7 +171,11 @@ class DueWork(Generic[_T]):
 
         Returns False and writes nothing if the record has changed, or this process cannot take the step.
         """
-        if not self._is_overlapping or _key(record) in self._running or len(self._urgent) >= self._at_once:
+        if (
+            not self._is_overlapping
+            or _key(record) in self._running
+            or len(self._urgent) >= self._concurrency
+        ):
             return False
         claim = asyncio.create_task(self._claim(record))
         self._urgent.add(_key(record))
@@ -193,7 +197,7 @@ class DueWork(Generic[_T]):
         ended = [running.pop(key) for key, task in list(running.items()) if task.done()]
         self._urgent &= running.keys()
         await asyncio.gather(*ended)  # raises if the store of records failed
-        free_slots = self._at_once - len(running) + len(self._urgent)
+        free_slots = self._concurrency - len(running) + len(self._urgent)
         due = await self._fetch_due(free_slots)
         for record in due:
             if _key(record) not in running:
@@ -241,7 +245,7 @@ class DueWork(Generic[_T]):
 
     async def run_round(self) -> int:
         """Work on the records that have been due longest, and return their number."""
-        due = await self._fetch_due(self._at_once)
+        due = await self._fetch_due(self._concurrency)
         for result in await asyncio.gather(*map(self._work_on, due), return_exceptions=True):
             if isinstance(result, BaseException):
                 raise result  # the store failed; the record is retried when its lease expires
@@ -274,12 +278,12 @@ class DueWork(Generic[_T]):
         if 0 < due_in_ms <= limits.RETRY_MIN_S * 1000:
             await self._retry(record, unclaimed, Problem("overloaded"))
         else:
-            await self._retries.succeeded(record.document)
+            await self._retries.record_success(record.document)
 
     async def _retry(self, record: Record[_T], unclaimed: Document, error: Exception) -> None:
         """Record a failure and schedule the retry. `unclaimed` is the document before it was leased."""
         latest = await self._records.get(record.document.organizer, record.id) or record
-        due_ms = await self._retries.failed(self._stalls_as(latest.value), unclaimed, error)
+        due_ms = await self._retries.record_failure(self._failure_kind_of(latest.value), unclaimed, error)
         is_unchanged = latest.document.version == record.document.version
         if is_unchanged or 0 < latest.document.due_ms < due_ms:
             await self._records.change(latest, latest.value, due_ms=due_ms)

@@ -154,10 +154,13 @@ class JobFileOperations:
         ORGANIZER,
         "It is deleted after a day, or when somebody is erased from the event.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         answers={
             200: BodySchema(
-                None, "application/octet-stream", "The file, with its own content type", also=("*/*",)
+                None,
+                "application/octet-stream",
+                "The file, with its own content type",
+                other_media_types=("*/*",),
             )
         },
         problems=("unknown_job", "unknown_file"),

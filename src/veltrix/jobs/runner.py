@@ -43,13 +43,13 @@ from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 
-JOB: Final = "job_"
+JOB_ID_PREFIX: Final = "job_"
 KIND: Final = "job"
 _POLL_S: Final = 0.05
 _THROTTLE_MAX_S: Final = 0.5
 _DUE_BATCH: Final = 50
 _EXPIRY_BATCH: Final = 500
-_SUBJECT_DELETED: Final = ("unknown_event", "unknown_series")
+_EVENT_DELETED_CODES: Final = ("unknown_event", "unknown_series")
 _PERSONAL_FILTERS: Final = ("q", "answer")
 
 PREVIEWED: Final = -1
@@ -140,7 +140,7 @@ class JobContext(Generic[_Params_co, _Progress_co]):
     job: Job
     params: _Params_co
     progress: _Progress_co
-    give_way: Throttle
+    throttle: Throttle
     stopping: bool = False
 
     @property
@@ -198,7 +198,7 @@ class JobKind(Generic[_Params, _Progress]):
             return True
         if self.indivisible:
             return not saved_job.state
-        return not saved_job.done or error.code in _SUBJECT_DELETED
+        return not saved_job.done or error.code in _EVENT_DELETED_CODES
 
     async def run_step(self, context: JobContext[_Params, _Progress]) -> int | None:
         """Run one step and store its progress in `context.job`, preserving fields of newer releases."""
@@ -258,7 +258,7 @@ class JobRunner:
         event: str = "",
         about: str = "",
         total: int = 0,
-        once: str = "",
+        dedup_key: str = "",
         due_ms: int = 0,
         language: str = "en",
     ) -> Record[Job]:
@@ -268,7 +268,7 @@ class JobRunner:
         parameters differ. `about` is an index key by which the job can be looked up.
         """
         now_ms = self._clock.now_ms()
-        job_id = self.id_of(key, kind, event, once or self._entropy.token(16).hex())
+        job_id = self.id_of(key, kind, event, dedup_key or self._entropy.token(16).hex())
         stored_params = msgspec.to_builtins(params)
         job = Job(kind.name, stored_params, key.id, sorted(key.scopes), key.label, language, total=total)
         job.events = sorted(key.events)
@@ -303,7 +303,7 @@ class JobRunner:
     def id_of(key: ApiKey, kind: JobKind[Any, Any], event: str, idempotency_key: str) -> str:
         """The id that `start` gives to the job with these arguments."""
         return (
-            JOB
+            JOB_ID_PREFIX
             + command_id((key.organizer, KIND, kind.name, event, key.id, idempotency_key)).partition("_")[2]
         )
 
@@ -348,7 +348,7 @@ class JobRunner:
     async def find(self, key: ApiKey, job_id: str) -> Record[Job]:
         """Load a job that the API key may see. Raises `Problem` unknown_job."""
         record = await self.records.get(key.organizer, job_id)
-        if record is None or not key.sees(record.document.event):
+        if record is None or not key.can_access_event(record.document.event):
             raise Problem("unknown_job")
         return record
 
@@ -413,9 +413,14 @@ class JobRunner:
 
         async def throttle() -> None:
             nonlocal began_s
-            worked_s, until_s = now_s() - began_s, now_s() + limits.CROWD_FIRST_S
-            await asyncio.sleep(min(worked_s, _THROTTLE_MAX_S) if gateway.held > self.open_requests else 0)
-            while gateway.held - self.open_requests >= limits.CROWD_HELD and now_s() < until_s:  # noqa: ASYNC110 - no event signals the number of requests
+            worked_s, until_s = now_s() - began_s, now_s() + limits.RUSH_YIELD_MAX_S
+            await asyncio.sleep(
+                min(worked_s, _THROTTLE_MAX_S) if gateway.waiting_requests > self.open_requests else 0
+            )
+            while (  # noqa: ASYNC110 - no event signals the number of requests
+                gateway.waiting_requests - self.open_requests >= limits.RUSH_OPEN_REQUESTS
+                and now_s() < until_s
+            ):
                 await asyncio.sleep(_POLL_S)
             began_s = now_s()
 
@@ -424,8 +429,8 @@ class JobRunner:
     @property
     def max_concurrent_requests(self) -> int:
         """How many requests a job may send concurrently: fewer while other requests are open."""
-        idle = self._gateway.held <= self.open_requests
-        return limits.JOB_REQUESTS_AT_ONCE if idle else limits.JOB_REQUESTS_BESIDE_OTHERS
+        idle = self._gateway.waiting_requests <= self.open_requests
+        return limits.JOB_REQUESTS_AT_ONCE if idle else limits.JOB_REQUESTS_UNDER_LOAD
 
     async def _claim_due(self) -> None:
         """Claim due jobs, the longest waiting first, up to this process's limit of concurrent jobs."""
@@ -462,7 +467,7 @@ class JobRunner:
     async def _run_steps(self, record: Record[Job]) -> None:
         """Run steps until the job ends, has to wait, or has used up its time slice."""
         claim, now_s = record.value.claim, self._clock.monotonic_s
-        until_s, throttle = now_s() + limits.JOB_TURN_S, self.create_throttle()
+        until_s, throttle = now_s() + limits.JOB_TIME_SLICE_S, self.create_throttle()
         next_record: Record[Job] | None = record
         self._claimed[claim] = record
         try:
@@ -517,7 +522,7 @@ class JobRunner:
         """Save a step that succeeded."""
         job = context.job
         if job.problem:
-            await self._retries.succeeded(record.document)
+            await self._retries.record_success(record.document)
         job.attempts, job.ahead, job.problem = 0, 0, ""
         if due_ms is None:
             return await self._save(record, job, JobStatus.DONE)
@@ -544,7 +549,7 @@ class JobRunner:
     async def _schedule_retry(self, record: Record[Job], error: Exception) -> None:
         job = deepcopy(record.value)
         job.problem, job.attempts = problem_code(error), 0  # or release 0.7.0 would fail it at 8 attempts
-        due_ms = await self._retries.failed(WorkKind.JOB, record.document, error)
+        due_ms = await self._retries.record_failure(WorkKind.JOB, record.document, error)
         await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
 
     async def _save(

@@ -22,7 +22,7 @@ from veltrix.ports.system import Clock
 from veltrix.registrations.attendee_lookup import small_batches
 from veltrix.web.problems import Problem
 
-_ROUTE: Final = "erase-attendee"
+_COMMAND_ID_SALT: Final = "erase-attendee"
 """Hashed into the ids of `system_command_id` for every kind of command. Changing it would change the ids."""
 FENCED: Final = Refusal.UNKNOWN_REGISTRATION
 """The refusal of a request to register that `SystemCommands.fence` has prevented."""
@@ -139,4 +139,6 @@ def named_command_id(event: Event, purpose: str, name: str) -> str:
 
 def system_command_id(cached_event: CachedEvent, subject: str, key_id: str) -> str:
     """Derive a deterministic command id from the event, a text that identifies the command, and a key id."""
-    return command_id((cached_event.event.organizer, _ROUTE, cached_event.event.id, subject, key_id))
+    return command_id(
+        (cached_event.event.organizer, _COMMAND_ID_SALT, cached_event.event.id, subject, key_id)
+    )

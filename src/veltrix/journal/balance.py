@@ -16,7 +16,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Pot
-from veltrix.domain.accounts.journal import BEYOND_ACCOUNT, Charge, Entry
+from veltrix.domain.accounts.journal import POTS_OUTSIDE_ACCOUNT, Charge, Entry
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.money.allocation import rates_of
 from veltrix.domain.orders.registration import Registration
@@ -33,7 +33,7 @@ Sums = Counter[tuple[str, str, int, Pot]]
 """Amounts by payment, order, ticket number and pot (journal account). Charges have no payment."""
 
 
-class _Unchecked(NamedTuple):
+class _PendingCheck(NamedTuple):
     """A registration to check, as of its newest journal `row`, and the orders that its new rows affect."""
 
     row: JournalRow
@@ -45,29 +45,29 @@ class BalanceCheck:
     def __init__(self, store: JournalStore, meters: Meters) -> None:
         self._store = store
         self._meters = meters
-        self._unchecked = deque[_Unchecked](maxlen=limits.JOURNAL_UNCHECKED_MAX)
+        self._pending_checks = deque[_PendingCheck](maxlen=limits.JOURNAL_UNCHECKED_MAX)
 
     def rows_stored(self, facts: Sequence[NumberedFact], rows: Sequence[JournalRow]) -> None:
         """Queue a check for each registration that has new rows."""
         registrations = {numbered.seq: numbered.fact.registration for numbered in facts}
-        newest: dict[str, _Unchecked] = {}
+        newest: dict[str, _PendingCheck] = {}
         for row in rows:
             if (registration := registrations[row.seq]) is not None:
                 orders = newest[registration.id].orders if registration.id in newest else set()
-                newest[registration.id] = _Unchecked(row, registration, orders | {row.row.order})
-        self._unchecked.extend(newest.values())
+                newest[registration.id] = _PendingCheck(row, registration, orders | {row.row.order})
+        self._pending_checks.extend(newest.values())
 
     async def check_next(self) -> None:
         """Check a limited number of registrations. After a `PortError`, the next call continues."""
-        for _ in range(min(len(self._unchecked), limits.JOURNAL_CHECKS_AT_ONCE)):
-            pending = self._unchecked.popleft()
+        for _ in range(min(len(self._pending_checks), limits.JOURNAL_CHECKS_AT_ONCE)):
+            pending = self._pending_checks.popleft()
             try:
                 await self._check(pending)
             except PortError:
-                self._unchecked.appendleft(pending)
+                self._pending_checks.appendleft(pending)
                 raise
 
-    async def _check(self, pending: _Unchecked) -> None:
+    async def _check(self, pending: _PendingCheck) -> None:
         newest, expected = pending.row, sums_of_account(pending.registration)
         stored = [
             row.row
@@ -92,7 +92,7 @@ def sums_of_rows(rows: Iterable[Charge | Entry]) -> Sums:
             sums["", row.order, row.seat, row.pot] += row.amount_minor
             continue
         for pot, ticket_number, sign in ((row.from_pot, row.from_seat, -1), (row.to_pot, row.to_seat, 1)):
-            if pot not in BEYOND_ACCOUNT:
+            if pot not in POTS_OUTSIDE_ACCOUNT:
                 sums[row.payment, row.order, ticket_number, pot] += sign * row.amount_minor
     return sums
 
@@ -104,7 +104,7 @@ def sums_of_account(registration: Registration) -> Sums:
         return sums
     if account is UNSET:
         account = derive_account(registration, lambda _ticket: rates_of(None))
-    account = account.booked()
+    account = account.without_test_payments()
     for charge in account.charges:
         sums["", charge.order, charge.seat, charge.pot] += charge.amount_minor
     for funds in account.funds:

@@ -41,7 +41,7 @@ _MAY_END_CHARGES: Final = (FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_PA
 _MAY_BE_MOVES: Final = (EntryKind.PAYMENT, EntryKind.REVERSAL)
 
 
-class _EventTerms(msgspec.Struct, frozen=True):
+class _EventSettings(msgspec.Struct, frozen=True):
     """The event settings that the conversion needs. `rates` holds the VAT rates by ticket type."""
 
     time_zone: str
@@ -51,7 +51,7 @@ class _EventTerms(msgspec.Struct, frozen=True):
 
 
 _encode = msgspec.json.Encoder().encode
-_decode_terms = msgspec.json.Decoder(_EventTerms).decode
+_decode_settings = msgspec.json.Decoder(_EventSettings).decode
 _decode_account = msgspec.json.Decoder(Account).decode
 
 
@@ -83,7 +83,7 @@ class _Page:
     def __init__(self, stored: dict[str, bytes]) -> None:
         self.batch = JournalBatch()
         self._stored = stored
-        self._terms: dict[str, _EventTerms] = {}
+        self._event_settings: dict[str, _EventSettings] = {}
 
     def get(self, state_key: str) -> bytes | None:
         return self.batch.states.get(state_key, self._stored.get(state_key))
@@ -92,22 +92,22 @@ class _Page:
         if state != self.get(state_key):
             self.batch.states[state_key] = state
 
-    def terms(self, event: str) -> _EventTerms:
-        if event not in self._terms:
+    def event_settings(self, event: str) -> _EventSettings:
+        if event not in self._event_settings:
             if (state := self.get(event)) is None:
                 raise Unavailable(f"the journal does not know the event {event}; it is being rebuilt")
-            self._terms[event] = _decode_terms(state)
-        return self._terms[event]
+            self._event_settings[event] = _decode_settings(state)
+        return self._event_settings[event]
 
-    def set_terms(self, event: str, spec: EventSpec) -> None:
+    def set_event_settings(self, event: str, spec: EventSpec) -> None:
         rates = {ticket_type.key: rates_of(ticket_type) for ticket_type in spec.categories}
         currency = next(
             (ticket_type.currency for ticket_type in spec.categories if ticket_type.price_minor), ""
         )
-        self._terms[event] = _EventTerms(
+        self._event_settings[event] = _EventSettings(
             spec.time_zone, spec.series.id if spec.series else "", currency, rates
         )
-        self.put(event, _encode(self._terms[event]))
+        self.put(event, _encode(self._event_settings[event]))
 
 
 class FactConverter:
@@ -121,7 +121,7 @@ class FactConverter:
         for numbered in facts:
             fact, registration = numbered.fact, numbered.fact.registration
             if fact.event_after is not None:
-                page.set_terms(fact.event, fact.event_after.spec)
+                page.set_event_settings(fact.event, fact.event_after.spec)
             if registration is not None and _joins_order(fact, registration):
                 order = order_of(registration)
                 page.put(order, (page.get(order) or b"") + f" {registration.id}".encode())
@@ -144,7 +144,7 @@ class FactConverter:
     async def _rows(
         self, page: _Page, numbered: NumberedFact, registration: Registration
     ) -> list[Charge | Entry]:
-        fact, settings = numbered.fact, page.terms(numbered.fact.event)
+        fact, settings = numbered.fact, page.event_settings(numbered.fact.event)
         charges, entries = fact.charges, fact.entries
         stored_account = page.get(registration.id)
         if stored_account is not None or registration.account is UNSET:
@@ -156,11 +156,11 @@ class FactConverter:
             charges = charges_between(before, after, today)
             if registration.account is UNSET:
                 entries = _derived_entries(fact, before, after, today)
-            page.put(registration.id, _state_of(after) if registration.account is UNSET else None)
+            page.put(registration.id, _encode_account(after) if registration.account is UNSET else None)
         possible_move = next((entry for entry in entries if entry.kind in _MAY_BE_MOVES), None)
         if possible_move is not None and settings.series:
             is_incoming = possible_move.kind is EntryKind.PAYMENT
-            if await self._rebookings.job_of(numbered, settings.series, arrives=is_incoming):
+            if await self._rebookings.job_of(numbered, settings.series, is_incoming=is_incoming):
                 entries = tuple(_as_move(entry, _day_of(numbered, settings)) for entry in entries)
         return [*charges, *entries]
 
@@ -180,14 +180,16 @@ def _state_keys(facts: Iterable[Fact]) -> list[str]:
 def _currency(registration: Registration, page: _Page) -> str:
     """Return the registration's currency, preferring priced tickets: a free one may name any currency."""
     priced = (ticket.currency for ticket in registration.seats if ticket.price_minor)
-    return next(priced, "") or page.terms(registration.event).currency or registration.seats[0].currency
+    return (
+        next(priced, "") or page.event_settings(registration.event).currency or registration.seats[0].currency
+    )
 
 
-def _day_of(fact: NumberedFact, settings: _EventTerms) -> str:
+def _day_of(fact: NumberedFact, settings: _EventSettings) -> str:
     return local_day(fact.log_time_ms, settings.time_zone).isoformat()
 
 
-def _account_after(registration: Registration, before: Account, settings: _EventTerms) -> Account:
+def _account_after(registration: Registration, before: Account, settings: _EventSettings) -> Account:
     """Return the account after a fact. Each ticket keeps the VAT rates at which it was charged."""
     if registration.is_test_mode:
         return _EMPTY_ACCOUNT
@@ -205,7 +207,7 @@ def _account_after(registration: Registration, before: Account, settings: _Event
     return derive_account(registration, rates)
 
 
-def _state_of(account: Account) -> bytes | None:
+def _encode_account(account: Account) -> bytes | None:
     """Encode an account for storage.
 
     Payment and refund references are omitted, because they are free text that organizers may have typed.

@@ -122,7 +122,7 @@ class ProviderRowPage(msgspec.Struct):
 
 
 @dataclass(slots=True)
-class _Line:
+class _CashTransaction:
     """The sum of a payment's or refund's entries, one per ticket. `row` and `entry` are the newest."""
 
     row: JournalRow
@@ -147,13 +147,13 @@ class FinanceOperations:
         ORGANIZER,
         "The amounts received, refunded, due, and still to be refunded.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(_MONTH_PARAM,),
         returns="The totals, by currency",
         problems=("overloaded",),
     )
     async def totals(self, request: HttpRequest, key: ApiKey, query: Query) -> JournalTotalList:
-        selection = _selection(key, query)
+        selection = _parse_month_filter(key, query)
         await catch_up(self._journal)
         by_currency = defaultdict[str, dict[str, Totals]](dict)
         for (event, currency), totals in (await self._journal.totals(selection)).items():
@@ -170,14 +170,14 @@ class FinanceOperations:
     async def _add_late_rows(self, selection: MonthFilter, totals: dict[str, JournalTotal]) -> None:
         """Add the amounts that count in a later month because their own month was already closed."""
         closed, month = await self._closings.load(selection.organizer), selection.month
-        async for row, amount_minor in self._late_cash(selection, month, next_month(month)):
+        async for row, amount_minor in self._late_cash_rows(selection, month, next_month(month)):
             if closed.month_of_fact(row.row.day, row.partition, row.seq) != month:
                 totals[row.currency].booked_later_minor += amount_minor
-        async for row, amount_minor in self._late_cash(selection, first_month="", end_month=month):
+        async for row, amount_minor in self._late_cash_rows(selection, first_month="", end_month=month):
             if closed.month_of_fact(row.row.day, row.partition, row.seq) == month:
                 totals[row.currency].from_closed_months_minor += amount_minor
 
-    async def _late_cash(
+    async def _late_cash_rows(
         self, selection: MonthFilter, first_month: str, end_month: str
     ) -> AsyncIterator[tuple[JournalRow, int]]:
         """Yield the payment and refund rows, with signed amounts, that may have missed their month's closing.
@@ -218,7 +218,7 @@ class FinanceOperations:
     )
     async def list_provider_rows(self, key: ApiKey, query: Query) -> ProviderRowPage:
         before, limit = parse_time_cursor(query, "provider_rows", key.organizer), page_size(query)
-        month, next_cursor = _selection(key, query).month, None
+        month, next_cursor = _parse_month_filter(key, query).month, None
         records = await self._provider_rows.page(key.organizer, limit, about=month, before=before)
         if len(records) == limit:
             next_cursor = encode_time_cursor("provider_rows", key.organizer, *records[-1].position)
@@ -232,25 +232,25 @@ class FinanceOperations:
         ORGANIZER,
         "Sorted by transaction date. A payment for several events is listed with one of them.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(_MONTH_PARAM, CURSOR, LIMIT),
         returns="A page, the newest first",
         problems=("bad_cursor", "overloaded"),
     )
     async def list_payments(self, request: HttpRequest, key: ApiKey, query: Query) -> JournalPaymentPage:
-        selection, before = _selection(key, query), _position(query, key.organizer)
+        selection, before = _parse_month_filter(key, query), _parse_position(query, key.organizer)
         await catch_up(self._journal)
-        transactions, last_position = await self._lines(selection, before, page_size(query))
+        transactions, last_position = await self._transaction_page(selection, before, page_size(query))
         items = [await self._payment(key, transaction, request.language) for transaction in transactions]
         position = last_position and ".".join(map(str, (last_position.day, *last_position.position)))
         next_cursor = encode_cursor("journal_payments", key.organizer, position) if position else None
         return JournalPaymentPage(items, next_cursor)
 
-    async def _lines(
+    async def _transaction_page(
         self, selection: MonthFilter, before: CashPosition | None, limit: int
-    ) -> tuple[list[_Line], CashPosition | None]:
+    ) -> tuple[list[_CashTransaction], CashPosition | None]:
         """Return a page of payments and refunds, and the position of its last row if more follow."""
-        transactions: dict[tuple[EntryKind, str, str], _Line] = {}
+        transactions: dict[tuple[EntryKind, str, str], _CashTransaction] = {}
         while rows := await self._journal.cash_rows(selection, before, limits.JOURNAL_PAGE_ROWS):
             for row in rows:
                 entry = row.row
@@ -258,12 +258,12 @@ class FinanceOperations:
                 identity = entry.kind, entry.refund or entry.payment, entry.day
                 if identity not in transactions and len(transactions) == limit:
                     return list(transactions.values()), before
-                transaction = transactions.setdefault(identity, _Line(row, entry))
+                transaction = transactions.setdefault(identity, _CashTransaction(row, entry))
                 transaction.amount_minor += CASH_SIGNS[entry.kind] * entry.amount_minor
                 before = row.cash_position
         return list(transactions.values()), None
 
-    async def _payment(self, key: ApiKey, transaction: _Line, language: str) -> JournalPayment:
+    async def _payment(self, key: ApiKey, transaction: _CashTransaction, language: str) -> JournalPayment:
         entry, event = transaction.entry, await self._event(transaction.row.event)
         return JournalPayment(
             entry.day,
@@ -276,7 +276,7 @@ class FinanceOperations:
             None if event is None else OtherEvent.of(event, language),
         )
 
-    async def _payer_name(self, key: ApiKey, transaction: _Line) -> str | None:
+    async def _payer_name(self, key: ApiKey, transaction: _CashTransaction) -> str | None:
         registration, payer = (
             await self._queries.registration(transaction.row.registration),
             transaction.entry.payer,
@@ -322,7 +322,7 @@ def _provider_row_out(row: ProviderRow) -> ProviderRowOut:
     )
 
 
-def _selection(key: ApiKey, query: dict[str, str]) -> MonthFilter:
+def _parse_month_filter(key: ApiKey, query: dict[str, str]) -> MonthFilter:
     selection = MonthFilter(key.organizer, key.events)
     if "month" not in query:
         return selection
@@ -331,7 +331,7 @@ def _selection(key: ApiKey, query: dict[str, str]) -> MonthFilter:
     return replace(selection, month=query["month"])
 
 
-def _position(query: dict[str, str], organizer: str) -> CashPosition | None:
+def _parse_position(query: dict[str, str], organizer: str) -> CashPosition | None:
     text = parse_cursor(query, "journal_payments", organizer, str)
     if text is None:
         return None

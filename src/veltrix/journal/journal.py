@@ -81,7 +81,7 @@ class _FactBuffer:
         return facts, self.last if len(facts) == len(self.facts) else facts[-1]
 
 
-class _Role:
+class _WriterState:
     """Tracks whether this process is a partition's writer, which it assumes until another process writes."""
 
     def __init__(self) -> None:
@@ -121,23 +121,23 @@ class Journal:
         self._clock = clock
         self._on_stored = on_stored
         self._buffers = [_FactBuffer() for _ in range(partitions)]
-        self._buffered_facts_max = limits.JOURNAL_HEARD_FACTS_MAX // partitions
-        self._due = dict.fromkeys(range(partitions), clock.monotonic_s())
+        self._buffered_facts_max = limits.JOURNAL_BUFFERED_FACTS_MAX // partitions
+        self._due_since_s = dict.fromkeys(range(partitions), clock.monotonic_s())
         """The partitions that the background task has to look at, and since when."""
-        self._following_since_s: float | None = None
+        self._current_due_since_s: float | None = None
         """Since when the partition that the background task is processing has been due."""
         self._verified: set[int] = set()
         """The partitions whose cursor is known to point into this ledger."""
         self._wake = asyncio.Event()
-        self._writing = asyncio.Lock()
-        self._roles = [_Role() for _ in range(partitions)]
+        self._write_lock = asyncio.Lock()
+        self._writer_states = [_WriterState() for _ in range(partitions)]
 
     @property
     def lag_s(self) -> float:
         """For how long facts have waited for the background task."""
         now_s = self._clock.monotonic_s()
-        current_due_since_s = now_s if self._following_since_s is None else self._following_since_s
-        return now_s - min([current_due_since_s, *self._due.values()])
+        current_due_since_s = now_s if self._current_due_since_s is None else self._current_due_since_s
+        return now_s - min([current_due_since_s, *self._due_since_s.values()])
 
     async def catch_up(self) -> dict[int, int]:
         """Wait until the journal includes all current facts, and return each partition's last sequence
@@ -154,7 +154,7 @@ class Journal:
             behind = [
                 partition
                 for partition in behind
-                if not await self._advance(partition, last_seqs[partition], _let_others_run)
+                if not await self._advance(partition, last_seqs[partition], _yield_to_event_loop)
             ]
             if behind:
                 await asyncio.sleep(limits.JOURNAL_POLL_S)
@@ -225,12 +225,12 @@ class Journal:
 
     async def run(self, create_throttle: Callable[[], Throttle]) -> None:
         """Convert and store new facts until cancelled."""
-        failure_log = _log.trouble("journal_not_stored", limits.JOURNAL_DELAY_S, limits.JOURNAL_RETRY_MAX_S)
+        failure_log = _log.backoff("journal_not_stored", limits.JOURNAL_DELAY_S, limits.JOURNAL_RETRY_MAX_S)
         while True:
             await asyncio.sleep(limits.JOURNAL_DELAY_S)
             self._wake.clear()
             try:
-                await self._follow(create_throttle())
+                await self._process_due_partitions(create_throttle())
             except Exception as error:
                 await asyncio.sleep(failure_log.record_failure(error, kind=type(error).__name__))
                 continue
@@ -238,17 +238,17 @@ class Journal:
             await self._wake.wait()
 
     def _schedule(self, partition: int) -> None:
-        if partition not in self._due:
-            self._due[partition] = self._clock.monotonic_s()
+        if partition not in self._due_since_s:
+            self._due_since_s[partition] = self._clock.monotonic_s()
         self._wake.set()
 
-    async def _follow(self, throttle: Throttle) -> None:
-        for partition in sorted(self._due):
-            waited_s = self._clock.monotonic_s() - self._due[partition]
-            if not self._roles[partition].is_writer and waited_s < limits.JOURNAL_STANDBY_S:
+    async def _process_due_partitions(self, throttle: Throttle) -> None:
+        for partition in sorted(self._due_since_s):
+            waited_s = self._clock.monotonic_s() - self._due_since_s[partition]
+            if not self._writer_states[partition].is_writer and waited_s < limits.JOURNAL_STANDBY_S:
                 self._wake.set()
                 continue
-            self._following_since_s = since_s = self._due.pop(partition)
+            self._current_due_since_s = since_s = self._due_since_s.pop(partition)
             try:
                 await throttle()
                 last = self._buffers[partition].last
@@ -256,10 +256,10 @@ class Journal:
                 if not await self._advance(partition, last_seq, throttle):
                     self._schedule(partition)
             except BaseException:
-                self._due[partition] = since_s
+                self._due_since_s[partition] = since_s
                 raise
             finally:
-                self._following_since_s = None
+                self._current_due_since_s = None
 
     async def _last_seq(self, partition: int) -> int:
         head = await self._queries.head(partition)
@@ -278,9 +278,9 @@ class Journal:
 
     async def _advance(self, partition: int, last_seq: int, throttle: Throttle) -> bool:
         """Store the facts up to `last_seq`. False if some are left to another process."""
-        writer_state = self._roles[partition]
+        writer_state = self._writer_states[partition]
         while True:
-            async with self._writing:
+            async with self._write_lock:
                 cursor = await self._verified_cursor(partition)
                 writer_state.observe(cursor.seq)
                 self._buffers[partition].drop_until(cursor.seq)
@@ -308,7 +308,7 @@ class Journal:
             if partition in self._verified or await is_in_ledger(self._queries, partition, cursor):
                 self._verified.add(partition)
                 return cursor
-            await self._queries.barrier()  # a former primary may lack the newest facts
+            await self._queries.sync_reads()  # a former primary may lack the newest facts
             is_cursor_invalid = not await is_in_ledger(self._queries, partition, cursor)
             if is_cursor_invalid and await self._store.reset(partition, cursor):
                 _log.warning("journal_rebuilt", partition=partition, after_seq=cursor.seq)
@@ -356,7 +356,7 @@ async def scan_rows(
         if len(page) < limits.JOURNAL_PAGE_ROWS:
             return
         after = page[-1].position
-        await _let_others_run()
+        await _yield_to_event_loop()
 
 
 async def is_in_ledger(queries: Queries, partition: int, cursor: Cursor) -> bool:
@@ -370,5 +370,5 @@ def cursor_at(fact: NumberedFact) -> Cursor:
     return Cursor(fact.seq, f"{fact.offset}/{fact.log_time_ms}/{fact.command}")
 
 
-async def _let_others_run() -> None:
+async def _yield_to_event_loop() -> None:
     await asyncio.sleep(0)

@@ -45,7 +45,7 @@ class JournalOperations:
         ORGANIZER,
         "Every charge, and every movement of money. Rows never change; a correction is a new row.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(
             QueryParam("event", "Only rows of this event.", {"type": "string"}),
             QueryParam("from", "Only rows from this day on, such as `2031-03-01`.", _DAY),
@@ -57,11 +57,13 @@ class JournalOperations:
         problems=("unknown_event", "bad_cursor", "overloaded"),
     )
     async def list_rows(self, key: ApiKey, query: Query) -> JournalPage:
-        selection = RowFilter(key.organizer, "", key.events, _day(query, "from"), _day(query, "to"))
+        selection = RowFilter(
+            key.organizer, "", key.events, _parse_day(query, "from"), _parse_day(query, "to")
+        )
         await catch_up(self._journal)
         if "event" in query:
             event = (await self._event_cache.latest(query["event"])).event
-            if event.organizer != key.organizer or not key.sees(event.id):
+            if event.organizer != key.organizer or not key.can_access_event(event.id):
                 raise Problem("unknown_event")
             selection = replace(selection, events=frozenset({event.id}))
         return await self._page(selection, query)
@@ -74,7 +76,7 @@ class JournalOperations:
         ORGANIZER,
         "One buyer's charges and payments, across all dates and transfers.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         returns="The order",
         problems=("unknown_order", "overloaded"),
     )
@@ -90,7 +92,7 @@ class JournalOperations:
         ORGANIZER,
         "The rows of the journal that belong to this order.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(CURSOR, LIMIT),
         returns="A page, the oldest first",
         problems=("unknown_order", "bad_cursor", "overloaded"),
@@ -110,7 +112,7 @@ class JournalOperations:
         ids = await self._journal.registrations_of(key.organizer, order)
         for registration_id in ids or await self._journal.registrations_without_rows(order):
             registration = await self._queries.registration(registration_id)
-            if registration is not None and key.sees(registration.event):
+            if registration is not None and key.can_access_event(registration.event):
                 event = (await self._event_cache.latest(registration.event)).event
                 if event.organizer == key.organizer:
                     visible.append((event, registration))
@@ -120,7 +122,7 @@ class JournalOperations:
 
     async def _page(self, selection: RowFilter, query: dict[str, str]) -> JournalPage:
         owner, limit = selection.order or selection.organizer, page_size(query)
-        rows = await self._journal.select(selection, _position(query, owner), limit + 1)
+        rows = await self._journal.select(selection, _parse_position(query, owner), limit + 1)
         next_cursor = None
         if len(rows) > limit:
             next_cursor = encode_cursor("journal", owner, ".".join(map(str, rows[limit - 1].position)))
@@ -136,14 +138,14 @@ async def catch_up(journal: Journal) -> None:
         raise Problem("overloaded").retry_after(10) from None
 
 
-def _day(query: dict[str, str], name: str) -> str:
+def _parse_day(query: dict[str, str], name: str) -> str:
     try:
         return date.fromisoformat(query[name]).isoformat() if name in query else ""
     except ValueError:
         raise invalid_query(name, "wrong_type", expected="YYYY-MM-DD") from None
 
 
-def _position(query: dict[str, str], owner: str) -> RowPosition | None:
+def _parse_position(query: dict[str, str], owner: str) -> RowPosition | None:
     text = parse_cursor(query, "journal", owner, str)
     if text is None:
         return None

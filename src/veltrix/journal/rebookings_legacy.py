@@ -35,20 +35,20 @@ class LegacyRebookings:
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
         self._records = rebooking_records(documents, signer, entropy)
 
-    async def job_of(self, numbered: NumberedFact, series: str, *, arrives: bool) -> str:
+    async def job_of(self, numbered: NumberedFact, series: str, *, is_incoming: bool) -> str:
         """Return the id of the rebooking job that caused the fact, or "" if there is none.
 
         `is_incoming` is true for a credit at the new occurrence, and false for a debit at the old one.
         """
         fact, registration = numbered.fact, numbered.fact.registration
-        if registration is None or (arrives and registration.source is not Source.ORGANIZER):
+        if registration is None or (is_incoming and registration.source is not Source.ORGANIZER):
             return ""
         if fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED and fact.reason != DATE_CHANGED:
             return ""
-        if arrives and registration.booking is not UNSET:  # the booking id derives from the job id
+        if is_incoming and registration.booking is not UNSET:  # the booking id derives from the job id
             return _find_sending_job(numbered, [_job_id(registration.booking)])
         try:
-            if arrives:
+            if is_incoming:
                 record = await self._record_leading_to(fact.organizer, registration)
             else:
                 record = await self._records.get(fact.organizer, registration.id)

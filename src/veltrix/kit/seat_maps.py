@@ -19,8 +19,8 @@ from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall, Row, SeatKind
 from veltrix.formatting.seat_labels import reserved_seats_label, row_label
 from veltrix.kit.markup import attributes
 
-_TOP: Final = 50
-_COLOURS: Final = 6
+_FIRST_ROW_Y: Final = 50
+_AREA_COLOUR_COUNT: Final = 6
 
 
 def area_class(hall: Hall, pool: str) -> str:
@@ -29,7 +29,7 @@ def area_class(hall: Hall, pool: str) -> str:
     The wheelchair pool is numbered last, so that adding it does not change the colours of the other areas.
     """
     pools = sorted(hall.capacities, key=lambda other: other == WHEELCHAIR_POOL)
-    return f"price-area-{pools.index(pool) % _COLOURS}"
+    return f"price-area-{pools.index(pool) % _AREA_COLOUR_COUNT}"
 
 
 class Drawing:
@@ -44,8 +44,8 @@ class Drawing:
     def __init__(self, hall: Hall, rows: Sequence[Row]) -> None:
         self.hall = hall
         self.width = (max(12, *(len(row.cells) for row in rows)) + 3) * self.pitch
-        self.height = _TOP + len(rows) * self.pitch
-        self.rows = [(row, _TOP + index * self.pitch) for index, row in enumerate(rows)]
+        self.height = _FIRST_ROW_Y + len(rows) * self.pitch
+        self.rows = [(row, _FIRST_ROW_Y + index * self.pitch) for index, row in enumerate(rows)]
         pools = {seat.pool for row in rows for seat in row.cells if seat}
         self.areas = {pool: area_class(hall, pool) for pool in pools}
 
@@ -66,7 +66,7 @@ class Drawing:
 
     def option(self, key: str, language: str, *, selected: bool = False) -> str:
         """Return the HTML `<option>` for the seat with this key."""
-        seat = self.hall.spots[key]
+        seat = self.hall.seats[key]
         companion = self.hall.companion_of(seat)
         details = attributes(
             value=key,
@@ -98,7 +98,7 @@ class SeatMap:
         self, hall: Hall, taken: Set[str], tickets: Sequence[MapTicket], part: str, language: str
     ) -> None:
         self._hall, self._taken, self._language, self.tickets = hall, taken, language, tickets
-        ticket_pools = dict.fromkeys(hall.spots[ticket.spot].pool for ticket in tickets)
+        ticket_pools = dict.fromkeys(hall.seats[ticket.spot].pool for ticket in tickets)
         self.parts = {
             name: drawing for name, drawing in _parts(hall).items() if drawing.areas.keys() & ticket_pools
         }
@@ -126,7 +126,7 @@ class SeatMap:
         part.
         """
         current_seat, taken = ticket.spot, self._taken
-        options = _options(self.drawing, self._hall.spots[current_seat].pool, self._language)
+        options = _options(self.drawing, self._hall.seats[current_seat].pool, self._language)
         options = options | {current_seat: self.drawing.option(current_seat, self._language, selected=True)}
         offered = [html for key, html in options.items() if key not in taken or key == current_seat]
         return Markup("".join(offered))  # noqa: S704 - each option is escaped

@@ -30,7 +30,7 @@ from rich.text import Text
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
 from veltrix.lab.browsers.command import execute
 from veltrix.lab.browsers.options import BrowserOptions
-from veltrix.lab.browsers.pages import ORDERS, Result
+from veltrix.lab.browsers.pages import RESULTS_WITH_ORDER, Result
 from veltrix.lab.browsers.report import BrowserReport, as_json, print_tables
 from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.invariants.history import Attempt
@@ -112,7 +112,7 @@ def run_demo(
             )
             raise_file_limit()  # the server inherits the limit, even if it cannot raise it itself
             platform = LocalPlatform.start(run_directory)
-            _print_step(progress_console, "Serving", f"{platform.url}, after {platform.started_s:.1f} s")
+            _print_step(progress_console, "Serving", f"{platform.url}, after {platform.startup_s:.1f} s")
             result = _run_sale(platform, people, progress_console)
             _print_summary(result, platform, run_directory, console, as_json=as_json, keep=keep)
             if keep:
@@ -145,7 +145,7 @@ def _run_sale(platform: LocalPlatform, people: int, console: Console) -> DemoRes
         waitlist=WAITLIST * people // PEOPLE,
         pools=1,
         timeout_s=_TIMEOUT_S,
-        telling_s=_NOTICES_TIMEOUT_S,
+        mail_timeout_s=_NOTICES_TIMEOUT_S,
         title="Midsummer Night at the Harbour",
     )
     _print_step(
@@ -203,7 +203,7 @@ async def _wait_for_notices(
     platform: LocalPlatform, key: str, report: LoadReport, progress: ProgressListener
 ) -> dict[str, int]:
     http = HttpClient(Target.of(platform.url), key)
-    minimum = sum(expected.least for expected in expected_mails(report.history).values())
+    minimum = sum(expected.minimum for expected in expected_mails(report.history).values())
     try:
         return await wait_for_notices(http, minimum, progress, _NOTICES_TIMEOUT_S)
     finally:
@@ -331,8 +331,16 @@ def print_sample_visit(report: BrowserReport, spool: Path, console: Console) -> 
     """Print one visit from the first request to the mail, preferring one with tickets and an ASCII name."""
     attempts = {attempt.person: attempt for attempt in report.orders.history.attempts}
     visit = max(
-        (visit for visit in report.visits if visit.log and visit.decision and visit.result in ORDERS),
-        key=lambda visit: (visit.result is Result.TICKET, attempts[visit.number].name.isascii(), visit.seats),
+        (
+            visit
+            for visit in report.visits
+            if visit.log and visit.decision and visit.result in RESULTS_WITH_ORDER
+        ),
+        key=lambda visit: (
+            visit.result is Result.TICKET,
+            attempts[visit.number].name.isascii(),
+            visit.ticket_count,
+        ),
         default=None,
     )
     if visit is None:

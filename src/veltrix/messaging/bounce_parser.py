@@ -22,10 +22,10 @@ from veltrix.domain import limits
 from veltrix.domain.mail.bounces import FAILURE_HEADER, Cause, cause_of, may_be_report, status_of
 from veltrix.ports.notification.channel import NOTICE_HEADER
 
-_HEADERS: Final = BytesHeaderParser(policy=compat32)
+_HEADER_PARSER: Final = BytesHeaderParser(policy=compat32)
 _LINE_ENDS: Final = re.compile(rb"\r\n?")
 _BOUNDARY_MAX_CHARS: Final = 70  # RFC 2046, 5.1.1
-_SAME_FIELDS_MAX: Final = 4
+_REPEATED_HEADERS_MAX: Final = 4
 _STATUS_TYPES: Final = frozenset({"message/delivery-status", "message/global-delivery-status"})
 _FEEDBACK: Final = "message/feedback-report"
 _TOKEN: Final = re.compile(r"[+=-](b1[a-z2-7]{42})@", re.IGNORECASE)
@@ -81,7 +81,7 @@ class Said(StrEnum):
 class BounceReport:
     """A parsed delivery report or complaint."""
 
-    said: Said
+    kind: Said
     """The kind of report."""
     status: str = ""
     """The enhanced status code, such as 5.1.1, or empty."""
@@ -101,10 +101,10 @@ class _Part:
 
     headers: Message
     content: bytes
-    kind: str = field(init=False)
+    content_type: str = field(init=False)
 
     def __post_init__(self) -> None:
-        self.kind = _content_type(self.headers)
+        self.content_type = _content_type(self.headers)
 
 
 def parse_bounce_report(raw: bytes) -> BounceReport:
@@ -118,7 +118,7 @@ def parse_bounce_report(raw: bytes) -> BounceReport:
         raise UnusableReport(ReportFault.EMPTY)
     text = text.lstrip(b"\n")
     message, head = _parse_part(text), text.partition(b"\n\n")[0]
-    is_standard = message.kind == "multipart/report"
+    is_standard = message.content_type == "multipart/report"
     if not is_standard and not may_be_report(head):
         raise UnusableReport(ReportFault.NO_REPORT)
     parts = list(_leaves(message, limits.REPORT_DEPTH_MAX))
@@ -140,13 +140,13 @@ def _standard_report(parts: list[_Part]) -> BounceReport | None:
     An address that forwards to several recipients counts as failed or nonexistent only if all of them do.
     """
     for part in parts:
-        blocks = _field_groups(part) if part.kind in (_FEEDBACK, *_STATUS_TYPES) else []
-        if part.kind == _FEEDBACK:
+        blocks = _field_groups(part) if part.content_type in (_FEEDBACK, *_STATUS_TYPES) else []
+        if part.content_type == _FEEDBACK:
             kind = _header(blocks[0], "feedback-type").lower() if blocks else ""
             return BounceReport(Said.DELIVERED if kind in _NON_COMPLAINT_TYPES else Said.COMPLAINT)
         if reports := [_recipient_report(block) for block in blocks if _header(block, "action")]:
             mildest = min(
-                reports, key=lambda report: (report.said is Said.HARD, report.said is not Said.SOFT)
+                reports, key=lambda report: (report.kind is Said.HARD, report.kind is not Said.SOFT)
             )
             return replace(mildest, has_failed=all(report.has_failed for report in reports))
     return None
@@ -166,13 +166,15 @@ def _plain_report(head: bytes, subject: str, parts: list[_Part]) -> BounceReport
 
     Return None for an automatic reply.
     """
-    body = next((_decode(part) for part in parts if part.kind.startswith(("text/", "multipart/"))), b"")
+    body = next(
+        (_decode(part) for part in parts if part.content_type.startswith(("text/", "multipart/"))), b""
+    )
     text = " ".join(_QUOTED_MAIL.split(body[: limits.REPORT_TEXT_MAX_CHARS].decode("latin-1"))[0].split())
-    is_read_receipt = any("disposition-notification" in part.kind for part in parts)
+    is_read_receipt = any("disposition-notification" in part.content_type for part in parts)
     # Bounces and automatic replies both lack an envelope sender. Only bounces quote an SMTP refusal or attach
     # the original mail.
     has_bounce_evidence = _REFUSAL.search(text) or (
-        b"auto-replied" not in head and any(part.kind == "message/rfc822" for part in parts)
+        b"auto-replied" not in head and any(part.content_type == "message/rfc822" for part in parts)
     )
     if (
         is_read_receipt
@@ -187,7 +189,7 @@ def _plain_report(head: bytes, subject: str, parts: list[_Part]) -> BounceReport
     report = _failure(text)
     # Count free text as a hard bounce only if it has a status code or quotes the reply to SMTP's RCPT
     # command.
-    return report if report.status or "RCPT" in text else replace(report, said=Said.SOFT)
+    return report if report.status or "RCPT" in text else replace(report, kind=Said.SOFT)
 
 
 def _failure(refusal: str) -> BounceReport:
@@ -207,7 +209,7 @@ def _field_groups(part: _Part) -> list[Message]:
 def _leaves(part: _Part, depth: int) -> Iterator[_Part]:
     """Yield a limited number of leaf MIME parts. A multipart whose boundary never occurs counts as a leaf."""
     pieces = []
-    if depth and part.kind.startswith("multipart/") and (boundary := _boundary(part.headers)):
+    if depth and part.content_type.startswith("multipart/") and (boundary := _boundary(part.headers)):
         delimiter = re.escape(b"\n--" + boundary) + rb"(?:--)?[ \t]*(?:\n|$)"
         pieces = re.split(delimiter, b"\n" + part.content, maxsplit=limits.REPORT_PARTS_MAX)[1:]
     if not pieces:
@@ -227,7 +229,7 @@ def _parse_part(text: bytes) -> _Part:
 def _parse_headers(block: bytes) -> Message:
     if len(block) > limits.REPORT_HEADERS_MAX_BYTES:
         raise UnusableReport(ReportFault.TOO_LARGE)
-    return _HEADERS.parsebytes(block)
+    return _HEADER_PARSER.parsebytes(block)
 
 
 def _decode(part: _Part) -> bytes:
@@ -242,7 +244,7 @@ def _decode(part: _Part) -> bytes:
 
 def _header(block: Message, name: str) -> str:
     """A header as one line of limited length; empty if it is missing. Repeated headers are joined."""
-    values = block.get_all(name, [])[:_SAME_FIELDS_MAX]
+    values = block.get_all(name, [])[:_REPEATED_HEADERS_MAX]
     return " ".join(" ".join(str(value)[: limits.REPORT_FIELD_MAX_CHARS] for value in values).split())
 
 

@@ -119,9 +119,9 @@ class BounceHandler:
         report = parse_bounce_report(await request.body(limits.REPORT_MAX_BYTES))
         delivery = await self._find_delivery(report, organizer)
         notice = delivery.notice
-        address = await self._address_hash(notice) if report.said in _SUPPRESSION_REASONS else None
+        address = await self._address_hash(notice) if report.kind in _SUPPRESSION_REASONS else None
         suppressed = address is not None and bool(await self.store.suppressed([(notice.organizer, address)]))
-        return Taken(notice.id, report.said, report.status, suppressed)
+        return Taken(notice.id, report.kind, report.status, suppressed)
 
     async def process(self, raw: bytes, organizer: str | None = None) -> Taken:
         """Process a raw report about a notice of this organizer, or of any organizer if None.
@@ -134,18 +134,18 @@ class BounceHandler:
         if report.has_failed:
             await self.store.add_action(self._action_after_failure(report, delivery))
         suppressed = False
-        reason = _SUPPRESSION_REASONS.get(report.said)
+        reason = _SUPPRESSION_REASONS.get(report.kind)
         if reason is not None:
             suppressed = await self._suppress(notice, reason, report.status)
         _log.info(
             "mail_came_back",
             notice=notice.id,
             event=notice.event,
-            said=report.said.value,
+            said=report.kind.value,
             status=report.status,
             suppressed=suppressed,
         )
-        return Taken(notice.id, report.said, report.status, suppressed)
+        return Taken(notice.id, report.kind, report.status, suppressed)
 
     def _action_after_failure(self, report: BounceReport, delivery: Delivery) -> AdminAction:
         """Return the task that tells the notification service to drop the mail, or to retry after a sending

@@ -39,7 +39,7 @@ from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import Query
 
-_HISTORY, _RECORDS, _FIRST_PARTITION = range(3)
+_CHECKSUM_INDEX, _RECORD_LOG_INDEX, _FIRST_PARTITION_INDEX = range(3)
 """Indexes into a cursor's list of numbers: a checksum of the organizer and the last restore, the position
 in the `RecordChangeLog`, and then one position per partition.
 """
@@ -95,7 +95,7 @@ class ChangeListOperations:
         "The changes of events, registrations, payments, refunds, invoices, disputes and series, as the "
         "CloudEvents of their webhooks. Store `resume_cursor` to continue later without missing a change.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(
             QueryParam(
                 "cursor",
@@ -119,7 +119,9 @@ class ChangeListOperations:
         if query.get("expand", "registrations") != "registrations":
             raise invalid_query("expand", "wrong_value", expected="registrations")
         limit, partitions = page_size(query), range(self._log.identity.partitions)
-        last_seqs = [await self._published_seq(partition, strong=request.strong) for partition in partitions]
+        last_seqs = [
+            await self._published_seq(partition, strong=request.needs_strong_read) for partition in partitions
+        ]
         cursor = await self._start_position(organizer, query, last_seqs)
         sources = [
             self._record_entries(organizer, cursor),
@@ -138,7 +140,9 @@ class ChangeListOperations:
             if entry := await anext(source, None):
                 source_by_next_entry[entry] = source
         items = [
-            change for change in changes if request.organizer_key.sees(change.data.event or change.subject)
+            change
+            for change in changes
+            if request.organizer_key.can_access_event(change.data.event or change.subject)
         ]
         resume_cursor = encode_feed_cursor(cursor)
         registrations = await self._registrations(items) if "expand" in query else UNSET
@@ -170,7 +174,7 @@ class ChangeListOperations:
         history_checksum = zlib.crc32(f"{organizer} {restore and restore.restored_ms}".encode())
         if query.get("cursor"):
             cursor = decode_feed_cursor(query["cursor"])
-            if cursor.last_seq(_HISTORY) != history_checksum:
+            if cursor.last_seq(_CHECKSUM_INDEX) != history_checksum:
                 raise Problem("bad_cursor")
             return cursor
         positions = [history_checksum]
@@ -197,11 +201,14 @@ class ChangeListOperations:
         return low * _POSITIONS_PER_FACT
 
     async def _record_entries(self, organizer: str, cursor: FeedPosition) -> AsyncIterator[_Entry]:
-        number = cursor.last_seq(_RECORDS)
+        number = cursor.last_seq(_RECORD_LOG_INDEX)
         while record := await self._change_log.get(organizer, number := number + 1):
             at_ms = record.document.created_ms
             yield _Entry(
-                at_ms, _RECORDS, number, encode_record_change(record.value, at_ms, self._links.base_url)
+                at_ms,
+                _RECORD_LOG_INDEX,
+                number,
+                encode_record_change(record.value, at_ms, self._links.base_url),
             )
 
     async def _fact_entries(
@@ -211,7 +218,7 @@ class ChangeListOperations:
 
         The read size doubles, so that a partition's cost is proportional to its share of the page.
         """
-        source, base_url = _FIRST_PARTITION + partition, self._links.base_url
+        source, base_url = _FIRST_PARTITION_INDEX + partition, self._links.base_url
         seq, size = cursor.last_seq(source) // _POSITIONS_PER_FACT, 2
         while seq < last_seq and (facts := await self._queries.facts_of(organizer, partition, seq, size)):
             for numbered_fact in facts:

@@ -34,7 +34,7 @@ class DeliverabilityChecker:
         self._notification = notification
         self._pending: dict[tuple[str, str], None] = {}
         self._lookup: asyncio.Task[set[tuple[str, str]]] | None = None
-        self._reading = asyncio.Lock()
+        self._read_lock = asyncio.Lock()
 
     async def is_deliverable(self, organizer: str, email: str) -> bool:
         """Return whether mail is expected to reach this address. Return False if the lookup fails."""
@@ -56,7 +56,7 @@ class DeliverabilityChecker:
         """Return the suppressed or bounced (organizer, address hash) pairs of the pending batch, which
         keeps growing while the previous batch is read.
         """
-        async with self._reading:
+        async with self._read_lock:
             batch, self._pending, self._lookup = list(self._pending), {}, None
             suppressed = await self._notification.notification_settings.suppressed(batch)
             bounced = await self._notification.deliveries.bounced(batch)

@@ -16,7 +16,7 @@ from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.mail_branding import branding_values
 from veltrix.ports.notification.previews import CalendarEntry, Letter, ReplacedNotice
 
-_OPTIONAL: Final = ("url", "card", "amount", "amount_label")
+_OPTIONAL_LAYOUT_ATTRIBUTES: Final = ("url", "card", "amount", "amount_label")
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,7 @@ def render_mail(
     Branding images are linked under `base_url`.
     """
     values = branding_values(branding, base_url, with_cover=mail.kind.spec.layout.cover) | vars(mail)
-    values |= {attribute: getattr(mail, attribute, "") for attribute in _OPTIONAL}
+    values |= {attribute: getattr(mail, attribute, "") for attribute in _OPTIONAL_LAYOUT_ATTRIBUTES}
     values["name"] = name
     values["all_tickets"] = f"{base_url}/tickets" if mail.event else ""
     rendered = render_template(f"mails/{mail.kind.template}.j2", layout, mail.language, values)

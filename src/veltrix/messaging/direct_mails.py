@@ -65,7 +65,7 @@ class DirectMailer:
         email: str,
         name: str,
         mail: DirectMail,
-        once: str = "",
+        dedup_key: str = "",
         order: str = "",
         *,
         by: str = "",
@@ -81,7 +81,7 @@ class DirectMailer:
         if mailable_email(email) is None:
             return None
         action = replace(
-            await self.prepare(organizer, email, name, mail, once),
+            await self.prepare(organizer, email, name, mail, dedup_key),
             wanted=NoticeFilter(registration=thread_of(order)) if order else None,
             by=email_hashes(self._signer, organizer, by)[0] if by else "",
         )

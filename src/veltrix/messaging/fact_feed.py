@@ -26,7 +26,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import Query
 
-_VERSION: Final = 1
+_CURSOR_VERSION: Final = 1
 _NUMBER_MAX: Final = 2**63 - 1
 
 
@@ -44,7 +44,7 @@ class FactPage(msgspec.Struct):
 class FeedPosition:
     """A client's position in the feed, decoded from its cursor."""
 
-    turn: int = 0
+    first_partition: int = 0
     """The partition to read first. It rotates, so that a busy partition does not starve the others."""
     seqs: list[int] = field(default_factory=list)
     """The last sequence number read from each partition."""
@@ -80,7 +80,7 @@ class FactFeedOperations:
         NOTICES,
         "The same CloudEvents as in webhooks, without gaps, and in order within each partition.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(_AFTER, replace(CURSOR, schema=_AFTER.schema), LIMIT),
         returns="A page",
         problems=("bad_cursor",),
@@ -94,12 +94,12 @@ class FactFeedOperations:
         if len(position.seqs) > partitions:
             raise Problem("bad_cursor")
         items: list[CloudEvent] = []
-        has_next_page, scanned, first_partition = False, 0, position.turn
-        position.turn = (first_partition + 1) % partitions
+        has_next_page, scanned, first_partition = False, 0, position.first_partition
+        position.first_partition = (first_partition + 1) % partitions
         for step in range(partitions):
             partition = (first_partition + step) % partitions
             if len(items) >= limit or scanned >= limits.FACTS_SCANNED_MAX:
-                position.turn, has_next_page = partition, True
+                position.first_partition, has_next_page = partition, True
                 break
             read_count, partition_has_more = await self._read_partition(
                 request, partition, position, items, limit, scanned
@@ -144,7 +144,7 @@ class FactFeedOperations:
                 read_count += 1
                 position.advance(partition, numbered_fact.seq)
                 fact = numbered_fact.fact
-                visible = fact.organizer == key.organizer and key.sees(fact.event)
+                visible = fact.organizer == key.organizer and key.can_access_event(fact.event)
                 if visible and is_public(fact):
                     items.append(public_fact(numbered_fact, self._settings.current.base_url))
         return read_count, False
@@ -152,7 +152,7 @@ class FactFeedOperations:
 
 def encode_feed_cursor(position: FeedPosition) -> str:
     """Encode a position as a cursor. It is valid as long as the log exists."""
-    numbers = [_VERSION, position.turn, *position.seqs]
+    numbers = [_CURSOR_VERSION, position.first_partition, *position.seqs]
     return base64.urlsafe_b64encode(b"".join(map(_encode_leb128, numbers))).decode().rstrip("=")
 
 
@@ -167,7 +167,11 @@ def decode_feed_cursor(text: str | None) -> FeedPosition:
         version, first_partition, *seqs = _decode_leb128(raw)
     except (ValueError, binascii.Error):
         raise Problem("bad_cursor") from None
-    if version != _VERSION or first_partition >= limits.PARTITIONS_MAX or len(seqs) > limits.PARTITIONS_MAX:
+    if (
+        version != _CURSOR_VERSION
+        or first_partition >= limits.PARTITIONS_MAX
+        or len(seqs) > limits.PARTITIONS_MAX
+    ):
         raise Problem("bad_cursor")
     return FeedPosition(first_partition, seqs)
 

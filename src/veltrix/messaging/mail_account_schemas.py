@@ -32,7 +32,7 @@ _HOST: Final = re.compile(r"[a-z0-9-]{1,63}(?:\.[a-z0-9-]{1,63})*")
 _MICROSOFT_ID: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9.-]{0,252}")
 _SMTP_PORTS: Final = {MailSecurity.STARTTLS: 587, MailSecurity.TLS: 465, MailSecurity.NONE: 25}
 _IMAP_PORTS: Final = {MailSecurity.TLS: 993, MailSecurity.STARTTLS: 143, MailSecurity.NONE: 143}
-_PROVIDERS: Final = {
+_PROVIDER_BUDGETS: Final = {
     r"smtp\.(gmail|googlemail)\.com": MailBudget(per_day=500),
     r"smtp\.office365\.com": MailBudget(per_minute=30, per_day=10_000),
     r"smtp\.(ionos\.[a-z.]+|1und1\.de)": MailBudget(per_hour=50),  # the limit of new mailboxes
@@ -167,7 +167,7 @@ def _parse_budget(requested: SendingLimits | None, host: str, stored: MailAccoun
     if requested is None and stored and stored.host == host:
         return stored.budget
     provider_budget = next(
-        (budget for name, budget in _PROVIDERS.items() if re.fullmatch(name, host)), UNLIMITED
+        (budget for name, budget in _PROVIDER_BUDGETS.items() if re.fullmatch(name, host)), UNLIMITED
     )
     return replace(provider_budget, **msgspec.to_builtins(requested or {}))
 

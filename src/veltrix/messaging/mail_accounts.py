@@ -43,7 +43,7 @@ from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import NoBody
 
 _Address = Annotated[str, Meta(max_length=limits.EMAIL_MAX_CHARS)]
-_FIELDS: Final = {
+_FIELD_BY_FAULT: Final = {
     AccountFault.UNKNOWN_HOST: "/host",
     AccountFault.FORBIDDEN: "/host",
     AccountFault.UNREACHABLE: "/host",
@@ -183,7 +183,7 @@ class MailAccountOperations:
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
         if account.imap:
             await self._inboxes.watch(organizer)
-        await self._resume(request)
+        await self._resume_delivery(request)
         return account_out(account)
 
     @Operation(
@@ -199,7 +199,7 @@ class MailAccountOperations:
     async def remove(self, request: HttpRequest, organizer: str) -> None:
         if not await self._accounts.remove(organizer) and not request.is_resumed:
             raise Problem("no_mail_account")
-        await self._resume(request)
+        await self._resume_delivery(request)
 
     @Operation(
         "POST",
@@ -222,7 +222,7 @@ class MailAccountOperations:
             organizer, body.to, AccountTestMail(request.language), account.sender
         )
         await self._check(organizer, account, mail)
-        await self._resume(request)
+        await self._resume_delivery(request)
 
     async def _status(self, organizer: str) -> MailStatusOut:
         state, waiting = await self._states.of(organizer), await self._unsent.count_waiting(organizer)
@@ -245,7 +245,7 @@ class MailAccountOperations:
         self._checking.add(organizer)
         try:
             if fault := await self._servers.check(account, mail):
-                raise invalid_body(FieldFault(_FIELDS[fault], fault.value))
+                raise invalid_body(FieldFault(_FIELD_BY_FAULT[fault], fault.value))
             inbox = await self._servers.read_reports(account, None) if account.imap and not mail else None
             if isinstance(inbox, AccountFault):
                 code = "mail_imap_server" if inbox in _WORDED_FOR_SMTP else inbox.value
@@ -253,7 +253,7 @@ class MailAccountOperations:
         finally:
             self._checking.remove(organizer)
 
-    async def _resume(self, request: HttpRequest) -> None:
+    async def _resume_delivery(self, request: HttpRequest) -> None:
         """Ask the notification service to close the account's circuit breaker and reroute queued mails."""
         key = request.organizer_key
         target = account_target(key.organizer)
@@ -263,7 +263,7 @@ class MailAccountOperations:
             self._clock.now_ms(),
             target=target,
             by=key.id,
-            request=request.derive("resume", 16).hex(),
+            request=request.derive_bytes("resume", 16).hex(),
         )
         await self._notification.notification_settings.add_action(action)
         self._states.invalidate(key.organizer)

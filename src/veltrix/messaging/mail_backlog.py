@@ -40,7 +40,7 @@ class MailBacklog:
         if not budget or OVER_BUDGET not in await deliveries.pending_details(target, organizer):
             return False
         usage, _ = await deliveries.mail_usage(target)
-        return budget.delays_long(usage, await deliveries.over_budget(target), now_ms)
+        return budget.is_backlogged(usage, await deliveries.over_budget(target), now_ms)
 
     async def wait_ms(self, organizer: str, last_action: int) -> int:
         """Return how long a job should wait before it checks again.
@@ -49,7 +49,7 @@ class MailBacklog:
         waiting for the budget.
         """
         # The progress holds the number of the last admin action that was executed.
-        if (await self._notification.carried_out.progress()).seq < last_action:
+        if (await self._notification.action_progress.progress()).seq < last_action:
             return _OVERDUE_MS
         target, budget = await self.route(organizer)
         if budget and await self._notification.deliveries.over_budget(target):

@@ -22,12 +22,12 @@ from veltrix.web.problems import invalid_query
 from veltrix.web.signatures import Query
 
 _MAILING_JOBS: Final = ("invitations", "message")
-_MAILS: Final = QueryParam(
+_MAILS_PARAM: Final = QueryParam(
     "mails",
     "How many more you would send.",
     {"type": "integer", "minimum": 0, "maximum": limits.MAIL_BUDGET_MAX},
 )
-_BULK: Final = QueryParam(
+_BULK_PARAM: Final = QueryParam(
     "bulk", "`false` for mails about a changed event, which may use more of the limits.", {"type": "boolean"}
 )
 
@@ -56,8 +56,8 @@ class MailForecastOperations:
         ORGANIZER,
         "It includes your waiting mails, and the rest of messages and invitations that are being sent.",
         scope=Scope.READ,
-        by_event=True,
-        query=(_MAILS, _BULK),
+        filters_by_event=True,
+        query=(_MAILS_PARAM, _BULK_PARAM),
         returns="The estimate",
     )
     async def forecast(self, organizer: str, query: Query) -> MailForecast:

@@ -23,7 +23,7 @@ from veltrix.records.mail_accounts import MailAccountStore
 
 _SERVER_RESPONSE: Final = re.compile(r"\w+: [45]\d\d\b|bounce: ")  # a detail such as "RCPT: 450 4.7.1"
 
-ANYBODY: Final = ""
+ANY_ORGANIZER: Final = ""
 """A placeholder for pages that belong to no organizer. Its mail works if any organizer's mail does."""
 
 
@@ -52,9 +52,9 @@ class MailStates:
 
     def invalidate(self, organizer: str) -> None:
         self._cache.invalidate(organizer)
-        self._cache.invalidate(ANYBODY)
+        self._cache.invalidate(ANY_ORGANIZER)
 
-    async def of_deployment(self) -> MailState:
+    async def deployment_state(self) -> MailState:
         """Return the state of the deployment's own mail server. Raises `PortError`.
 
         The notification service reports in the pseudo-target `TRANSPORT` whether it only writes mails to
@@ -80,16 +80,16 @@ class MailStates:
         return await self._accounts.find(organizer) is not None
 
     async def _read(self, organizer: str) -> MailState:
-        if organizer != ANYBODY:
+        if organizer != ANY_ORGANIZER:
             has_account = await self.has_account(organizer)
-            return await (self._of_accounts([organizer]) if has_account else self.of_deployment())
-        state = await self.of_deployment()
+            return await (self._accounts_state([organizer]) if has_account else self.deployment_state())
+        state = await self.deployment_state()
         organizers = (
             [] if state is MailState.WORKING else await self._accounts.organizers(limits.PAGE_DEFAULT_ROWS)
         )
-        return await self._of_accounts(organizers) if organizers else state
+        return await self._accounts_state(organizers) if organizers else state
 
-    async def _of_accounts(self, organizers: list[str]) -> MailState:
+    async def _accounts_state(self, organizers: list[str]) -> MailState:
         """Return `FAILING` if the accounts of all these organizers are paused, and otherwise `WORKING`."""
         targets = await self._notification.deliveries.targets([account_target(name) for name in organizers])
         paused = sum(target.state is not TargetState.CLOSED for target in targets)

@@ -14,7 +14,7 @@ from veltrix.commands.submitter import CommandSubmitter, RandomBytes
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
-from veltrix.domain.languages import spelled
+from veltrix.domain.languages import canonical_tag
 from veltrix.encoding.encryption import NONCE_BYTES, encrypt_secret
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.messaging.suppressions import email_hashes
@@ -286,7 +286,7 @@ class MailTemplateOperations:
             raise invalid_body(*faults)
         draft, _ = await self._draft_to_preview(request, body)
         event = await self._event(request, body)
-        request_identity = self._submitter.request(
+        request_identity = self._submitter.request_identity(
             request, f"POST /v1/templates/{draft.kind}/{draft.locale}/test"
         )
         idempotency_id = request_id(organizer, request_identity)
@@ -409,4 +409,4 @@ async def send_test_mail(
 
 def _kind_and_locale(request: HttpRequest) -> tuple[str, str]:
     """The kind and the normalized locale from the request's path."""
-    return request.params["kind"], spelled(request.params["locale"])
+    return request.params["kind"], canonical_tag(request.params["locale"])

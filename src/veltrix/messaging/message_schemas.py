@@ -12,7 +12,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
-from veltrix.domain.languages import spelled
+from veltrix.domain.languages import canonical_tag
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import ACTIVE, RegistrationStatus
 from veltrix.ports.notification.notices import NoticeStatus
@@ -243,7 +243,7 @@ def recipient_filter(body: MessageIn) -> dict[str, str]:
 def message_drafts(texts: Mapping[str, MessageWords]) -> list[Draft]:
     """A message's texts as drafts of mails."""
     return [
-        Draft(NoticeKind.MESSAGE, spelled(locale), words.subject, words.text)
+        Draft(NoticeKind.MESSAGE, canonical_tag(locale), words.subject, words.text)
         for locale, words in texts.items()
     ]
 

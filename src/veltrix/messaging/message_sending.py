@@ -26,7 +26,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.notices import Addressee, everyone
+from veltrix.domain.notices import Addressee, all_addressees
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus
 from veltrix.messaging.mail_backlog import MailBacklog
@@ -62,8 +62,8 @@ from veltrix.web.problems import Problem
 
 KIND: Final = "message"
 _PAUSE_MS: Final = 1_000
-_READS_BETWEEN_PAUSES: Final = 20
-_POLLS_MAX: Final = 60
+_READS_BETWEEN_YIELDS: Final = 20
+_SAVE_POLLS_MAX: Final = 60
 
 
 class MessageParams(msgspec.Struct):
@@ -134,7 +134,12 @@ class MessageSender:
         params = MessageParams(message_id, message.turn)
         due_ms = self._next_check_ms(message_due_ms(message.body.send, event))
         started = await self._jobs.start(
-            key, self.job_kind, params, event=event.id, once=f"{message_id} {message.turn}", due_ms=due_ms
+            key,
+            self.job_kind,
+            params,
+            event=event.id,
+            dedup_key=f"{message_id} {message.turn}",
+            due_ms=due_ms,
         )
         return msgspec.structs.replace(message, job=started.id)
 
@@ -200,7 +205,7 @@ class MessageSender:
         """Poll for a message that is still being saved. Give up eventually, because the saving process may
         have died."""
         context.progress.polls += 1
-        return self._ports.clock.now_ms() + _PAUSE_MS if context.progress.polls < _POLLS_MAX else None
+        return self._ports.clock.now_ms() + _PAUSE_MS if context.progress.polls < _SAVE_POLLS_MAX else None
 
     async def _begin(self, record: Record[Message], event: Event) -> int | None:
         """Hand the text to the notification service once the message is due, unless it has become
@@ -276,12 +281,14 @@ class MessageSender:
             return await self._next_date(context, record)
         registration_ids, recipients, pin_recipients = list[str](), list[str](), dict[str, list[str]]()
         for index, registration_id in enumerate(ids[start : start + batch_size]):
-            if index % _READS_BETWEEN_PAUSES == 0:
-                await context.give_way()
+            if index % _READS_BETWEEN_YIELDS == 0:
+                await context.throttle()
             registration = await self._ports.queries.registration(registration_id)
             if registration is None:
                 continue
-            addressees = everyone(registration, NoticeKind.MESSAGE)[: None if message.body.guests else 1]
+            addressees = all_addressees(registration, NoticeKind.MESSAGE)[
+                : None if message.body.guests else 1
+            ]
             if len(recipients) + len(addressees) > limits.ACTION_IDS_MAX:
                 break
             pin_recipients[registration_id] = _recipients_of(addressees)
@@ -326,9 +333,9 @@ class MessageSender:
             return 0
         cached_event = await self._event_cache.find(event.id)
         attendees = list[OptedInContact]()
-        for offset in range(0, len(batch), limits.EARLIER_READ_AT_ONCE):
-            await context.give_way()
-            part = batch[offset : offset + limits.EARLIER_READ_AT_ONCE]
+        for offset in range(0, len(batch), limits.PAST_ATTENDEES_BATCH_SIZE):
+            await context.throttle()
+            part = batch[offset : offset + limits.PAST_ATTENDEES_BATCH_SIZE]
             attendees += await self.past_attendees.recipients(cached_event, past_events, event_index, part)
         last = await queries.registration(batch[-1])
         if last is not None:
@@ -402,7 +409,7 @@ class MessageSender:
     def _next_check_ms(self, due_ms: int) -> int:
         """When to check a scheduled message next: periodically before it is due, because its event may be
         moved."""
-        return min(due_ms, self._ports.clock.now_ms() + round(limits.MESSAGE_LOOK_S * 1000))
+        return min(due_ms, self._ports.clock.now_ms() + round(limits.MESSAGE_RECHECK_S * 1000))
 
 
 async def read_message(ports: NotificationPorts, organizer: str, number: int) -> MessageContent | None:

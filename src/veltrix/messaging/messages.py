@@ -59,9 +59,9 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import Created, HttpRequest, JsonResponse, json_response
 from veltrix.web.signatures import Query
 
-MESSAGE: Final = "msg_"
-_CREATE: Final = "POST /v1/events/{event}/messages"
-_POSITION: Final = re.compile(r"(\d{1,18})\.(msg_[0-9a-f]{32})")
+MESSAGE_ID_PREFIX: Final = "msg_"
+_CREATE_ROUTE: Final = "POST /v1/events/{event}/messages"
+_CURSOR_POSITION: Final = re.compile(r"(\d{1,18})\.(msg_[0-9a-f]{32})")
 _EXAMPLE: Final = {
     "to": {"payment": "due"},
     "texts": {"en": {"subject": "Please pay: {{ title }}", "text": "Hello {{ name }},\n\n{{ link }}"}},
@@ -144,9 +144,9 @@ class MessageOperations:
         body_hash = hashlib.blake2b(canonical_json(body), digest_size=16).hexdigest()
         event, request_identity = (
             cached_event.event,
-            self._submitter.request(request, f"{_CREATE} {cached_event.event.id}"),
+            self._submitter.request_identity(request, f"{_CREATE_ROUTE} {cached_event.event.id}"),
         )
-        message_id = MESSAGE + request_id(event.organizer, request_identity).partition("_")[2]
+        message_id = MESSAGE_ID_PREFIX + request_id(event.organizer, request_identity).partition("_")[2]
         if await self._records.get(event.organizer, message_id) is None:
             message = await self._validate_and_schedule(
                 request, cached_event, message_id, Message(body, changed_ms=0, request=body_hash)
@@ -179,7 +179,7 @@ class MessageOperations:
         limit = page_size(query)
         cursor, before = parse_cursor(query, "messages", event.id, str), None
         if cursor is not None:
-            position = _POSITION.fullmatch(cursor)
+            position = _CURSOR_POSITION.fullmatch(cursor)
             if position is None:
                 raise Problem("bad_cursor")
             before = int(position[1]), position[2]
@@ -332,7 +332,9 @@ class MessageOperations:
         if faults or recipient is None:
             raise invalid_body(*faults)
         self._validate(event, body.texts, {})
-        request_identity = self._submitter.request(request, f"POST /v1/events/{event.id}/message-test")
+        request_identity = self._submitter.request_identity(
+            request, f"POST /v1/events/{event.id}/message-test"
+        )
         idempotency_id = request_id(event.organizer, request_identity)
         branding = await self._brandings.find(event.organizer, event.id)
         mail = self._previews.mail(

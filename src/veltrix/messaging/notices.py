@@ -21,7 +21,7 @@ from veltrix.messaging.webhook_endpoints import Ordered
 from veltrix.messaging.webhook_operations import action_response, replay_action, request_id
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notices import AttemptRow, Delivery, NoticeFilter, NoticeStatus
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
@@ -130,7 +130,7 @@ _FILTER_PARAMS: Final = (
     QueryParam("held", "`true`: only notices that wait for an admin action.",
           {"type": "string", "enum": ["true", "false"]}),
     QueryParam("outcome", "Only notices with an attempt of this outcome. `unknown` finds those that may "
-                     "have arrived twice.", {"type": "string", "enum": [sent.value for sent in Sent]}),
+                     "have arrived twice.", {"type": "string", "enum": [sent.value for sent in SendOutcome]}),
 )  # fmt: skip
 
 
@@ -152,7 +152,7 @@ class NoticeOperations:
         "List or search notices",
         NOTICES,
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(*_FILTER_PARAMS, CURSOR, LIMIT),
         returns="A page, newest first",
         problems=("bad_cursor",),
@@ -167,7 +167,7 @@ class NoticeOperations:
         next_cursor = (
             encode_cursor("notices", cursor_scope, page[-1].place) if len(deliveries) > limit else None
         )
-        visible = [notice_out(delivery) for delivery in page if key.sees(delivery.notice.event)]
+        visible = [notice_out(delivery) for delivery in page if key.can_access_event(delivery.notice.event)]
         return NoticePage(visible, next_cursor)
 
     @Operation(
@@ -179,7 +179,7 @@ class NoticeOperations:
         'They keep their ids, so receivers recognize duplicates. For dead letters, use `statuses: ["dead"]`.',
         scope=Scope.WRITE,
         replay=replay_action,
-        by_event=True,
+        filters_by_event=True,
         returns="The request was accepted",
         example={"statuses": ["dead"]},
     )
@@ -197,7 +197,7 @@ class NoticeOperations:
         " it in doubt.",
         scope=Scope.WRITE,
         replay=replay_action,
-        by_event=True,
+        filters_by_event=True,
         returns="The request was accepted",
         example={"statuses": ["unknown"], "send": True},
     )
@@ -213,7 +213,7 @@ class NoticeOperations:
         "Read a notice with its attempts",
         NOTICES,
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         returns="The notice",
         problems=("unknown_notice",),
     )
@@ -222,7 +222,7 @@ class NoticeOperations:
         if is_id(NOTICE, notice_id):
             notice_filter = NoticeFilter(organizer=organizer, ids=(notice_id,))
             deliveries = await self._notification_ports.deliveries.search(notice_filter, None, limit=1)
-        if not deliveries or not key.sees(deliveries[0].notice.event):
+        if not deliveries or not key.can_access_event(deliveries[0].notice.event):
             raise Problem("unknown_notice")
         attempts = await self._notification_ports.deliveries.attempts(notice_id)
         return NoticeView(notice_out(deliveries[0]), [attempt_out(attempt) for attempt in attempts])
@@ -231,9 +231,9 @@ class NoticeOperations:
         self, request: HttpRequest, kind: AdminActionKind, body: NoticesChosen
     ) -> Ordered:
         organizer = request.organizer_key.organizer
-        identity = self._submitter.request(request, f"POST /v1/notices/{kind}")
+        identity = self._submitter.request_identity(request, f"POST /v1/notices/{kind}")
         notice_filter = notice_filter_from_body(organizer, body)
-        if not request.organizer_key.sees(notice_filter.event or ""):
+        if not request.organizer_key.can_access_event(notice_filter.event or ""):
             raise Problem("single_events_only")
         action = build_notice_action(
             kind,
@@ -372,11 +372,11 @@ def _filter_from_query(organizer: str, query: dict[str, str]) -> NoticeFilter:
     )
 
 
-def _parse_outcome(text: str | None) -> Sent | None:
+def _parse_outcome(text: str | None) -> SendOutcome | None:
     try:
-        return None if text is None else Sent(text)
+        return None if text is None else SendOutcome(text)
     except ValueError:
-        raise invalid_query("outcome", "wrong_value", expected=", ".join(Sent)) from None
+        raise invalid_query("outcome", "wrong_value", expected=", ".join(SendOutcome)) from None
 
 
 def _parse_statuses(text: str | None) -> Iterable[NoticeStatus]:

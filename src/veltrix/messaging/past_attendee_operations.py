@@ -18,7 +18,7 @@ from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import Query
 
-_PAGE: Final = 100
+_PAGE_SIZE: Final = 100
 
 
 class EarlierEvent(msgspec.Struct):
@@ -77,14 +77,16 @@ class PastAttendeeOperations:
     async def _selectable_events(self, request: HttpRequest, current_event: str) -> list[EarlierEvent]:
         """Return the organizer's other events that have a news opt-in and that the API key may see."""
         key, after, events = request.organizer_key, "", []
-        for _ in range(limits.EARLIER_SEARCHED_MAX // _PAGE):
-            page = await self._queries.events(key.organizer, after, _PAGE)
+        for _ in range(limits.EARLIER_SEARCHED_MAX // _PAGE_SIZE):
+            page = await self._queries.events(key.organizer, after, _PAGE_SIZE)
             events += [
                 view.event
                 for view in page
-                if view.event.id != current_event and key.sees(view.event.id) and asks_for_news(view.event)
+                if view.event.id != current_event
+                and key.can_access_event(view.event.id)
+                and asks_for_news(view.event)
             ]
-            if len(page) < _PAGE:
+            if len(page) < _PAGE_SIZE:
                 break
             after = page[-1].event.id
         events.sort(key=lambda event: event.spec.starts_ms(), reverse=True)

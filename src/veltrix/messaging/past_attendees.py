@@ -34,7 +34,7 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 
 NEWS_QUESTION: Final = "news"
 _VARIABLE: Final = re.compile(r"\{\{\s*(\w+)\s*\}\}")
-_MARKUP: Final = re.compile(r"\{(?=[{%#])")
+_TEMPLATE_SYNTAX_START: Final = re.compile(r"\{(?=[{%#])")
 """Matches the start of template syntax. An invisible word joiner disables it in inserted values."""
 _COUNT_CACHE_SIZE: Final = 100
 
@@ -74,7 +74,7 @@ class PastAttendees:
         cached_events = []
         for index, event_id in enumerate(dict.fromkeys(ids)):
             cached_event = None
-            if key.sees(event_id) and event_id != event.id:
+            if key.can_access_event(event_id) and event_id != event.id:
                 try:
                     cached_event = await self._event_cache.find(event_id)
                 except Problem:
@@ -138,7 +138,7 @@ class PastAttendees:
             self._clock.monotonic_s(),
         )
         cached = self._count_cache.pop(cache_key, None)
-        if cached is None or cached[0] + limits.EARLIER_COUNT_FRESH_S < now_s:
+        if cached is None or cached[0] + limits.PAST_ATTENDEE_COUNT_TTL_S < now_s:
             cached = now_s, await self._count_uncached(event, past_events)
         if len(self._count_cache) >= _COUNT_CACHE_SIZE:
             del self._count_cache[next(iter(self._count_cache))]
@@ -149,12 +149,12 @@ class PastAttendees:
         self, event: CachedEvent, past_events: Sequence[CachedEvent]
     ) -> tuple[int, bool]:
         ids = [await self.opted_in_ids(cached_event) for cached_event in past_events]
-        if sum(map(len, ids)) > limits.EARLIER_COUNTED_MAX:
+        if sum(map(len, ids)) > limits.PAST_ATTENDEES_COUNTED_MAX:
             return sum(map(len, ids)), False
         address_hashes = set[str]()
         for event_index, registration_ids in enumerate(ids):
-            for start in range(0, len(registration_ids), limits.EARLIER_READ_AT_ONCE):
-                batch = registration_ids[start : start + limits.EARLIER_READ_AT_ONCE]
+            for start in range(0, len(registration_ids), limits.PAST_ATTENDEES_BATCH_SIZE):
+                batch = registration_ids[start : start + limits.PAST_ATTENDEES_BATCH_SIZE]
                 contacts = await self.recipients(event, past_events, event_index, batch)
                 address_hashes |= await self._deliverable_hashes(event.event.organizer, contacts)
         return len(address_hashes), True
@@ -202,7 +202,9 @@ def draft_for_past_attendees(event: Event, url: str, draft: Draft) -> Draft:
     def fill_variables(part: str) -> str:
         return _VARIABLE.sub(
             lambda variable: (
-                _MARKUP.sub("{\u2060", values[variable[1]]) if variable[1] in values else variable[0]
+                _TEMPLATE_SYNTAX_START.sub("{\u2060", values[variable[1]])
+                if variable[1] in values
+                else variable[0]
             ),
             part,
         )

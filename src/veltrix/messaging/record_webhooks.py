@@ -25,7 +25,7 @@ _LISTED_KINDS: Final = ("dispute.", "refund.", "series.")
 """Prefixes of the kinds that also appear in GET /v1/changes. Other kinds are only sent as webhooks."""
 
 
-def rules_for(kind: str) -> int:
+def required_rules_version(kind: str) -> int:
     """Return the rules version (the deployment's feature level) that webhooks of this kind require.
 
     Processes of older releases cannot read their admin actions.
@@ -57,7 +57,7 @@ class RecordWebhooks:
         await self.queue_all(data.organizer, kind, {subject: data}, idempotency_key)
 
     async def queue_all(
-        self, organizer: str, kind: ChangeKind, changes: Mapping[str, ChangeData], once: str = ""
+        self, organizer: str, kind: ChangeKind, changes: Mapping[str, ChangeData], idempotency_key: str = ""
     ) -> None:
         """Queue webhooks for several changes, which are keyed by record id.
 
@@ -67,7 +67,10 @@ class RecordWebhooks:
             return
         record_changes = [
             RecordChange(
-                blake2b(f"{kind} {subject} {once}".encode(), digest_size=16).hexdigest(), kind, subject, data
+                blake2b(f"{kind} {subject} {idempotency_key}".encode(), digest_size=16).hexdigest(),
+                kind,
+                subject,
+                data,
             )
             for subject, data in changes.items()
         ]
@@ -76,7 +79,7 @@ class RecordWebhooks:
                 await self._change_log.append(change)
         endpoint_ids = await self.endpoints_for(organizer, kind)
         partition_head = await self._queries.head(0) if endpoint_ids else None
-        if partition_head is None or partition_head.rules_version < rules_for(kind):
+        if partition_head is None or partition_head.rules_version < required_rules_version(kind):
             return
         actions, now_ms = list[AdminAction](), self._clock.now_ms()
         for change in record_changes:

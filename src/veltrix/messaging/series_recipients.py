@@ -45,7 +45,7 @@ class SeriesRecipients:
             is_wanted = (
                 series_id == series_ids.get(event.id)
                 and other_event_id != event.id
-                and key.sees(other_event_id)
+                and key.can_access_event(other_event_id)
             )
             view = await self._ports.queries.event(other_event_id) if is_wanted else None
             if view is None or not view.event.spec.is_date or view.event.status is EventStatus.DRAFT:

@@ -24,7 +24,7 @@ from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.store import RecordStore
 from veltrix.web.problems import Problem
 
-_ID: Final = "position"
+_POSITION_RECORD_ID: Final = "position"
 """The id of each organizer's single `_Position` record."""
 
 
@@ -48,13 +48,13 @@ class UnsentMails:
         """Count the people who wait for their tickets, among the newest `limits.UNSENT_MAILS_PAGE` unsent
         mails.
         """
-        position = await self._positions.get(organizer, _ID)
+        position = await self._positions.get(organizer, _POSITION_RECORD_ID)
         async with aclosing(self._waiting(organizer, position.value.place if position else 0)) as pages:
             return len(await anext(pages, []))
 
     async def send_tickets(self, organizer: str, requested_by: str) -> int:
         """Queue a ticket mail for each waiting person, and return the count. A retry sends no duplicates."""
-        position, now_ms = await self._positions.get(organizer, _ID), self._clock.now_ms()
+        position, now_ms = await self._positions.get(organizer, _POSITION_RECORD_ID), self._clock.now_ms()
         after, newest, count = position.value.place if position else 0, 0, 0
         async for page in self._waiting(organizer, after):
             if page:
@@ -62,7 +62,7 @@ class UnsentMails:
                 await self._notification.notification_settings.add_actions(actions)
                 newest, count = max(newest, page[0].place), count + len(page)
         if newest:
-            await self._positions.put(organizer, _ID, position, _Position(newest), now_ms)
+            await self._positions.put(organizer, _POSITION_RECORD_ID, position, _Position(newest), now_ms)
         return count
 
     async def _waiting(self, organizer: str, after: int) -> AsyncGenerator[list[Delivery], None]:
@@ -77,7 +77,7 @@ class UnsentMails:
             before, waiting = page[-1].place, []
             for delivery in page:
                 notice = delivery.notice
-                if spec_of(notice.kind).is_last:
+                if spec_of(notice.kind).ends_participation:
                     ended.add((notice.registration, notice.recipient))
             for delivery in page:
                 notice = delivery.notice

@@ -175,7 +175,7 @@ def validate_kinds(kinds: Iterable[str]) -> Iterable[FieldFault]:
             yield FieldFault(f"/kinds/{index}", "wrong_value", {"expected": ", ".join(KNOWN_KINDS)})
 
 
-def kinds_in(format_: WebhookFormat, kinds: Iterable[str]) -> frozenset[str]:
+def kinds_for_format(format_: WebhookFormat, kinds: Iterable[str]) -> frozenset[str]:
     """Return the kinds to subscribe to.
 
     Chat formats support only waiting tasks, and raise `Problem` for other kinds.
@@ -239,11 +239,11 @@ def _secret_out(secret: SigningSecret, public_key: str | None) -> SecretOut:
     )
 
 
-_SYMMETRIC: Final = "whsec_"
-_PRIVATE: Final = "whsk_"
-_PUBLIC: Final = "whpk_"
+_SYMMETRIC_PREFIX: Final = "whsec_"
+_KEY_PAIR_PREFIX: Final = "whsk_"
+_PUBLIC_KEY_PREFIX: Final = "whpk_"
 _KEY_BYTES: Final = 32
-_V2A: Final = ".v2a"
+_V2A_SUFFIX: Final = ".v2a"
 """Marks a `v2a` key pair.
 
 It is a suffix so that release 0.1 can still derive the public key, but refuses to sign with the pair.
@@ -253,30 +253,30 @@ It is a suffix so that release 0.1 can still derive the public key, but refuses 
 def new_secret(scheme: Scheme, entropy: Entropy) -> str:
     seed = entropy.token(_KEY_BYTES)
     if scheme is Scheme.V1:
-        return _SYMMETRIC + base64.b64encode(seed).decode()
-    pair = _PRIVATE + base64.b64encode(seed + _public_key(seed)).decode()
-    return pair + _V2A if scheme is Scheme.V2A else pair
+        return _SYMMETRIC_PREFIX + base64.b64encode(seed).decode()
+    pair = _KEY_PAIR_PREFIX + base64.b64encode(seed + _public_key(seed)).decode()
+    return pair + _V2A_SUFFIX if scheme is Scheme.V2A else pair
 
 
 def scheme_of(secret: str) -> Scheme:
-    if not secret.startswith(_PRIVATE):
+    if not secret.startswith(_KEY_PAIR_PREFIX):
         return Scheme.V1
-    return Scheme.V2A if secret.endswith(_V2A) else Scheme.V1A
+    return Scheme.V2A if secret.endswith(_V2A_SUFFIX) else Scheme.V1A
 
 
 def verification_key(secret: str) -> str:
     """What the receiver needs to verify signatures: the secret itself, or the public key of a pair."""
-    if not secret.startswith(_PRIVATE):
+    if not secret.startswith(_KEY_PAIR_PREFIX):
         return secret
-    seed = base64.b64decode(secret.removeprefix(_PRIVATE).removesuffix(_V2A))[:_KEY_BYTES]
-    return _PUBLIC + base64.b64encode(_public_key(seed)).decode()
+    seed = base64.b64decode(secret.removeprefix(_KEY_PAIR_PREFIX).removesuffix(_V2A_SUFFIX))[:_KEY_BYTES]
+    return _PUBLIC_KEY_PREFIX + base64.b64encode(_public_key(seed)).decode()
 
 
 def _public_key(seed: bytes) -> bytes:
     return Ed25519PrivateKey.from_private_bytes(seed).public_key().public_bytes_raw()
 
 
-_HEX_CHARS: Final = 32
+_ID_HEX_CHARS: Final = 32
 _URL_FAULTS: Final = {
     UrlRejectionReason.NO_URL: "no_url",
     UrlRejectionReason.NOT_HTTPS: "url_not_https",
@@ -321,7 +321,7 @@ class EndpointService:
     ) -> EndpointWithSecret:
         """Create an endpoint with its first secret. `request` is the request's id, and `fingerprint` the hash
         of its body."""
-        endpoint_id = ENDPOINT + request[-_HEX_CHARS:]
+        endpoint_id = ENDPOINT + request[-_ID_HEX_CHARS:]
         first_secret_id = _secret_id(request, fingerprint)
         existing = await self.notification_ports.notification_settings.endpoint(endpoint_id)
         if existing is not None:
@@ -335,7 +335,7 @@ class EndpointService:
             endpoint_id,
             organizer,
             body.url,
-            kinds_in(format_, body.kinds),
+            kinds_for_format(format_, body.kinds),
             body.ordered,
             body.on_unknown,
             sanitize_line(body.description),
@@ -387,7 +387,9 @@ class EndpointService:
         }
         if "description" in changes:
             changes["description"] = sanitize_line(changes["description"])
-        changes["kinds"] = kinds_in(body.format or endpoint.format, changes.get("kinds", endpoint.kinds))
+        changes["kinds"] = kinds_for_format(
+            body.format or endpoint.format, changes.get("kinds", endpoint.kinds)
+        )
         changed = replace(endpoint, **changes)
         if changed != endpoint:
             changed = replace(changed, changed_ms=self.clock.now_ms())
@@ -478,9 +480,9 @@ class EndpointService:
 
     async def _validate(self, url: str | None, kinds: Any, description: str) -> list[FieldFault]:
         faults = [*validate_kinds(kinds), *validate_description(description)]
-        rejection = None if url is None else await self.notification_ports.destinations.judge(url)
+        rejection = None if url is None else await self.notification_ports.destinations.validate_url(url)
         if rejection is not None:
-            faults.insert(0, FieldFault("/url", _URL_FAULTS[rejection.unfit], {"shown": rejection.shown}))
+            faults.insert(0, FieldFault("/url", _URL_FAULTS[rejection.reason], {"shown": rejection.detail}))
         return faults
 
     async def _add_secret(

@@ -13,7 +13,7 @@ import msgspec
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain.identifiers import command_id
 from veltrix.encoding.change_webhooks import CHANGE_KINDS
-from veltrix.messaging.record_webhooks import rules_for
+from veltrix.messaging.record_webhooks import required_rules_version
 from veltrix.messaging.webhook_endpoints import (
     EndpointChange,
     EndpointIn,
@@ -24,7 +24,7 @@ from veltrix.messaging.webhook_endpoints import (
     EndpointWithSecret,
     Ordered,
     RotateBody,
-    kinds_in,
+    kinds_for_format,
 )
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.admin_actions import AdminActionKind
@@ -37,8 +37,8 @@ from veltrix.web.operations import WEBHOOKS, Operation
 from veltrix.web.requests import Created, HttpRequest, JsonResponse, json_response
 from veltrix.web.signatures import NoBody
 
-_CREATE: Final = "POST /v1/endpoints"
-_ROTATE: Final = "POST /v1/endpoints/{endpoint}/secrets"
+_CREATE_ROUTE: Final = "POST /v1/endpoints"
+_ROTATE_ROUTE: Final = "POST /v1/endpoints/{endpoint}/secrets"
 _EXAMPLE: Final = {
     "url": "https://crm.example.org/hooks/veltrix",
     "kinds": ["registration.confirmed", "registration.cancelled"],
@@ -105,9 +105,9 @@ class WebhookOperations:
     )
     async def create(self, request: HttpRequest, organizer: str, body: EndpointIn) -> Created[EndpointMade]:
         await self._require_supported_kinds(body)
-        request_identity = self._submitter.request(request, _CREATE)
+        request_identity = self._submitter.request_identity(request, _CREATE_ROUTE)
         identity = request_id(organizer, request_identity)
-        fingerprint = self._links.fingerprint(fingerprint_content((_CREATE,), body))
+        fingerprint = self._links.fingerprint(fingerprint_content((_CREATE_ROUTE,), body))
         created = await self._service.create(organizer, identity, fingerprint, body)
         request.result = created.endpoint.id
         return await self._response_with_secret(created)
@@ -163,10 +163,10 @@ class WebhookOperations:
 
     async def _require_supported_kinds(self, body: EndpointIn | EndpointChange) -> None:
         """Raise `Problem` if the body subscribes to webhook kinds that need an unfinished upgrade."""
-        kinds = kinds_in(body.format or WebhookFormat.CLOUDEVENTS, body.kinds or ()) & CHANGE_KINDS
+        kinds = kinds_for_format(body.format or WebhookFormat.CLOUDEVENTS, body.kinds or ()) & CHANGE_KINDS
         if kinds:
             # Endpoints belong to no log partition, so the rules version is checked on partition 0.
-            await self._submitter.gateway.require_rules(0, max(map(rules_for, kinds)))
+            await self._submitter.gateway.require_rules(0, max(map(required_rules_version, kinds)))
 
     @Operation(
         "DELETE",
@@ -199,7 +199,7 @@ class WebhookOperations:
     )
     async def rotate(self, request: HttpRequest, body: RotateBody) -> Created[EndpointMade]:
         endpoint = await self._load(request)
-        identity = self._submitter.request(request, f"{_ROTATE} {endpoint.id}")
+        identity = self._submitter.request_identity(request, f"{_ROTATE_ROUTE} {endpoint.id}")
         request.result = request_id(endpoint.organizer, identity)
         return await self._response_with_secret(await self._service.rotate(endpoint, request.result, body))
 
@@ -234,7 +234,7 @@ class WebhookOperations:
 
     async def _queue_action(self, request: HttpRequest, kind: AdminActionKind) -> Ordered:
         endpoint = await self._load(request)
-        identity = self._submitter.request(request, f"POST /v1/endpoints/{endpoint.id}/{kind}")
+        identity = self._submitter.request_identity(request, f"POST /v1/endpoints/{endpoint.id}/{kind}")
         accepted = await self._service.queue_action(
             endpoint, kind, request.organizer_key.id, request_id(endpoint.organizer, identity)
         )

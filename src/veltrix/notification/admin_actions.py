@@ -20,7 +20,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.identifiers import notice_id
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.notices import Addressee, everyone
+from veltrix.domain.notices import Addressee, all_addressees
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.encoding.change_webhooks import RecordChange
 from veltrix.notification.mail.direct_mails import notice_for_direct_mail
@@ -66,7 +66,7 @@ class AdminActionRunner:
     router: MailRouter | None = None
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
-    _checked: bool = False
+    _restore_checked: bool = False
     """Whether the one-time check for a restored database has run."""
 
     def stop(self) -> None:
@@ -76,7 +76,7 @@ class AdminActionRunner:
 
     async def run(self) -> None:
         """Run until stopped, retrying after errors."""
-        backoff = _log.trouble("ordering_interrupted", 2 * limits.ACTION_POLL_S, 10 * limits.ACTION_POLL_S)
+        backoff = _log.backoff("ordering_interrupted", 2 * limits.ACTION_POLL_S, 10 * limits.ACTION_POLL_S)
         while not self._stopping:
             delay_s = limits.ACTION_POLL_S
             try:
@@ -130,10 +130,10 @@ class AdminActionRunner:
 
         Return whether it was rewound.
         """
-        if self._checked:
+        if self._restore_checked:
             return False
         stored_count = (await self.notification_settings.counts())["orders"]
-        self._checked = True
+        self._restore_checked = True
         if stored_count >= progress.seq or not await self.action_executor.rewind(progress, stored_count):
             return False
         _log.warning("orders_restored", given=stored_count, carried_out=progress.seq)
@@ -147,12 +147,12 @@ class AdminActionRunner:
         if self.queries is None or event is None:
             return []
         addressees: dict[str, Addressee] = {}
-        limit = limits.TICKETS_AGAIN_MAX
+        limit = limits.TICKET_RESEND_ORDERS_MAX
         for person in action.addresses:
             for query in (Filter(event, ACTIVE, person=person), Filter(event, ACTIVE, guest=person)):
                 # The cursor -1 starts at the first registration.
                 for registration in await self.queries.registrations(query, -1, limit):
-                    for addressee in everyone(registration, NoticeKind.TICKETS):
+                    for addressee in all_addressees(registration, NoticeKind.TICKETS):
                         if addressee.recipient == person:
                             addressees.setdefault(registration.id, addressee)
         return [

@@ -18,8 +18,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from veltrix.domain import limits
-from veltrix.ports.notification.channel import Attempt, Sent
-from veltrix.ports.notification.notices import Claimed
+from veltrix.ports.notification.channel import Attempt, SendOutcome
+from veltrix.ports.notification.notices import ClaimedNotice
 
 
 @dataclass(slots=True)
@@ -27,26 +27,26 @@ class _Suspect:
     """A refused mail for which the cause of the refusal is still undecided."""
 
     recipient: str
-    answer: str
+    response: str
     """The mail server's response to the last attempt."""
     refused_s: float = 0.0
     """The monotonic time of the latest refusal."""
     refusals: int = 0
-    overtaken: int = 0
+    later_acceptances: int = 0
     """How many of this mail's refusals were followed by the acceptance of a new mail."""
-    was_overtaken_promptly: bool = False
+    had_prompt_acceptance: bool = False
     """Whether a new mail was accepted within `limits.BLAME_PROMPT_S` of a refusal."""
-    is_shared: bool = False
+    is_account_wide: bool = False
     """Whether the same response was also attributed to the account, whose limit may let single mails pass."""
 
     @property
     def is_at_fault(self) -> bool:
-        if self.overtaken >= limits.BLAME_OVERTAKEN:
+        if self.later_acceptances >= limits.BLAME_OVERTAKEN:
             return True
         refusals_needed = (
-            limits.BLAME_PROMPT_REFUSALS if self.was_overtaken_promptly else len(limits.BLAME_RETRY_S)
+            limits.BLAME_PROMPT_REFUSALS if self.had_prompt_acceptance else len(limits.BLAME_RETRY_S)
         )
-        return not self.is_shared and self.refusals >= refusals_needed
+        return not self.is_account_wide and self.refusals >= refusals_needed
 
 
 @dataclass(slots=True)
@@ -54,22 +54,22 @@ class _Evidence:
     """The suspects of one mail account, by notice id (the id of a mail's delivery)."""
 
     suspects: dict[str, _Suspect] = field(default_factory=dict)
-    streak: dict[str, _Suspect] = field(default_factory=dict)
+    recently_refused: dict[str, _Suspect] = field(default_factory=dict)
     """The suspects that were refused since the last accepted mail."""
 
-    def record_acceptance(self, claimed: Claimed, began_s: float) -> None:
+    def record_acceptance(self, claimed: ClaimedNotice, began_s: float) -> None:
         """Update the evidence after a mail was accepted in an attempt that started at `began_s`."""
         accepted_suspect = self.forget(claimed.notice.id)
         is_new = claimed.fence == 1  # `fence` counts claims; a retry may be another process's suspect
-        for notice_id, suspect in list(self.streak.items()):
+        for notice_id, suspect in list(self.recently_refused.items()):
             if suspect.refused_s <= began_s:  # otherwise this mail may have been the last within a limit
-                del self.streak[notice_id]
+                del self.recently_refused[notice_id]
                 if is_new:
-                    suspect.overtaken += 1
-                    suspect.was_overtaken_promptly |= began_s - suspect.refused_s <= limits.BLAME_PROMPT_S
+                    suspect.later_acceptances += 1
+                    suspect.had_prompt_acceptance |= began_s - suspect.refused_s <= limits.BLAME_PROMPT_S
         if accepted_suspect is not None:
-            for suspect in self._mark_shared(accepted_suspect.answer):
-                suspect.overtaken = 0
+            for suspect in self._mark_account_wide(accepted_suspect.response):
+                suspect.later_acceptances = 0
 
     def record_refusal(self, notice_id: str, recipient: str, attempt: Attempt, now_s: float) -> Attempt:
         """Record an ambiguous refusal, and return the attempt as the dispatcher should treat it.
@@ -78,48 +78,57 @@ class _Evidence:
         account or, while the cause is undecided, of this mail alone (`own_fault`).
         """
         suspect = self.suspects.get(notice_id)
-        if suspect is None or suspect.answer != attempt.detail:
+        if suspect is None or suspect.response != attempt.detail:
             suspect = self.suspects[notice_id] = _Suspect(recipient, attempt.detail)
         if suspect.is_at_fault:
-            if attempt.sent is Sent.REFUSED:
+            if attempt.sent is SendOutcome.REFUSED:
                 self.forget(notice_id)
             return attempt
         wait_s = limits.BLAME_RETRY_S[min(suspect.refusals, len(limits.BLAME_RETRY_S) - 1)]
         suspect.refused_s, suspect.refusals = now_s, suspect.refusals + 1
-        self.streak[notice_id] = suspect
+        self.recently_refused[notice_id] = suspect
         if len(self.suspects) > limits.BLAME_SUSPECTS_MAX:
             self.forget(next(iter(self.suspects)))
         recipients = {
             other.recipient
-            for other in self.streak.values()
-            if other.answer == suspect.answer and (other.is_shared or not other.was_overtaken_promptly)
+            for other in self.recently_refused.values()
+            if other.response == suspect.response
+            and (other.is_account_wide or not other.had_prompt_acceptance)
         }
         if len(recipients) >= limits.BLAME_RECIPIENTS:
-            self._mark_shared(suspect.answer)
-            return Attempt(Sent.NOT_SENT, attempt.detail, attempt.retry_after_s, attempt.code, unreached=True)
+            self._mark_account_wide(suspect.response)
+            return Attempt(
+                SendOutcome.NOT_SENT,
+                attempt.detail,
+                attempt.retry_after_s,
+                attempt.code,
+                is_server_unavailable=True,
+            )
         wait_s = max(wait_s, attempt.retry_after_s or 0.0)
-        return Attempt(Sent.NOT_SENT, attempt.detail, wait_s, own_fault=True, unreached=True)
+        return Attempt(
+            SendOutcome.NOT_SENT, attempt.detail, wait_s, own_fault=True, is_server_unavailable=True
+        )
 
     def forget(self, notice_id: str) -> _Suspect | None:
-        self.streak.pop(notice_id, None)
+        self.recently_refused.pop(notice_id, None)
         return self.suspects.pop(notice_id, None)
 
-    def _mark_shared(self, response: str) -> list[_Suspect]:
+    def _mark_account_wide(self, response: str) -> list[_Suspect]:
         """Attribute this server response to the account, and return the suspects that received it."""
-        suspects = [suspect for suspect in self.suspects.values() if suspect.answer == response]
+        suspects = [suspect for suspect in self.suspects.values() if suspect.response == response]
         for suspect in suspects:
-            suspect.is_shared = True
+            suspect.is_account_wide = True
         return suspects
 
 
-class Blame:
+class RefusalClassifier:
     """Collects evidence per mail account, and classifies ambiguous refusals with it."""
 
     def __init__(self) -> None:
         self._evidence: dict[str, _Evidence] = {}
 
     def resolve(
-        self, claimed: Claimed, address: str, attempt: Attempt, began_s: float, ended_s: float
+        self, claimed: ClaimedNotice, address: str, attempt: Attempt, began_s: float, ended_s: float
     ) -> Attempt:
         """Record an attempt to the hashed `address`, and return it reclassified by the evidence.
 
@@ -129,7 +138,7 @@ class Blame:
         if attempt.ambiguous:
             evidence = self._evidence.setdefault(notice.target, _Evidence())
             return evidence.record_refusal(notice.id, address or notice.id, attempt, ended_s)
-        if self._evidence and attempt.sent is Sent.ACCEPTED and notice.target in self._evidence:
+        if self._evidence and attempt.sent is SendOutcome.ACCEPTED and notice.target in self._evidence:
             if attempt.latency_s is not None:  # exclude the time spent waiting for a connection
                 began_s = max(began_s, ended_s - attempt.latency_s)
             self._evidence[notice.target].record_acceptance(claimed, began_s)

@@ -13,12 +13,12 @@ from functools import reduce
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.mail.budget import UNLIMITED, MailBudget, Usage, compacted, released
+from veltrix.domain.mail.budget import UNLIMITED, MailBudget, Usage, compact_usage, uncount_mail
 from veltrix.domain.mail.kinds import spec_of
 from veltrix.domain.mail.spec import Priority
 from veltrix.notification.stores import NotificationStores
-from veltrix.ports.notification.channel import Sent
-from veltrix.ports.notification.notices import EMAIL, Claimed, Notice, Result
+from veltrix.ports.notification.channel import SendOutcome
+from veltrix.ports.notification.notices import EMAIL, ClaimedNotice, Notice, Result
 from veltrix.ports.system import Clock
 
 _PRIORITY_GAP_MS: Final = 500
@@ -32,14 +32,14 @@ class MailBudgets:
         self._stores = stores
         self._clock = clock
         self._budget = budget
-        self._counted: dict[str, tuple[str, int]] = {}
+        self._reservations: dict[str, tuple[str, int]] = {}
         """The target and the reservation time, for each mail in flight."""
-        self._unused: dict[str, list[int]] = {}
+        self._to_release: dict[str, list[int]] = {}
         """By target: the times of the reservations that the next `flush` releases."""
         self._postponed: dict[tuple[str, Priority], tuple[int, int]] = {}
         """By target and priority: the earliest due time of the recently postponed mails, and their number."""
 
-    async def reserve(self, claimed: Sequence[Claimed]) -> dict[str, int]:
+    async def reserve(self, claimed: Sequence[ClaimedNotice]) -> dict[str, int]:
         """Reserve budget for the mails that fit. Return the delay in ms of each other mail, by notice id."""
         by_target: dict[str, list[Notice]] = {}
         is_limited = bool(self._budget)
@@ -54,19 +54,19 @@ class MailBudgets:
 
     def settle(self, result: Result) -> None:
         """Record an attempt's result. If the mail was not sent, the next `flush` releases its reservation."""
-        reservation = self._counted.pop(result.notice, None)
-        if reservation is not None and result.outcome not in (Sent.ACCEPTED, Sent.UNKNOWN):
+        reservation = self._reservations.pop(result.notice, None)
+        if reservation is not None and result.outcome not in (SendOutcome.ACCEPTED, SendOutcome.UNKNOWN):
             target, at_ms = reservation
-            self._unused.setdefault(target, []).append(at_ms)
+            self._to_release.setdefault(target, []).append(at_ms)
 
     async def flush(self) -> None:
         """Release the reservations of unsent mails. After an error they stay reserved, which is safe."""
-        while self._unused:
-            target, times = self._unused.popitem()
+        while self._to_release:
+            target, times = self._to_release.popitem()
             is_stored = False
             while not is_stored:
                 usage, version = await self._stores.deliveries.mail_usage(target)
-                usage = reduce(released, times, usage)
+                usage = reduce(uncount_mail, times, usage)
                 is_stored = await self._stores.action_executor.change_mail_usage(target, usage, version)
 
     async def _budget_of(self, notice: Notice) -> MailBudget:
@@ -79,7 +79,7 @@ class MailBudgets:
         while True:
             stored, version = await self._stores.deliveries.mail_usage(target)
             now_ms = self._clock.now_ms()
-            usage = compacted(stored, now_ms)
+            usage = compact_usage(stored, now_ms)
             allowed_count = sum(
                 budget.due_ms(usage, _priority(notice), now_ms, mails_ahead) <= now_ms
                 for mails_ahead, notice in enumerate(notices)
@@ -90,7 +90,7 @@ class MailBudgets:
                 target, usage, version
             ):
                 break
-        self._counted |= {notice.id: (target, now_ms) for notice in notices[:allowed_count]}
+        self._reservations |= {notice.id: (target, now_ms) for notice in notices[:allowed_count]}
         return {notice.id: self._wait_ms(notice, budget, usage, now_ms) for notice in notices[allowed_count:]}
 
     def _wait_ms(self, notice: Notice, budget: MailBudget, usage: Usage, now_ms: int) -> int:

@@ -67,5 +67,5 @@ def all_channels(
             data_loader, renderer, transport, settings.hold_unknown, stores, attachments=attachments
         )
     base_url = settings.base_url.rstrip("/")
-    webhooks = WebhookSender(endpoints, data_loader, stores.poster, clock, base_url)
+    webhooks = WebhookSender(endpoints, data_loader, stores.webhook_transport, clock, base_url)
     return Channels(to_people, {WEBHOOK: webhooks}, stores.router)

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.circuit_breakers import Target, TargetState, unprobed
+from veltrix.domain.circuit_breakers import Target, TargetState, abandon_probe
 from veltrix.notification.retry import TargetChange, target_change
 from veltrix.observability.logging import get_logger
 from veltrix.ports.notification.admin_actions import ActionExecutor
@@ -36,7 +36,7 @@ _log = get_logger("notification")
 _LATENCIES_MAX: Final = 10_000
 _FAST_ENDPOINT_S: Final = 0.05
 _FAST_RELAY_S: Final = 0.25
-_NEW_WEIGHT: Final = 0.3  # weight of the latest attempt in the moving average of the latency
+_LATEST_WEIGHT: Final = 0.3  # weight of the latest attempt in the moving average of the latency
 
 
 @dataclass(slots=True)
@@ -52,13 +52,13 @@ class CircuitBreakers:
     clock: Clock
     mail_rate_per_s: float = 0.0
     webhook_rate_per_s: float = 0.0
-    mail_hold: bool = False
+    hold_unknown_mails: bool = False
     _stored: dict[str, Target] = field(default_factory=dict)
     _targets: dict[str, Target] = field(default_factory=dict)
     """The targets of `_stored` with the unwritten `_changes` applied, by name."""
     _changes: dict[str, list[TargetChange]] = field(default_factory=dict)
     _latency_s: dict[str, float] = field(default_factory=dict)
-    _read_s: float = -limits.TARGETS_FRESH_S
+    _refreshed_s: float = -limits.TARGETS_FRESH_S
     """The monotonic time of the last refresh. The default makes the targets stale at startup."""
 
     @property
@@ -69,7 +69,7 @@ class CircuitBreakers:
     @property
     def stale(self) -> bool:
         """Whether the targets should be read again."""
-        return self.clock.monotonic_s() - self._read_s >= limits.TARGETS_FRESH_S
+        return self.clock.monotonic_s() - self._refreshed_s >= limits.TARGETS_FRESH_S
 
     async def refresh(self) -> None:
         """Read the targets from the store."""
@@ -78,7 +78,7 @@ class CircuitBreakers:
         targets = dict(self._stored)
         for name, changes in self._changes.items():  # recorded here and not written yet
             targets[name] = _apply_changes(targets.get(name, Target(name)), changes)
-        self._targets, self._read_s = targets, now_s
+        self._targets, self._refreshed_s = targets, now_s
 
     def states(self) -> dict[TargetState, int]:
         """Count the stored targets by breaker state. The pseudo-target `TRANSPORT` is not counted."""
@@ -99,7 +99,7 @@ class CircuitBreakers:
         """
         rate_per_s = self.mail_rate_per_s
         by_target = {
-            channel: ConcurrencyLimit(free, rate_per_s, _burst(rate_per_s), self.mail_hold)
+            channel: ConcurrencyLimit(free, rate_per_s, _burst(rate_per_s), self.hold_unknown_mails)
             for channel, free in relay_capacity.items()
         }
         default = ConcurrencyLimit(
@@ -142,7 +142,7 @@ class CircuitBreakers:
         """Update a target's latency and breaker state after an attempt."""
         name, now_ms = notice.target, self.clock.now_ms()
         if attempt.code is not None:
-            self._measure(name, seconds)
+            self._record_latency(name, seconds)
         self._change(name, target_change(notice, attempt, now_ms))
 
     def record_untried(self, notice: Notice) -> None:
@@ -150,7 +150,7 @@ class CircuitBreakers:
 
         If the claim was a probe (the trial delivery through an open breaker), another probe is allowed.
         """
-        self._change(notice.target, unprobed)
+        self._change(notice.target, abandon_probe)
 
     async def flush(self) -> None:
         """Store the pending changes. After a storage error, they are kept for the next call."""
@@ -180,11 +180,11 @@ class CircuitBreakers:
         self._targets[name] = after
         self._changes.setdefault(name, []).append(change)
 
-    def _measure(self, name: str, seconds: float) -> None:
+    def _record_latency(self, name: str, seconds: float) -> None:
         average_s = self._latency_s.pop(name, seconds)
         if len(self._latency_s) >= _LATENCIES_MAX:
             del self._latency_s[next(iter(self._latency_s))]
-        self._latency_s[name] = average_s + _NEW_WEIGHT * (seconds - average_s)
+        self._latency_s[name] = average_s + _LATEST_WEIGHT * (seconds - average_s)
 
 
 async def announce_transport(deliveries: Deliveries, action_executor: ActionExecutor, channel: str) -> None:

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 
 from veltrix.domain import limits
-from veltrix.notification.blame import Blame
+from veltrix.notification.blame import RefusalClassifier
 from veltrix.notification.budgets import MailBudgets
 from veltrix.notification.channels import Channels
 from veltrix.notification.circuit_breaker import CircuitBreakers
@@ -25,7 +25,7 @@ from veltrix.notification.retry import (
     delay_ms,
     has_too_many_expired_leases,
     log_undelivered,
-    put_back,
+    requeue_result,
     result_of,
     result_without_attempt,
 )
@@ -36,22 +36,22 @@ from veltrix.notification.webhook_sender import WebhookEndpoints
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import OFF, Tracer
 from veltrix.ports.errors import PortError
-from veltrix.ports.notification.channel import Attempt, Sent
+from veltrix.ports.notification.channel import Attempt, SendOutcome
 from veltrix.ports.notification.notices import (
     OVER_BUDGET,
-    Claimed,
+    ClaimedNotice,
     ConcurrencyLimits,
     Notices,
     NoticeStatus,
     Result,
 )
-from veltrix.ports.simulated import LATE_S, buggify, sometimes
+from veltrix.ports.simulated import INJECTED_DELAY_S, buggify, sometimes
 from veltrix.ports.spans import SpanKind
 from veltrix.ports.system import Entropy
 
 _log = get_logger("notification")
 # The fraction of a lease that an attempt may use. It must end before another process can claim the notice.
-_LEASE_USED = 0.9
+_USABLE_LEASE_FRACTION = 0.9
 
 
 @dataclass(slots=True)
@@ -68,13 +68,13 @@ class Dispatcher:
     horizon: PlanningHorizon
     """The progress of creating notices from recorded changes, which is used to keep mails in order."""
     lease_s: float
-    in_flight: int = limits.NOTICE_IN_FLIGHT_MAX
+    base_mail_limit: int = limits.NOTICE_IN_FLIGHT_MAX
     """The limit of concurrent mails while a relay (the deployment's mail server) is slow."""
     tracer: Tracer = OFF
     breakers: CircuitBreakers | None = None
     endpoints: WebhookEndpoints | None = None
     budgets: MailBudgets | None = None
-    _blame: Blame = field(default_factory=Blame)
+    _refusal_classifier: RefusalClassifier = field(default_factory=RefusalClassifier)
     _gauges: BacklogGauges = field(init=False)
     _sending: dict[str, asyncio.Task[None] | None] = field(default_factory=dict)
     """The send task of each claimed notice, or None until sending starts.
@@ -83,14 +83,14 @@ class Dispatcher:
     """
     _newer_fences: dict[str, int] = field(default_factory=dict)
     """The latest fencing token of each notice that was claimed again while it was being sent."""
-    _by_target: Counter[str] = field(default_factory=Counter)
-    _webhooks: int = 0
+    _in_flight_by_target: Counter[str] = field(default_factory=Counter)
+    _external_in_flight: int = 0
     """The number of webhooks in flight, plus mails through organizers' accounts, which share the limit."""
-    _through_accounts: set[str] = field(default_factory=set)
+    _own_account_ids: set[str] = field(default_factory=set)
     """The ids of claimed mails that go through an organizer's own mail account."""
-    _forgotten: set[str] = field(default_factory=set)
+    _erased_ids: set[str] = field(default_factory=set)
     """The ids of claimed notices whose recipient was erased before sending started."""
-    _outdated: set[str] = field(default_factory=set)
+    _outdated_ids: set[str] = field(default_factory=set)
     """The ids of claimed notices that must be rendered again because they name an erased person."""
     _results: list[Result] = field(default_factory=list)
     _flush_now: bool = False
@@ -127,15 +127,22 @@ class Dispatcher:
         raised with `hold_unknown_mails`, where each mail of a crashed process needs an operator's decision.
         """
         breakers = self.breakers
-        if breakers is None or breakers.mail_hold or not all(map(breakers.is_fast, self.channels.to_people)):
-            return self.in_flight
-        return max(self.in_flight, limits.NOTICE_CLAIM_MAX)
+        if (
+            breakers is None
+            or breakers.hold_unknown_mails
+            or not all(map(breakers.is_fast, self.channels.to_people))
+        ):
+            return self.base_mail_limit
+        return max(self.base_mail_limit, limits.NOTICE_CLAIM_MAX)
 
     def bounded(self) -> dict[str, tuple[Callable[[], float], Callable[[], float]]]:
         """Return functions for the current usage and the limit of each bounded resource, by name."""
         return {
-            "mails_in_flight": (lambda: len(self._sending) - self._webhooks, lambda: self.mails_max),
-            "webhooks_in_flight": (lambda: self._webhooks, lambda: limits.WEBHOOKS_IN_FLIGHT_MAX),
+            "mails_in_flight": (
+                lambda: len(self._sending) - self._external_in_flight,
+                lambda: self.mails_max,
+            ),
+            "webhooks_in_flight": (lambda: self._external_in_flight, lambda: limits.WEBHOOKS_IN_FLIGHT_MAX),
         }
 
     async def forget(self, notices: list[str], naming: Sequence[str] = ()) -> None:
@@ -146,13 +153,13 @@ class Dispatcher:
         too, and unsent ones are rendered again.
         """
         unsent = {notice for notice in naming if self._sending.get(notice, self) is None}
-        self._outdated |= unsent
+        self._outdated_ids |= unsent
         notices = [*notices, *(notice for notice in naming if notice not in unsent)]
         if not notices:
             return
-        self._forgotten.update(notice for notice in notices if self._sending.get(notice, self) is None)
+        self._erased_ids.update(notice for notice in notices if self._sending.get(notice, self) is None)
         # Only sends through the deployment's own transport can write files, which must be deleted below.
-        relayed = (notice for notice in notices if notice not in self._through_accounts)
+        relayed = (notice for notice in notices if notice not in self._own_account_ids)
         sending = [task for notice in relayed if (task := self._sending.get(notice)) is not None]
         if sending:
             await asyncio.wait(sending)
@@ -161,7 +168,7 @@ class Dispatcher:
 
     async def run(self) -> None:
         """Dispatch until stopped, retrying after errors."""
-        backoff = _log.trouble("dispatching_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
+        backoff = _log.backoff("dispatching_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
         while not self._stopping:
             try:
                 if self._flush_now:
@@ -187,29 +194,29 @@ class Dispatcher:
             return False
         await self.throttle()
         await self.clock.synchronize()  # a wrong clock would treat other processes' leases as expired
-        if self.clock.set_back:
+        if self.clock.needs_time_correction:
             await self._correct_times()
         concurrency_limits = await self._concurrency_limits(mail_slots, webhook_slots)
         claimed_s = self.clock.monotonic_s()
         now_ms = self.clock.now_ms()
         # `buggify` injects faults in simulations, and is always false in production.
         limit = 1 if buggify("dispatcher.claim_one") else mail_slots + webhook_slots
-        lease_s = LATE_S if buggify("dispatcher.short_lease") else self.lease_s
+        lease_s = INJECTED_DELAY_S if buggify("dispatcher.short_lease") else self.lease_s
         self._claim_now = False  # a wake-up from here on may be too late for this claim
         claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), concurrency_limits)
         if buggify("dispatcher.late_answer"):
-            await asyncio.sleep(LATE_S)
+            await asyncio.sleep(INJECTED_DELAY_S)
         claimed = self._drop_repeated_claims(claimed)
         for claim in claimed:
             self._sending[claim.notice.id] = None
-            self._gauges.in_flight_ms[claim.notice.id] = claim.notice.created_ms
-            self._by_target[claim.notice.target] += 1
-            self._webhooks += claim.notice.is_external
+            self._gauges.in_flight_created_ms[claim.notice.id] = claim.notice.created_ms
+            self._in_flight_by_target[claim.notice.target] += 1
+            self._external_in_flight += claim.notice.is_external
             if claim.notice.own_account:
-                self._through_accounts.add(claim.notice.id)
+                self._own_account_ids.add(claim.notice.id)
         try:
             if claimed:
-                await self._start(claimed, claimed_s + lease_s * _LEASE_USED)
+                await self._start_batch(claimed, claimed_s + lease_s * _USABLE_LEASE_FRACTION)
                 self._pause_s = 0.0
             await self._gauges.update(now_ms, self.breakers)
         finally:
@@ -230,11 +237,11 @@ class Dispatcher:
     async def _correct_times(self) -> None:
         """Correct the due times that were set before the clock was moved back."""
         corrected = await self.notices.correct_times(self.clock.now_ms())
-        self.clock.set_back = False
+        self.clock.needs_time_correction = False
         if corrected:
             _log.warning("notice_times_corrected", notices=corrected)
 
-    def _drop_repeated_claims(self, claimed: Sequence[Claimed]) -> list[Claimed]:
+    def _drop_repeated_claims(self, claimed: Sequence[ClaimedNotice]) -> list[ClaimedNotice]:
         """Drop claims of notices that this process is still sending, as after a clock jump or a suspend.
 
         Their results are recorded under the new claim.
@@ -244,7 +251,7 @@ class Dispatcher:
         )
         return [claim for claim in claimed if claim.notice.id not in self._sending]
 
-    def _requeue_unprepared(self, claimed: Sequence[Claimed]) -> None:
+    def _requeue_unprepared(self, claimed: Sequence[ClaimedNotice]) -> None:
         """Requeue notices that could not be prepared.
 
         Then back off, so that another process can claim them in case this one is at fault.
@@ -261,10 +268,10 @@ class Dispatcher:
         Small numbers become 0, because each claim costs a transaction.
         """
         limit = self.mails_max
-        mails = limit - (len(self._sending) - self._webhooks)
+        mails = limit - (len(self._sending) - self._external_in_flight)
         if mails < min(limits.NOTICE_CLAIM_MAX, (limit + 1) // 2):
             mails = 0
-        webhooks = limits.WEBHOOKS_IN_FLIGHT_MAX - self._webhooks
+        webhooks = limits.WEBHOOKS_IN_FLIGHT_MAX - self._external_in_flight
         has_accounts = self.channels.router is not None and self.channels.router.has_seen_account
         may_have_external = self.endpoints is not None and (mails or self.endpoints.by_id or has_accounts)
         if not may_have_external or webhooks < limits.NOTICE_CLAIM_MAX:
@@ -281,13 +288,15 @@ class Dispatcher:
             await self.breakers.refresh()
         relays = dict.fromkeys(self.channels.to_people, mails)
         endpoints = {} if self.endpoints is None else self.endpoints.by_id
-        return self.breakers.concurrency_limits(relays, webhooks, self._by_target, endpoints)
+        return self.breakers.concurrency_limits(relays, webhooks, self._in_flight_by_target, endpoints)
 
-    async def _start(self, claimed: Sequence[Claimed], deadline_s: float) -> None:
-        by_channel: dict[str, list[Claimed]] = {}
+    async def _start_batch(self, claimed: Sequence[ClaimedNotice], deadline_s: float) -> None:
+        by_channel: dict[str, list[ClaimedNotice]] = {}
         for claim in await self._reserve_budget(await self._requeue_early_mails(claimed)):
             if await is_overtaken(self.notices, claim):
-                self._end(claim, NoticeStatus.SUPPRESSED, "a later mail was sent while it was held")
+                self._finish_with_status(
+                    claim, NoticeStatus.SUPPRESSED, "a later mail was sent while it was held"
+                )
             elif self._can_send(claim):
                 by_channel.setdefault(claim.notice.channel, []).append(claim)
         for channel, claims in by_channel.items():
@@ -297,9 +306,9 @@ class Dispatcher:
                     await self.throttle()
                 stop = start + limits.NOTICE_CHUNK
                 for claim, build_message in zip(claims[start:stop], prepared[start:stop], strict=True):
-                    self._begin(claim, build_message, deadline_s)
+                    self._start_send(claim, build_message, deadline_s)
 
-    async def _requeue_early_mails(self, claimed: Sequence[Claimed]) -> Sequence[Claimed]:
+    async def _requeue_early_mails(self, claimed: Sequence[ClaimedNotice]) -> Sequence[ClaimedNotice]:
         """Requeue mails whose predecessors may not have been planned at claim time, and return the rest."""
         early = {claim.notice.id: claim for claim in claimed if self.horizon.is_early(claim)}
         if not early:
@@ -310,7 +319,7 @@ class Dispatcher:
             self._requeue(claim, "earlier mails go first", wait_ms, expected=True)
         return [claim for claim in claimed if claim.notice.id not in early]
 
-    async def _reserve_budget(self, claimed: Sequence[Claimed]) -> Sequence[Claimed]:
+    async def _reserve_budget(self, claimed: Sequence[ClaimedNotice]) -> Sequence[ClaimedNotice]:
         """Requeue mails that exceed their account's budget, and return the rest."""
         waits = self.budgets and await self.budgets.reserve(claimed)
         if not waits:
@@ -320,7 +329,7 @@ class Dispatcher:
                 self._requeue(claim, OVER_BUDGET, waits[claim.notice.id], expected=True)
         return [claim for claim in claimed if claim.notice.id not in waits]
 
-    def _can_send(self, claimed: Claimed) -> bool:
+    def _can_send(self, claimed: ClaimedNotice) -> bool:
         """Return whether a claimed notice can be sent. If not, requeue it or mark it as dead."""
         sender = self.channels.senders.get(claimed.notice.channel)
         if sender is None:
@@ -328,19 +337,22 @@ class Dispatcher:
             return False
         if has_too_many_expired_leases(claimed, sender.schedule):
             reason = f"gave up after {claimed.attempt - 1} attempts without a result"
-            self._end(claimed, NoticeStatus.DEAD, reason)
+            self._finish_with_status(claimed, NoticeStatus.DEAD, reason)
             return False
         return True
 
-    def _begin(
-        self, claimed: Claimed, build_message: Callable[[], PreparedMessage | NoMessage], deadline_s: float
+    def _start_send(
+        self,
+        claimed: ClaimedNotice,
+        build_message: Callable[[], PreparedMessage | NoMessage],
+        deadline_s: float,
     ) -> None:
         """Build the message and start sending it, or record why it is not sent."""
         notice = claimed.notice
-        if notice.id in self._forgotten:
-            self._end(claimed, NoticeStatus.SUPPRESSED, "the person was erased")
+        if notice.id in self._erased_ids:
+            self._finish_with_status(claimed, NoticeStatus.SUPPRESSED, "the person was erased")
             return
-        if self._stopping or notice.id in self._outdated:
+        if self._stopping or notice.id in self._outdated_ids:
             reason = (
                 "stopped before it was sent" if self._stopping else "the data that it was made of changed"
             )
@@ -352,9 +364,9 @@ class Dispatcher:
         elif message.status is NoticeStatus.PENDING:
             self._requeue(claimed, message.detail, message.wait_ms, expected=message.wait_ms is not None)
         else:
-            self._end(claimed, message.status, message.detail)
+            self._finish_with_status(claimed, message.status, message.detail)
 
-    async def _send(self, claimed: Claimed, message: PreparedMessage, deadline_s: float) -> None:
+    async def _send(self, claimed: ClaimedNotice, message: PreparedMessage, deadline_s: float) -> None:
         notice = claimed.notice
         started_s, started_ms = self.clock.monotonic_s(), self.clock.now_ms()
         loop, task = asyncio.get_running_loop(), asyncio.current_task()
@@ -369,22 +381,22 @@ class Dispatcher:
             if loop.time() >= expires_s:
                 # Coverage marker for simulations.
                 sometimes("dispatcher.lease_over")
-                attempt = Attempt(Sent.UNKNOWN, "the channel did not answer within the lease")
+                attempt = Attempt(SendOutcome.UNKNOWN, "the channel did not answer within the lease")
             else:
-                attempt = Attempt(Sent.UNKNOWN, "stopped while it was being sent", own_fault=True)
+                attempt = Attempt(SendOutcome.UNKNOWN, "stopped while it was being sent", own_fault=True)
         except Exception as error:
             _log.exception("channel_failed", channel=notice.channel, notice=notice.id)
-            attempt = Attempt(Sent.UNKNOWN, f"the channel failed: {type(error).__name__}")
+            attempt = Attempt(SendOutcome.UNKNOWN, f"the channel failed: {type(error).__name__}")
         finally:
             lease_timer.cancel()
         now_ms = self.clock.now_ms()
         ended_s = self.clock.monotonic_s()
         seconds = ended_s - started_s
         # Reclassify an ambiguous refusal, using the outcomes of other mails through the same account.
-        attempt = self._blame.resolve(claimed, message.address, attempt, started_s, ended_s)
+        attempt = self._refusal_classifier.resolve(claimed, message.address, attempt, started_s, ended_s)
         self.metrics.attempted(notice.channel, attempt.sent, seconds)
         self._trace(claimed, attempt, started_s, ended_s)
-        if attempt.sent is Sent.ACCEPTED:
+        if attempt.sent is SendOutcome.ACCEPTED:
             self.metrics.delivered(max(0.0, (now_ms - notice.created_ms) / 1000))
         if self.breakers is not None:
             self.breakers.record(notice, attempt, seconds)
@@ -395,42 +407,44 @@ class Dispatcher:
         )
         self._finish(claimed, replace(result, bounced=message.address) if attempt.bounced else result)
 
-    def _end(self, claimed: Claimed, status: NoticeStatus, detail: str) -> None:
+    def _finish_with_status(self, claimed: ClaimedNotice, status: NoticeStatus, detail: str) -> None:
         self._finish_without_attempt(
             claimed, result_without_attempt(claimed, status, detail, self.clock.now_ms())
         )
 
     def _requeue(
-        self, claimed: Claimed, detail: str, wait_ms: int | None = None, *, expected: bool = False
+        self, claimed: ClaimedNotice, detail: str, wait_ms: int | None = None, *, expected: bool = False
     ) -> None:
         """Return a notice to the queue without an attempt. An `expected` delay is not logged."""
         if wait_ms is None:  # no attempt was spent, so the number of claims says how long to wait
             wait_ms = delay_ms((claimed.fence + 1) // 2, self.entropy)
-            wait_ms = min(wait_ms, round(limits.PUT_BACK_MAX_S * 1000))
+            wait_ms = min(wait_ms, round(limits.REQUEUE_DELAY_MAX_S * 1000))
         self._finish_without_attempt(
-            claimed, put_back(claimed, detail, self.clock.now_ms(), wait_ms), expected=expected
+            claimed, requeue_result(claimed, detail, self.clock.now_ms(), wait_ms), expected=expected
         )
 
-    def _finish_without_attempt(self, claimed: Claimed, result: Result, *, expected: bool = False) -> None:
+    def _finish_without_attempt(
+        self, claimed: ClaimedNotice, result: Result, *, expected: bool = False
+    ) -> None:
         if self.breakers is not None:
             self.breakers.record_untried(claimed.notice)
         self._finish(claimed, result, expected=expected)
 
-    def _finish(self, claimed: Claimed, result: Result, *, expected: bool = False) -> None:
+    def _finish(self, claimed: ClaimedNotice, result: Result, *, expected: bool = False) -> None:
         notice = claimed.notice
         if notice.id in self._newer_fences:
             result = replace(result, fence=self._newer_fences.pop(notice.id))
         if notice.id in self._sending:
             del self._sending[notice.id]
-            self._webhooks -= notice.is_external
-            self._through_accounts.discard(notice.id)
+            self._external_in_flight -= notice.is_external
+            self._own_account_ids.discard(notice.id)
             target = notice.target
-            self._by_target[target] -= 1
-            if not self._by_target[target]:
-                del self._by_target[target]
-        self._gauges.in_flight_ms.pop(notice.id, None)
-        self._forgotten.discard(notice.id)
-        self._outdated.discard(notice.id)
+            self._in_flight_by_target[target] -= 1
+            if not self._in_flight_by_target[target]:
+                del self._in_flight_by_target[target]
+        self._gauges.in_flight_created_ms.pop(notice.id, None)
+        self._erased_ids.discard(notice.id)
+        self._outdated_ids.discard(notice.id)
         self._results.append(result)
         if self.budgets is not None:
             self.budgets.settle(result)
@@ -447,7 +461,7 @@ class Dispatcher:
         self._flush_now = True
         self._wake.set()
 
-    def _trace(self, claimed: Claimed, attempt: Attempt, began_s: float, ended_s: float) -> None:
+    def _trace(self, claimed: ClaimedNotice, attempt: Attempt, began_s: float, ended_s: float) -> None:
         notice = claimed.notice
         span_context = self.tracer.sampled_context(notice.trace)
         if span_context is None:
@@ -459,7 +473,7 @@ class Dispatcher:
             "veltrix.attempt": claimed.attempt,
             "veltrix.outcome": attempt.sent.value,
         }
-        failed = "" if attempt.sent is Sent.ACCEPTED else attempt.sent.value
+        failed = "" if attempt.sent is SendOutcome.ACCEPTED else attempt.sent.value
         self.tracer.span(
             "send notice", SpanKind.CLIENT, span_context, began_s, ended_s, attributes, failed=failed
         )

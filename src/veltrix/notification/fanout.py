@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from veltrix.domain import limits
 from veltrix.domain.facts import Fact
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.notices import changes_only_join_url, everyone, existed_at_change, is_in_fan_out
+from veltrix.domain.notices import all_addressees, changes_only_join_url, existed_at_change, is_in_fan_out
 from veltrix.domain.orders.registration import Registration
 from veltrix.formatting.venues import may_join
 from veltrix.notification.metrics import NotificationMetrics
@@ -55,7 +55,7 @@ class FanOuts:
 
     async def run(self) -> None:
         """Run until stopped, retrying after errors."""
-        backoff = _log.trouble("fan_out_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
+        backoff = _log.backoff("fan_out_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
         while not self._stopping:
             try:
                 while await self.step() and not self._stopping:
@@ -96,7 +96,7 @@ class FanOuts:
         notices: list[Notice] = []
         for registration in page:
             if existed_at_change(registration, numbered_fact) and _concerns(numbered_fact.fact, registration):
-                addressees = everyone(registration, NoticeKind(job.kind))
+                addressees = all_addressees(registration, NoticeKind(job.kind))
                 if job.kind == NoticeKind.EVENT_CANCELLED:
                     addressees += await payers_of_cancelled_event(
                         self.queries, numbered_fact.fact, registration

@@ -81,18 +81,18 @@ class BacklogGauges:
     deliveries: Deliveries | None
     clock: Clock
     metrics: NotificationMetrics
-    in_flight_ms: dict[str, int] = field(default_factory=dict)
+    in_flight_created_ms: dict[str, int] = field(default_factory=dict)
     """The creation times of the notices that this process is currently sending."""
-    _next_s: float = float("-inf")
+    _next_update_s: float = float("-inf")
 
     async def update(self, now_ms: int, breakers: CircuitBreakers | None) -> None:
         """Update the gauges if the interval has passed. Storage errors propagate."""
         began_s = self.clock.monotonic_s()
-        if began_s < self._next_s:
+        if began_s < self._next_update_s:
             return
-        self._next_s = began_s + limits.NOTICE_GAUGE_S
+        self._next_update_s = began_s + limits.NOTICE_GAUGE_S
         counts = await self.notices.counts()
-        oldest_ms = min(self.in_flight_ms.values(), default=now_ms)
+        oldest_ms = min(self.in_flight_created_ms.values(), default=now_ms)
         if self.deliveries is not None:
             backlog = await self.deliveries.backlog()
             waiting: dict[str, int] = {}
@@ -111,4 +111,4 @@ class BacklogGauges:
             {str(status): count for status, count in counts.items()}, max(0.0, (now_ms - oldest_ms) / 1000)
         )
         took_s = self.clock.monotonic_s() - began_s
-        self._next_s = max(self._next_s, began_s + took_s / _TIME_SHARE_MAX)
+        self._next_update_s = max(self._next_update_s, began_s + took_s / _TIME_SHARE_MAX)

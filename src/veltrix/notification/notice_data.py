@@ -50,7 +50,13 @@ from veltrix.formatting.email_addresses import same_email
 from veltrix.notification.offer_limit import OfferLimit
 from veltrix.notification.previous_holders import find_previous_holder
 from veltrix.notification.sender import NoMessage
-from veltrix.ports.notification.notices import BOOKED_TOGETHER, NOTHING_TO_PAY, Claimed, Notice, NoticeStatus
+from veltrix.ports.notification.notices import (
+    BOOKED_TOGETHER,
+    NOTHING_TO_PAY,
+    ClaimedNotice,
+    Notice,
+    NoticeStatus,
+)
 from veltrix.ports.notification.withheld_mails import WithheldMails
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -93,12 +99,12 @@ class NoticeData:
     event: Event
     person: Person
     names: dict[str, str] = field(default_factory=dict)
-    giver: str = ""
-    earlier: Registration | None = None
+    giver_key_id: str = ""
+    earlier_registration: Registration | None = None
     previous_holder: BuyerContact | None = None
-    rebooked: BuyerContact | None = None
+    rebooked_buyer: BuyerContact | None = None
     pass_is_gone: bool = False
-    skipped: int = 0
+    skipped_ticket_numbers: int = 0
 
     @property
     def is_for_attendee(self) -> bool:
@@ -113,8 +119,8 @@ class RecentFacts:
     ledger.
     """
 
-    def __init__(self, most: int = limits.NOTICE_RECENT_MAX) -> None:
-        self._max_size = most
+    def __init__(self, max_size: int = limits.NOTICE_RECENT_MAX) -> None:
+        self._max_size = max_size
         # An OrderedDict, because a plain dict scans past deleted slots to find its oldest entry.
         self._cache: OrderedDict[str, tuple[NumberedFact, Registration | None]] = OrderedDict()
 
@@ -136,7 +142,7 @@ class NoticeEvents:
     queries: Queries
     clock: Clock
     _cache: dict[str, tuple[Event, float]] = field(default_factory=dict)
-    _skipped: dict[str, int] = field(default_factory=dict)
+    _skipped_ticket_numbers: dict[str, int] = field(default_factory=dict)
 
     def put(self, event: Event) -> None:
         """Keep an event, unless a newer version is known."""
@@ -148,52 +154,52 @@ class NoticeEvents:
     async def get(self, event: str) -> Event | None:
         """The event, or None if the ledger has none of that id."""
         cached = self._cache.get(event)
-        was_loaded = event in self._skipped
+        was_loaded = event in self._skipped_ticket_numbers
         if cached is not None and was_loaded and self.clock.monotonic_s() - cached[1] < limits.EVENT_FRESH_S:
             return cached[0]
         view = await self.queries.event(event)
         if view is None:
             return None
         self.put(view.event)
-        self._skipped[event] = view.counters.seats_skipped
+        self._skipped_ticket_numbers[event] = view.counters.seats_skipped
         return self._cache[event][0]  # a fact may have had a newer version, also during the read
 
-    def skipped(self, event: str) -> int:
+    def skipped_ticket_numbers(self, event: str) -> int:
         """Return how many ticket numbers were skipped by restores from backup.
 
         Call `get` for the event first.
         """
-        return self._skipped.get(event, 0)
+        return self._skipped_ticket_numbers.get(event, 0)
 
     def _keep(self, event: Event) -> None:
         self._cache.pop(event.id, None)
         if len(self._cache) >= limits.EVENTS_CACHED:
             oldest = next(iter(self._cache))
             del self._cache[oldest]
-            self._skipped.pop(oldest, None)
+            self._skipped_ticket_numbers.pop(oldest, None)
         self._cache[event.id] = (event, self.clock.monotonic_s())
 
 
 @dataclass(slots=True)
-class _Encrypted:
+class _EncryptedNoticeData:
     """The data of a notice before decryption; see `NoticeData`."""
 
-    numbered: NumberedFact
+    numbered_fact: NumberedFact
     registration: Registration
     payload: EncryptedPayload
     event: Event
-    others: Sequence[EncryptedPayload] = ()
+    mentioned_payloads: Sequence[EncryptedPayload] = ()
     """The payloads of other people whom the message names."""
-    giver: str = ""
-    contact: str = ""
+    giver_key_id: str = ""
+    former_contact_key_id: str = ""
     """The key id of the contact before a ticket transfer, if that differs from `giver_key_id`."""
     previous_holder: BuyerContact | None = None
-    rebooked: BuyerContact | None = None
-    successors: Mapping[str, EncryptedPayload] = field(default_factory=dict)
+    rebooked_buyer: BuyerContact | None = None
+    reencrypted_payloads: Mapping[str, EncryptedPayload] = field(default_factory=dict)
     """Re-encrypted payloads, by the id of the destroyed key that they replace."""
 
     def decrypt(self, payload: EncryptedPayload, event: str, keys: Mapping[str, bytes]) -> Person | None:
-        payload = self.successors.get(payload.key_id, payload)
+        payload = self.reencrypted_payloads.get(payload.key_id, payload)
         return decrypt_payload(payload, event, keys.get(payload.key_id))
 
 
@@ -208,7 +214,7 @@ class NoticeDataLoader:
     withheld: WithheldMails | None = None
     _offers: OfferLimit = field(default_factory=OfferLimit)
 
-    async def load(self, claimed: Sequence[Claimed]) -> list[NoticeData | NoMessage]:
+    async def load(self, claimed: Sequence[ClaimedNotice]) -> list[NoticeData | NoMessage]:
         """Return the data for each notice, or a `NoMessage` that says why it cannot be sent.
 
         A problem with one notice does not delay the others. Storage errors propagate.
@@ -216,36 +222,38 @@ class NoticeDataLoader:
         facts = await self._facts([item.notice for item in claimed])
         encrypted = [await self._load_encrypted(item.notice, facts) for item in claimed]
         await self._drop_withheld([item.notice for item in claimed], encrypted)
-        key_ids = {item.payload.key_id for item in encrypted if isinstance(item, _Encrypted)}
+        key_ids = {item.payload.key_id for item in encrypted if isinstance(item, _EncryptedNoticeData)}
         for item in encrypted:
-            if isinstance(item, _Encrypted) and item.others:
-                key_ids.update(other.key_id for other in item.others)
+            if isinstance(item, _EncryptedNoticeData) and item.mentioned_payloads:
+                key_ids.update(other.key_id for other in item.mentioned_payloads)
         keys = await self.vault.keys(list(key_ids)) if key_ids else {}
         if len(keys) < len(key_ids):
             encrypted = [
                 await self._find_reencrypted_payloads(item.notice, data, keys)
-                if isinstance(data, _Encrypted)
+                if isinstance(data, _EncryptedNoticeData)
                 else data
                 for item, data in zip(claimed, encrypted, strict=True)
             ]
         loaded = [
-            _decrypt_notice_data(item.notice, data, keys) if isinstance(data, _Encrypted) else data
+            _decrypt_notice_data(item.notice, data, keys) if isinstance(data, _EncryptedNoticeData) else data
             for item, data in zip(claimed, encrypted, strict=True)
         ]
         for index, data in enumerate(loaded):
             if isinstance(data, NoticeData) and data.person.combined and await self._is_combined(data):
                 loaded[index] = NoMessage(NoticeStatus.SUPPRESSED, "a combined mail leads to their tickets")
         messages = [data for data in loaded if isinstance(data, NoticeData)]
-        await self._find_earlier(messages)
+        await self._add_earlier_registrations(messages)
         for message in messages:
-            message.skipped = self.events.skipped(message.event.id)
+            message.skipped_ticket_numbers = self.events.skipped_ticket_numbers(message.event.id)
             if message.registration.visit is not UNSET:
                 message.pass_is_gone = await self._is_pass_gone(
                     message.registration.visit.card, message.person
                 )
         return loaded
 
-    async def _drop_withheld(self, notices: Sequence[Notice], loaded: list[_Encrypted | NoMessage]) -> None:
+    async def _drop_withheld(
+        self, notices: Sequence[Notice], loaded: list[_EncryptedNoticeData | NoMessage]
+    ) -> None:
         """Mark as suppressed, in `loaded`, the receipts that were withheld for a recipient's daily mail
         limit.
         """
@@ -253,8 +261,8 @@ class NoticeDataLoader:
             return
         by_organizer: dict[str, dict[int, str]] = {}
         for index, (notice, data) in enumerate(zip(notices, loaded, strict=True)):
-            if isinstance(data, _Encrypted) and is_receipt(notice.kind, data.numbered.fact):
-                by_organizer.setdefault(notice.organizer, {})[index] = data.numbered.command
+            if isinstance(data, _EncryptedNoticeData) and is_receipt(notice.kind, data.numbered_fact.fact):
+                by_organizer.setdefault(notice.organizer, {})[index] = data.numbered_fact.command
         for organizer, commands in by_organizer.items():
             recipients = await self.withheld.recipients(organizer, sorted(set(commands.values())))
             for index, command in commands.items():
@@ -284,7 +292,7 @@ class NoticeDataLoader:
             return True
         return holder is None or not same_email(holder.email, recipient.email)
 
-    async def _find_earlier(self, loaded: Sequence[NoticeData]) -> None:
+    async def _add_earlier_registrations(self, loaded: Sequence[NoticeData]) -> None:
         """Set `earlier_registration` for contacts who had registered before.
 
         The lookup happens at sending time, because during planning it would compete with incoming
@@ -302,26 +310,27 @@ class NoticeDataLoader:
             # Mention the earlier order only if the contact still has a ticket in it, so that the mail does
             # not prompt them to cancel their guests' tickets.
             if registration is not None and any(ticket.box is None for ticket in registration.tickets()):
-                data.earlier = registration
+                data.earlier_registration = registration
 
     async def facts(self, notices: Sequence[Notice]) -> dict[str, NumberedFact]:
         """Return the notices' facts by notice id, omitting facts that cannot be read."""
         return {notice: numbered for notice, (numbered, _) in (await self._facts(notices)).items()}
 
     async def _find_reencrypted_payloads(
-        self, notice: Notice, data: _Encrypted, keys: dict[str, bytes]
-    ) -> _Encrypted:
+        self, notice: Notice, data: _EncryptedNoticeData, keys: dict[str, bytes]
+    ) -> _EncryptedNoticeData:
         """Find the present payloads of people whose keys were replaced, because answers were deleted or
         another person in their data was erased. Adds the new keys to `keys`."""
-        lost = [payload for payload in (data.payload, *data.others) if payload.key_id not in keys]
+        lost = [payload for payload in (data.payload, *data.mentioned_payloads) if payload.key_id not in keys]
         current_registration = await self.queries.registration(notice.registration) if lost else None
         if current_registration is None:
             return data
         successors = {
-            payload.key_id: _successor(payload, data, current_registration) or payload for payload in lost
+            payload.key_id: _reencrypted_payload(payload, data, current_registration) or payload
+            for payload in lost
         }
         keys |= await self.vault.keys([payload.key_id for payload in successors.values()])
-        return replace(data, successors=successors)
+        return replace(data, reencrypted_payloads=successors)
 
     async def _facts(self, notices: Sequence[Notice]) -> dict[str, tuple[NumberedFact, Registration | None]]:
         facts: dict[str, tuple[NumberedFact, Registration | None]] = {}
@@ -333,7 +342,7 @@ class NoticeDataLoader:
             else:
                 facts[notice.id] = cached
         positions = {notice.id: (notice.fact_partition, notice.seq) for notice in missing}
-        by_position = await self._read(
+        by_position = await self._read_facts(
             {(partition, seq) for partition, seq in positions.values() if partition is not None}
         )
         for notice in missing:
@@ -343,7 +352,7 @@ class NoticeDataLoader:
                 facts[notice.id] = (numbered, None)
         return facts
 
-    async def _read(self, positions: set[tuple[int, int]]) -> dict[tuple[int, int], NumberedFact]:
+    async def _read_facts(self, positions: set[tuple[int, int]]) -> dict[tuple[int, int], NumberedFact]:
         """Facts by partition and sequence number. One read covers many, because they are close together."""
         facts: dict[tuple[int, int], NumberedFact] = {}
         ordered = sorted(positions)
@@ -362,9 +371,9 @@ class NoticeDataLoader:
 
     async def _load_encrypted(
         self, notice: Notice, facts: dict[str, tuple[NumberedFact, Registration | None]]
-    ) -> _Encrypted | NoMessage:
+    ) -> _EncryptedNoticeData | NoMessage:
         numbered, registration = facts.get(notice.id, (None, None))
-        if spec_of(notice.kind).source is Source.ACTION:
+        if spec_of(notice.kind).source is Source.ADMIN_ACTION:
             numbered = await self._stand_in_fact(notice)
         if numbered is None:
             return _retry_later(f"fact {notice.partition}/{notice.seq} cannot be read")
@@ -395,22 +404,22 @@ class NoticeDataLoader:
         event = max(event, numbered.fact.event_after or event, key=lambda known: known.version)
         if outdated := _why_not_sent(notice, numbered, registration, event, self.events.clock.now_ms()):
             return NoMessage(NoticeStatus.SUPPRESSED, outdated)
-        return await self._with_related(_Encrypted(numbered, registration, payload, event), kind)
+        return await self._with_related(_EncryptedNoticeData(numbered, registration, payload, event), kind)
 
-    async def _with_related(self, data: _Encrypted, kind: NoticeKind) -> _Encrypted:
+    async def _with_related(self, data: _EncryptedNoticeData, kind: NoticeKind) -> _EncryptedNoticeData:
         """Add the order that the recipient's link leads to, and the other people whom the message names."""
         registration = data.registration
         if kind is NoticeKind.HANDED_OVER and data.payload is registration.box:
-            after = data.numbered.fact.registration
+            after = data.numbered_fact.fact.registration
             if after is not None and after.account and (contact := buyer_in(after, order_of(registration))):
                 data.previous_holder = contact
         elif kind is NoticeKind.RECEIVED or any(ticket.box is not None for ticket in registration.seats):
-            await self._add_others(data, kind)
+            await self._add_mentioned_payloads(data, kind)
         if kind is NoticeKind.INVOICE:
-            data.rebooked = await self._rebooked(registration)
+            data.rebooked_buyer = await self._rebooked_buyer(registration)
         return data
 
-    async def _rebooked(self, registration: Registration) -> BuyerContact | None:
+    async def _rebooked_buyer(self, registration: Registration) -> BuyerContact | None:
         """Follow the order's rebookings, and return its buyer in the last occurrence; None if not
         rebooked.
         """
@@ -425,7 +434,7 @@ class NoticeDataLoader:
 
     async def _for_payer_of_cancelled_event(
         self, notice: Notice, numbered: NumberedFact
-    ) -> _Encrypted | NoMessage:
+    ) -> _EncryptedNoticeData | NoMessage:
         registration = await self.queries.registration(notice.registration)
         event = await self.events.get(numbered.fact.event)
         if registration is None or event is None:
@@ -433,11 +442,11 @@ class NoticeDataLoader:
         contact = buyer_in(registration, next(orders_of_person(registration, notice.recipient), ""))
         if contact is None:
             return NoMessage(NoticeStatus.SUPPRESSED, _ADDRESS_CHANGED)
-        return _Encrypted(numbered, registration, contact.box, event, previous_holder=contact)
+        return _EncryptedNoticeData(numbered, registration, contact.box, event, previous_holder=contact)
 
     async def _for_previous_holder(
         self, notice: Notice, numbered: NumberedFact, buyers: Sequence[Buyer]
-    ) -> _Encrypted | NoMessage:
+    ) -> _EncryptedNoticeData | NoMessage:
         fact = numbered.fact
         assert fact.registration is not None, "a fact with previous holders has a registration"
         event = await self.events.get(fact.event)
@@ -446,7 +455,9 @@ class NoticeDataLoader:
         for buyer in buyers:
             contact = await find_previous_holder(self.queries, fact, buyer)
             if contact is not None and contact.person == notice.recipient:
-                return _Encrypted(numbered, fact.registration, contact.box, event, previous_holder=contact)
+                return _EncryptedNoticeData(
+                    numbered, fact.registration, contact.box, event, previous_holder=contact
+                )
         return NoMessage(NoticeStatus.SUPPRESSED, _ADDRESS_CHANGED)
 
     async def _stand_in_fact(self, notice: Notice) -> NumberedFact | None:
@@ -463,15 +474,15 @@ class NoticeDataLoader:
             partition, head.next_seq - 1, head.next_offset - 1, "", head.log_time_ms, notice.trace, fact
         )
 
-    async def _add_others(self, data: _Encrypted, kind: NoticeKind) -> None:
+    async def _add_mentioned_payloads(self, data: _EncryptedNoticeData, kind: NoticeKind) -> None:
         """Find the payloads of others whom the message names."""
-        registration, numbered = data.registration, data.numbered
+        registration, numbered = data.registration, data.numbered_fact
         giver: EncryptedPayload | None = None
         contact: EncryptedPayload | None = None
         if data.payload is not registration.box:
             giver = registration.box
         else:
-            data.others = [
+            data.mentioned_payloads = [
                 ticket.box
                 for ticket in registration.seats
                 if ticket.box is not None and is_named_by_contact(ticket)
@@ -479,11 +490,11 @@ class NoticeDataLoader:
             if kind is NoticeKind.RECEIVED:
                 giver, contact = await self._former_holders(numbered)
         if giver is not None:
-            data.others = [*data.others, giver]
-            data.giver = giver.key_id
+            data.mentioned_payloads = [*data.mentioned_payloads, giver]
+            data.giver_key_id = giver.key_id
         if contact is not None and contact is not giver:
-            data.others = [*data.others, contact]
-            data.contact = contact.key_id
+            data.mentioned_payloads = [*data.mentioned_payloads, contact]
+            data.former_contact_key_id = contact.key_id
 
     async def _former_holders(
         self, numbered: NumberedFact
@@ -562,8 +573,8 @@ def _payload_of(registration: Registration, person: str) -> EncryptedPayload | N
     )
 
 
-def _successor(
-    payload: EncryptedPayload, data: _Encrypted, current_registration: Registration
+def _reencrypted_payload(
+    payload: EncryptedPayload, data: _EncryptedNoticeData, current_registration: Registration
 ) -> EncryptedPayload | None:
     """Return the payload in the current registration that belongs to the same person as `payload`."""
     if original_ticket := next((ticket for ticket in data.registration.seats if ticket.box is payload), None):
@@ -587,29 +598,39 @@ def _successor(
     )
 
 
-def _decrypt_notice_data(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> NoticeData | NoMessage:
+def _decrypt_notice_data(
+    notice: Notice, data: _EncryptedNoticeData, keys: dict[str, bytes]
+) -> NoticeData | NoMessage:
     try:
         person = data.decrypt(data.payload, notice.event, keys)
     except DecryptionError as error:
         return NoMessage(NoticeStatus.DEAD, str(error))
     if person is None:
         return NoMessage(NoticeStatus.SUPPRESSED, "the person was erased")
-    numbered = data.numbered
+    numbered = data.numbered_fact
     registration = numbered.fact.registration
     # `listed` means that one mail about all booked dates replaces this mail.
     if person.listed and (notice.kind == NoticeKind.CONFIRMED or _is_new_link(notice.kind, numbered.fact)):
         return NoMessage(NoticeStatus.SUPPRESSED, BOOKED_TOGETHER)
-    if person.quiet and registration is not None and _is_quiet(notice.kind, registration):
+    if (
+        person.quiet
+        and registration is not None
+        and _is_suppressed_for_quiet_person(notice.kind, registration)
+    ):
         return NoMessage(NoticeStatus.SUPPRESSED, "the organizer registered them without a mail")
     result = NoticeData(
         notice, numbered.seq, numbered.fact, data.registration, data.payload, data.event, person
     )
     if notice.kind == NoticeKind.EVENT_CHANGED:  # the mail may be faster than the job that updates orders
         result.registration = rescheduled_order(data.event, data.registration)
-    result.previous_holder, result.rebooked = data.previous_holder, data.rebooked
-    if data.others:
+    result.previous_holder, result.rebooked_buyer = data.previous_holder, data.rebooked_buyer
+    if data.mentioned_payloads:
         result.names = dict(_names(data, notice.event, keys))
-        result.giver = data.contact if data.contact and person.of_contact else data.giver
+        result.giver_key_id = (
+            data.former_contact_key_id
+            if data.former_contact_key_id and person.of_contact
+            else data.giver_key_id
+        )
     return result
 
 
@@ -618,7 +639,7 @@ def _is_new_link(kind: str, fact: Fact) -> bool:
     return kind == NoticeKind.HELD and fact.reason == ADDRESS_CORRECTED
 
 
-def _is_quiet(kind: str, registration: Registration) -> bool:
+def _is_suppressed_for_quiet_person(kind: str, registration: Registration) -> bool:
     """Return whether to suppress this notice for a person who was registered without mail.
 
     That applies to the initial notice and to the expiry of an unannounced hold. Of dates that were booked
@@ -630,12 +651,12 @@ def _is_quiet(kind: str, registration: Registration) -> bool:
         )
     if kind == NoticeKind.EXPIRED:
         return registration.version == _VERSION_AFTER_FIRST_CHANGE
-    return registration.version == 1 and spec_of(kind).source is not Source.ACTION
+    return registration.version == 1 and spec_of(kind).source is not Source.ADMIN_ACTION
 
 
-def _names(data: _Encrypted, event: str, keys: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
+def _names(data: _EncryptedNoticeData, event: str, keys: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
     """Yield the key id and name of each other person in the message, skipping erased people."""
-    for payload in data.others:
+    for payload in data.mentioned_payloads:
         try:
             person = data.decrypt(payload, event, keys)
         except DecryptionError:  # the mail only lacks this name
@@ -656,7 +677,7 @@ def _why_not_sent(
     notice: Notice, numbered: NumberedFact, registration: Registration, event: Event, now_ms: int
 ) -> str:
     if notice.is_delayed_request:
-        return _why_not_requested(numbered.fact, registration, event, now_ms)
+        return _why_no_payment_request(numbered.fact, registration, event, now_ms)
     if notice.is_delayed_result:
         is_waiting = registration.status is RegistrationStatus.WAITLISTED
         return (
@@ -689,7 +710,7 @@ def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Regist
         is_off = day is None or day.cancelled or event.status is EventStatus.CANCELLED
         return "the day is cancelled, which they were told" if is_off else ""
     if kind is NoticeKind.PAYMENT_DUE:
-        return _why_not_due(numbered, registration)
+        return _why_no_payment_reminder(numbered, registration)
     if kind is NoticeKind.TICKETS and registration.status not in ACTIVE:
         return f"the registration is {registration.status}"
     # orders up to rules version 10 store no payer
@@ -730,7 +751,7 @@ def _is_next_reminder_due(reminder: NumberedFact, event: Event, now_ms: int) -> 
     return any(reminder.log_time_ms < due_ms < until_ms for due_ms in event.spec.reminders_ms())
 
 
-def _why_not_requested(hold_fact: Fact, registration: Registration, event: Event, now_ms: int) -> str:
+def _why_no_payment_request(hold_fact: Fact, registration: Registration, event: Event, now_ms: int) -> str:
     """Return why a delayed request for an online payment is no longer needed, or an empty string."""
     assert hold_fact.registration is not None, "a fact about a hold has a registration"
     if not awaits_payment(registration) or event.status is EventStatus.CANCELLED:
@@ -742,7 +763,7 @@ def _why_not_requested(hold_fact: Fact, registration: Registration, event: Event
     return ""
 
 
-def _why_not_due(numbered: NumberedFact, registration: Registration) -> str:
+def _why_no_payment_reminder(numbered: NumberedFact, registration: Registration) -> str:
     """Return why a payment reminder is not needed, or an empty string."""
     held = numbered.fact.registration
     if not has_days_to_pay(registration):

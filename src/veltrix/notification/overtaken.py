@@ -7,16 +7,23 @@ from __future__ import annotations
 
 from veltrix.domain.mail.kinds import spec_of
 from veltrix.domain.mail.spec import Topic
-from veltrix.ports.notification.notices import HELD, HELD_UNKNOWN, Claimed, Notice, Notices, NoticeStatus
+from veltrix.ports.notification.notices import (
+    HELD,
+    HELD_UNKNOWN,
+    ClaimedNotice,
+    Notice,
+    Notices,
+    NoticeStatus,
+)
 
 
-async def is_overtaken(notices: Notices, claimed: Claimed) -> bool:
+async def is_overtaken(notices: Notices, claimed: ClaimedNotice) -> bool:
     """Return whether the notice was held, and a newer notice on the same topic has been delivered."""
     notice = claimed.notice
     # Releasing a held notice increments its fencing token, so a token of 1 means that it was never held.
     if claimed.fence <= 1 or notice.to_endpoint or not notice.registration:
         return False
-    if spec_of(notice.kind).topic is Topic.PERIOD:
+    if spec_of(notice.kind).topic is Topic.DAY_OR_SLOT:
         return False
     history = await notices.of_registration(notice.registration)
     was_held = any(other.id == notice.id and detail in (HELD, HELD_UNKNOWN) for other, *_, detail in history)

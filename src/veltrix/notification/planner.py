@@ -26,12 +26,12 @@ from veltrix.domain.notices import (
     Addressee,
     addressees,
     delays_payment_request,
-    erased,
     expires_ms,
     fan_out,
     has_days_to_pay,
     payment_reminder_ms,
     payment_request_ms,
+    person_erased_by,
     result_delay_ms,
     thread_of,
 )
@@ -47,9 +47,9 @@ from veltrix.notification.webhook_sender import Subscription, WebhookEndpoints
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import OFF, Tracer
 from veltrix.ports.errors import Fenced, PortError
-from veltrix.ports.feed import Feed, Published
+from veltrix.ports.feed import FactBatch, Feed
 from veltrix.ports.notification.notice_partitions import change_partition, follow_up_partition
-from veltrix.ports.notification.notices import WEBHOOK, FanOut, Notice, Notices, NoticeStatus, Planned
+from veltrix.ports.notification.notices import WEBHOOK, FanOut, Notice, Notices, NoticeStatus, PlannedNotices
 from veltrix.ports.paging import history_of
 from veltrix.ports.queries import Queries
 from veltrix.ports.simulated import buggify, sometimes
@@ -57,7 +57,7 @@ from veltrix.ports.spans import SpanKind
 from veltrix.ports.system import Clock
 
 _log = get_logger("notification")
-_ATTRIBUTE: Final = KIND_OF[AttributeKey]
+_ATTRIBUTE_KEY_KIND: Final = KIND_OF[AttributeKey]
 
 
 @dataclass(slots=True)
@@ -84,7 +84,7 @@ class NoticeMaker:
         for addressee in people:
             recipient = addressee.recipient
             if recipient is None:
-                recipient = await self._holder(addressee, planned)
+                recipient = await self._holder_recipient_id(addressee, planned)
             notices += [self._notice(numbered, addressee, recipient, channel) for channel in self.channels]
         return notices
 
@@ -172,7 +172,7 @@ class NoticeMaker:
         """Return the fact's log time, capped at the current time in case it came from a wrong clock."""
         return min(numbered.log_time_ms, self.clock.now_ms())
 
-    async def _holder(self, addressee: Addressee, planned: Sequence[Notice]) -> str:
+    async def _holder_recipient_id(self, addressee: Addressee, planned: Sequence[Notice]) -> str:
         """Return the recipient id of a single ticket's holder, from an earlier notice with the same key.
 
         If there is no such notice, for example because it was deleted, the key id identifies the person.
@@ -196,7 +196,7 @@ class Planner:
     events: NoticeEvents
     metrics: NotificationMetrics
     partitions: int
-    forget: Callable[[list[str], list[str]], Awaitable[None]]
+    delete_stored_mails: Callable[[list[str], list[str]], Awaitable[None]]
     """Deletes stored mails after an erasure, given the ids of the notices to the person and of the notices
     that name the person.
     """
@@ -207,19 +207,19 @@ class Planner:
     tracer: Tracer = OFF
     endpoints: WebhookEndpoints | None = None
     """The organizers' webhook endpoints; None disables webhooks."""
-    requests_first: Callable[[], bool] = lambda: False
+    should_yield_to_requests: Callable[[], bool] = lambda: False
     """Returns True while planning should pause in favour of incoming requests."""
     positions: dict[int, int] = field(default_factory=dict)
     """The cached inbox position of each partition."""
     _received: dict[int, deque[NumberedFact]] = field(default_factory=dict)
     """Facts from the feed that are not planned yet, by partition."""
-    _unread: set[int] = field(default_factory=set)
+    _to_read_from_ledger: set[int] = field(default_factory=set)
     """Partitions whose facts must be read from the ledger."""
     _planned_elsewhere: dict[int, int | None] = field(default_factory=dict)
     """Partitions that another process plans, with the inbox position last seen."""
     _upgraded: set[int] = field(default_factory=set)
     """Partitions for which `_is_upgraded` has returned True."""
-    _pinned: set[int] = field(default_factory=set)
+    _not_upgraded: set[int] = field(default_factory=set)
     """Partitions for which `_is_upgraded` returned False during the current batch."""
     _swept_s: float = 0.0
     """The monotonic time of the last call of `sweep`."""
@@ -236,7 +236,7 @@ class Planner:
         published = self.feed.subscribe()  # before the first read of the ledger, so that no fact is missed
         self.sweep()
         listening = asyncio.create_task(self._listen(published), name="notification/feed")
-        backoff = _log.trouble("planning_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
+        backoff = _log.backoff("planning_interrupted", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
         try:
             while not self._stopping:
                 try:
@@ -263,30 +263,30 @@ class Planner:
 
         Partitions that have caught up are added to `caught_up`, and skipped until a full batch is waiting.
         """
-        for partition in [*self._received, *self._unread]:
+        for partition in [*self._received, *self._to_read_from_ledger]:
             if self._stopping:
                 return False
             if partition in caught_up and len(self._received.get(partition, ())) < limits.NOTICE_BATCH_MAX:
                 continue  # wait for more facts, to store them in one transaction
             if partition in self._planned_elsewhere and await self._still_planned_elsewhere(partition):
-                self._unread.discard(partition)
+                self._to_read_from_ledger.discard(partition)
                 continue
             after_seq = self.positions.get(partition)
             if after_seq is None:
                 after_seq = self.positions[partition] = await self.notices.position(partition)
             batch = self._pop_received_facts(partition, after_seq)
-            complete = partition not in self._received and partition not in self._unread
-            if not batch and partition in self._unread:
-                batch = await self._read_published_facts(partition, after_seq) or await self._after_failover(
+            complete = partition not in self._received and partition not in self._to_read_from_ledger
+            if not batch and partition in self._to_read_from_ledger:
+                batch = await self._read_published_facts(partition, after_seq) or await self._facts_to_replan(
                     partition, after_seq
                 )
                 if not batch:
-                    self._unread.discard(partition)
+                    self._to_read_from_ledger.discard(partition)
             if batch:
                 try:
                     await self._record(partition, batch)
                 except Fenced as error:
-                    self._leave_to_other(partition, error)
+                    self._yield_partition(partition, error)
                     continue
                 if complete:  # any queued facts arrived during the write
                     caught_up.add(partition)
@@ -295,7 +295,7 @@ class Planner:
                 return True
         return False
 
-    async def _after_failover(self, partition: int, after_seq: int) -> list[NumberedFact]:
+    async def _facts_to_replan(self, partition: int, after_seq: int) -> list[NumberedFact]:
         """Return the facts to plan again if a failover has moved the stored position back before
         `after_seq`.
         """
@@ -306,7 +306,7 @@ class Planner:
         self.positions[partition] = stored
         return await self._read_published_facts(partition, stored)
 
-    def _leave_to_other(self, partition: int, error: Fenced) -> None:
+    def _yield_partition(self, partition: int, error: Fenced) -> None:
         """Another process plans this partition: leave it alone while its position moves. Otherwise both would
         plan everything, and discard half of it."""
         # `sometimes` marks a path that simulations must reach, and `buggify` injects faults in them.
@@ -314,7 +314,7 @@ class Planner:
         _log.debug("inbox_moved", partition=partition, error=str(error))
         self._planned_elsewhere[partition] = None
         self._received.pop(partition, None)
-        self._unread.discard(partition)
+        self._to_read_from_ledger.discard(partition)
 
     async def _still_planned_elsewhere(self, partition: int) -> bool:
         """Whether the position moved since the last check, or there is nothing to plan."""
@@ -343,7 +343,7 @@ class Planner:
         )
         return await self.queries.facts(partition, after_seq, limit)
 
-    def receive(self, published: Published) -> None:
+    def receive(self, published: FactBatch) -> None:
         """Take facts from the feed, or mark their partition to be read from the ledger if there are too
         many."""
         if published.partition in self._planned_elsewhere or buggify("planner.drop_hint"):
@@ -351,7 +351,7 @@ class Planner:
         received = self._received.setdefault(published.partition, deque())
         if len(received) + len(published.facts) > limits.NOTICE_HINTS_MAX:
             received.clear()
-            self._unread.add(published.partition)
+            self._to_read_from_ledger.add(published.partition)
         else:
             received.extend(published.facts)
         self._wake.set()
@@ -368,7 +368,7 @@ class Planner:
             if seq > after_seq + len(batch) + 1:
                 if not batch:
                     sometimes("planner.gap")
-                    self._unread.add(partition)
+                    self._to_read_from_ledger.add(partition)
                 break
             fact = received.popleft()
             if seq == after_seq + len(batch) + 1:
@@ -384,26 +384,28 @@ class Planner:
         except (Fenced, PortError):
             # Another process moved the position, or the answer was lost: read it again.
             self.positions.pop(partition, None)
-            self._unread.add(partition)
+            self._to_read_from_ledger.add(partition)
             raise
 
     async def _record_part(self, partition: int, part: Sequence[NumberedFact]) -> None:
         after_seq = part[0].seq - 1
-        person = erased(part[0].fact)
+        person = person_erased_by(part[0].fact)
         if person is not None:
             sometimes("planner.erased")
             # The position passes an erasure only when all mails of the person are gone: a crash repeats this.
             erased_notices = await self.notices.record(
-                partition, after_seq, after_seq, Planned(erased=[person])
+                partition, after_seq, after_seq, PlannedNotices(erased=[person])
             )
             if self.endpoints is not None:  # test mails are not linked to the person by a notice
                 organizer, channels = part[0].fact.organizer, self.maker.channels
                 erased_notices += await ids_of_erased_mails(
                     self.endpoints.notification_settings, organizer, channels
                 )
-            await self.forget(erased_notices, await _notices_naming(self.queries, self.notices, *person))
-        planned = Planned()
-        self._pinned.clear()
+            await self.delete_stored_mails(
+                erased_notices, await _notices_naming(self.queries, self.notices, *person)
+            )
+        planned = PlannedNotices()
+        self._not_upgraded.clear()
         began_s = self.clock.monotonic_s()
         if self.endpoints is not None:
             await (
@@ -427,7 +429,7 @@ class Planner:
                     "plan notices", SpanKind.CONSUMER, span_context, began_s, ended_s, attributes
                 )
 
-    async def _plan(self, numbered: NumberedFact, planned: Planned) -> None:
+    async def _plan(self, numbered: NumberedFact, planned: PlannedNotices) -> None:
         fact = numbered.fact
         if fact.event_after is not None:
             self.events.put(fact.event_after)
@@ -481,23 +483,23 @@ class Planner:
         That release cannot send the extra webhooks for the changes derived from a fact, and would send a
         delayed payment request even after the payment.
         """
-        if partition not in self._upgraded and partition not in self._pinned:
+        if partition not in self._upgraded and partition not in self._not_upgraded:
             head = await self.queries.head(partition)
             if head is not None and head.rules_version >= Since.JOURNAL:
                 self._upgraded.add(partition)
             else:
-                self._pinned.add(partition)
+                self._not_upgraded.add(partition)
         return partition in self._upgraded
 
     async def _plan_payment_reminder(
-        self, numbered: NumberedFact, registration: Registration, planned: Planned
+        self, numbered: NumberedFact, registration: Registration, planned: PlannedNotices
     ) -> None:
         event = await self.events.get(registration.event)
         due_ms = None if event is None else payment_reminder_ms(registration, event.spec)
         if due_ms is not None and due_ms > numbered.log_time_ms:
             planned.notices += self.maker.payment_reminders(numbered, due_ms)
 
-    def _announce(self, planned: Planned) -> None:
+    def _announce(self, planned: PlannedNotices) -> None:
         """Update the metrics, and wake the dispatcher and the fan-out if they have new work."""
         kinds: dict[str, int] = {}
         for notice in planned.notices:
@@ -509,7 +511,7 @@ class Planner:
         if planned.jobs:
             self.wake_fan_out()
 
-    async def _listen(self, feed: AsyncIterator[Published]) -> None:
+    async def _listen(self, feed: AsyncIterator[FactBatch]) -> None:
         while True:
             try:
                 async for published in feed:
@@ -524,7 +526,7 @@ class Planner:
         await wait_for_wakeup(self._wake, limits.FACTS_POLL_S, self._wake.set)
         if self._received and not self._stopping:
             await asyncio.sleep(limits.PLAN_LINGER_S)  # facts that arrive meanwhile share the transaction
-        while self.requests_first() and not self._stopping and self._has_room():  # noqa: ASYNC110 - nothing signals it
+        while self.should_yield_to_requests() and not self._stopping and self._has_room():  # noqa: ASYNC110 - nothing signals it
             await asyncio.sleep(limits.PLAN_LINGER_S)
         self._wake.clear()
         if self.clock.monotonic_s() - self._swept_s >= limits.FACTS_POLL_S:
@@ -536,7 +538,7 @@ class Planner:
 
     def sweep(self) -> None:
         """Mark every partition to be read from the ledger."""
-        self._unread.update(range(self.partitions))
+        self._to_read_from_ledger.update(range(self.partitions))
         self._swept_s = self.clock.monotonic_s()
 
     async def _back_off(self, delay_s: float) -> None:
@@ -578,7 +580,7 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
     async for decision, _ in history_of(queries, event, person):
         if is_id(REGISTRATION, decision.subject):
             is_attendee_by_order[decision.subject] = (
-                is_attendee_by_order.get(decision.subject, False) or decision.kind == _ATTRIBUTE
+                is_attendee_by_order.get(decision.subject, False) or decision.kind == _ATTRIBUTE_KEY_KIND
             )
     notice_ids: list[str] = []
     for registration_id, as_attendee in is_attendee_by_order.items():

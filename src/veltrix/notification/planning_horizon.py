@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from veltrix.domain import limits
 from veltrix.domain.mail.kinds import spec_of
 from veltrix.notification.stores import NotificationStores
-from veltrix.ports.notification.notices import Claimed, Notices
+from veltrix.ports.notification.notices import ClaimedNotice, Notices
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 
@@ -28,7 +28,7 @@ class PlanningHorizon:
     clock: Clock
     planned_ms: int = 0
 
-    def is_early(self, claimed: Claimed) -> bool:
+    def is_early(self, claimed: ClaimedNotice) -> bool:
         """Return whether the mail must wait because a mail that should precede it may not be planned yet.
 
         This applies to mails in a thread (a sequence about one order), and to mails to a payer, since a

@@ -28,21 +28,21 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import (
     Target,
-    disabled,
+    abandon_probe,
+    after_failure,
+    after_success,
+    disable_target,
     disabled_detail,
-    failed,
-    succeeded,
-    throttled,
-    unprobed,
+    throttle_target,
 )
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import trace_id_of
-from veltrix.ports.notification.channel import Attempt, Sent
-from veltrix.ports.notification.notices import HELD_UNKNOWN, Claimed, Notice, NoticeStatus, Result
+from veltrix.ports.notification.channel import Attempt, SendOutcome
+from veltrix.ports.notification.notices import HELD_UNKNOWN, ClaimedNotice, Notice, NoticeStatus, Result
 from veltrix.ports.system import Entropy
 
 _log = get_logger("notification")
-_FINAL = {Sent.ACCEPTED: NoticeStatus.ACCEPTED, Sent.REFUSED: NoticeStatus.REFUSED}
+_FINAL_STATUSES = {SendOutcome.ACCEPTED: NoticeStatus.ACCEPTED, SendOutcome.REFUSED: NoticeStatus.REFUSED}
 _BUSY_CODES: Final = frozenset({421, 429, 503})
 """The statuses with which a server asks to slow down: SMTP 421, and HTTP 429 and 503."""
 
@@ -64,16 +64,16 @@ class Schedule:
         return len(self.delays_s)
 
 
-MAIL: Final = Schedule(limits.MAIL_RETRY_S, limits.MAIL_RETRY_AFTER_MAX_S)
-WEBHOOKS: Final = Schedule(limits.WEBHOOK_RETRY_S, limits.WEBHOOK_RETRY_AFTER_MAX_S)
+MAIL_SCHEDULE: Final = Schedule(limits.MAIL_RETRY_S, limits.MAIL_RETRY_AFTER_MAX_S)
+WEBHOOK_SCHEDULE: Final = Schedule(limits.WEBHOOK_RETRY_S, limits.WEBHOOK_RETRY_AFTER_MAX_S)
 
 
 def result_of(
-    claimed: Claimed,
+    claimed: ClaimedNotice,
     attempt: Attempt,
     now_ms: int,
     entropy: Entropy,
-    schedule: Schedule = MAIL,
+    schedule: Schedule = MAIL_SCHEDULE,
     *,
     hold: bool = False,
     started_ms: int | None = None,
@@ -84,12 +84,12 @@ def result_of(
     because a duplicate is better than a lost message. An unreachable relay does not count as an attempt, so
     that an outage does not exhaust the retries.
     """
-    if attempt.unreached:
+    if attempt.is_server_unavailable:
         # Wait longer from the second claim on, because a relay may accept other mails but never this one.
         # Each claim and each result increments `fence`.
         claims = min((claimed.fence + 1) // 2, 2)
         wait_ms = delay_ms(claims, entropy, attempt.retry_after_s, schedule)
-        return put_back(claimed, attempt.detail, now_ms, wait_ms)
+        return requeue_result(claimed, attempt.detail, now_ms, wait_ms)
     status, detail, next_ms = _next_state(claimed, attempt, now_ms, entropy, schedule, hold)
     expires_ms = claimed.notice.expires_ms
     if next_ms is not None and expires_ms is not None:
@@ -109,20 +109,20 @@ def result_of(
 
 
 def _next_state(
-    claimed: Claimed, attempt: Attempt, now_ms: int, entropy: Entropy, schedule: Schedule, hold: bool
+    claimed: ClaimedNotice, attempt: Attempt, now_ms: int, entropy: Entropy, schedule: Schedule, hold: bool
 ) -> tuple[NoticeStatus, str, int | None]:
     """Return the notice's new status, its detail text, and the time of the next attempt."""
     if attempt.gone:  # marked dead like the endpoint's other notices, so one replay resends them all
         return NoticeStatus.DEAD, disabled_detail(attempt.detail), None
-    final = _FINAL.get(attempt.sent)
+    final = _FINAL_STATUSES.get(attempt.sent)
     if final is not None:
         return final, attempt.detail, None
-    if attempt.sent is Sent.UNKNOWN and hold:
+    if attempt.sent is SendOutcome.UNKNOWN and hold:
         return NoticeStatus.UNKNOWN, f"{HELD_UNKNOWN}: {attempt.detail}".removesuffix(": "), None
     if claimed.attempt >= schedule.attempts_max:
         last = f"{attempt.sent} {attempt.detail}".strip()
         return NoticeStatus.DEAD, f"gave up after {claimed.attempt} attempts; the last: {last}", None
-    status = NoticeStatus.UNKNOWN if attempt.sent is Sent.UNKNOWN else NoticeStatus.PENDING
+    status = NoticeStatus.UNKNOWN if attempt.sent is SendOutcome.UNKNOWN else NoticeStatus.PENDING
     wait_ms = delay_ms(claimed.attempt, entropy, attempt.retry_after_s, schedule)
     return status, attempt.detail, now_ms + wait_ms
 
@@ -130,30 +130,30 @@ def _next_state(
 def target_change(notice: Notice, attempt: Attempt, now_ms: int) -> TargetChange:
     """Return a function that applies the attempt's outcome to the target's circuit breaker state."""
     if attempt.gone:
-        return lambda target: disabled(target, now_ms, attempt.detail)
-    if attempt.sent in (Sent.ACCEPTED, Sent.REFUSED):
-        return lambda target: succeeded(target, now_ms)
+        return lambda target: disable_target(target, now_ms, attempt.detail)
+    if attempt.sent in (SendOutcome.ACCEPTED, SendOutcome.REFUSED):
+        return lambda target: after_success(target, now_ms)
     if attempt.own_fault and attempt.code is None:
         # The attempt says nothing about the target, so the breaker may allow another trial delivery.
-        return unprobed
+        return abandon_probe
     if attempt.own_fault:  # the relay works and refused only this message
-        return lambda target: succeeded(target, now_ms)
+        return lambda target: after_success(target, now_ms)
     if attempt.retry_after_s is not None and attempt.code in _BUSY_CODES:
         until_ms = now_ms + round(min(attempt.retry_after_s, limits.THROTTLED_MAX_S) * 1000)
-        return lambda target: throttled(unprobed(target), until_ms)
+        return lambda target: throttle_target(abandon_probe(target), until_ms)
     if notice.to_endpoint:
         give_up_s, pause_max_s = limits.ENDPOINT_GIVE_UP_S, limits.BREAKER_PAUSE_MAX_S
-        return lambda target: failed(target, now_ms, attempt.detail, give_up_s, pause_max_s)
-    return lambda target: failed(target, now_ms, attempt.detail, None, limits.RELAY_PAUSE_MAX_S)
+        return lambda target: after_failure(target, now_ms, attempt.detail, give_up_s, pause_max_s)
+    return lambda target: after_failure(target, now_ms, attempt.detail, None, limits.RELAY_PAUSE_MAX_S)
 
 
-def has_too_many_expired_leases(claimed: Claimed, schedule: Schedule) -> bool:
+def has_too_many_expired_leases(claimed: ClaimedNotice, schedule: Schedule) -> bool:
     """Whether to give up on a notice because its leases keep running out without a result."""
     return claimed.attempt > 2 * schedule.attempts_max
 
 
 def delay_ms(
-    attempt: int, entropy: Entropy, retry_after_s: float | None = None, schedule: Schedule = MAIL
+    attempt: int, entropy: Entropy, retry_after_s: float | None = None, schedule: Schedule = MAIL_SCHEDULE
 ) -> int:
     """How long to wait after the `attempt`-th attempt: the schedule's delay with random jitter.
 
@@ -167,17 +167,17 @@ def delay_ms(
     return round(delay_s * 1000)
 
 
-def result_without_attempt(claimed: Claimed, status: NoticeStatus, detail: str, now_ms: int) -> Result:
+def result_without_attempt(claimed: ClaimedNotice, status: NoticeStatus, detail: str, now_ms: int) -> Result:
     """Return the result for a notice that ends without an attempt."""
     return Result(claimed.notice.id, claimed.fence, status, detail, now_ms)
 
 
-def put_back(claimed: Claimed, detail: str, now_ms: int, wait_ms: int) -> Result:
+def requeue_result(claimed: ClaimedNotice, detail: str, now_ms: int, wait_ms: int) -> Result:
     """Return the result that requeues a notice for `wait_ms` without using up an attempt."""
     return Result(claimed.notice.id, claimed.fence, NoticeStatus.PENDING, detail, now_ms, now_ms + wait_ms)
 
 
-def log_undelivered(claimed: Claimed, result: Result) -> None:
+def log_undelivered(claimed: ClaimedNotice, result: Result) -> None:
     """Log that a notice was not delivered, and why."""
     notice = claimed.notice
     write = _log.warning if result.status is NoticeStatus.DEAD else _log.info

@@ -12,7 +12,7 @@ from typing import Protocol
 
 from veltrix.notification.retry import Schedule
 from veltrix.ports.notification.channel import Attempt
-from veltrix.ports.notification.notices import Claimed, NoticeStatus
+from veltrix.ports.notification.notices import ClaimedNotice, NoticeStatus
 
 
 @dataclass(slots=True)
@@ -43,7 +43,9 @@ class Sender(Protocol):
         """The channel's retry schedule."""
         ...
 
-    async def prepare(self, claimed: Sequence[Claimed]) -> list[Callable[[], PreparedMessage | NoMessage]]:
+    async def prepare(
+        self, claimed: Sequence[ClaimedNotice]
+    ) -> list[Callable[[], PreparedMessage | NoMessage]]:
         """Load the data for a batch of notices, and return one function per notice that builds its message.
 
         A problem with a single notice results in a `NoMessage`. Storage errors propagate.

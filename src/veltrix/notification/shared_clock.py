@@ -24,7 +24,7 @@ class SharedClock:
 
     local_clock: Clock
     read_store_ms: Callable[[], Awaitable[int]]
-    set_back: bool = True
+    needs_time_correction: bool = True
     _offset_ms: int = 0  # the store's time when the monotonic clock was 0
     _synchronized_ms: int | None = None
     _last_ms: int = 0
@@ -54,7 +54,7 @@ class SharedClock:
         if not is_consistent:
             self._offset_ms = offset_ms
             if requested_ms + offset_ms < self._last_ms - limits.TIME_BACK_MIN_MS:
-                self._last_ms, self.set_back = 0, True
+                self._last_ms, self.needs_time_correction = 0, True
         self._synchronized_ms = requested_ms
 
     def now_ms(self) -> int:

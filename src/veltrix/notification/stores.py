@@ -20,7 +20,7 @@ class NotificationStores:
     """Delivery state and backlog, from the store that holds the notices (queued messages)."""
     action_executor: ActionExecutor
     """Applies admin actions, such as resending, to the store that holds the notices."""
-    poster: WebhookTransport
+    webhook_transport: WebhookTransport
     secret_key: bytes
     """The 32-byte key that decrypts the secrets stored by the registration service."""
     router: MailRouter | None = None

@@ -27,12 +27,12 @@ from veltrix.encoding.public_facts import encode_ping, encode_public_fact, is_pu
 from veltrix.notification.admin_actions import PING
 from veltrix.notification.chat_messages import chat_message
 from veltrix.notification.notice_data import NoticeDataLoader
-from veltrix.notification.retry import WEBHOOKS, Schedule
+from veltrix.notification.retry import WEBHOOK_SCHEDULE, Schedule
 from veltrix.notification.sender import NoMessage, PreparedMessage
 from veltrix.ports.notification.admin_actions import AdminActionKind
-from veltrix.ports.notification.channel import Attempt, Post, Sent, WebhookTransport
+from veltrix.ports.notification.channel import Attempt, SendOutcome, WebhookPost, WebhookTransport
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION, change_position
-from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus
+from veltrix.ports.notification.notices import ClaimedNotice, Notice, NoticeStatus
 from veltrix.ports.notification.settings import (
     Endpoint,
     NotificationSettingsStore,
@@ -133,9 +133,11 @@ class WebhookSender:
     transport: WebhookTransport
     clock: Clock
     base_url: str
-    schedule: Schedule = WEBHOOKS
+    schedule: Schedule = WEBHOOK_SCHEDULE
 
-    async def prepare(self, claimed: Sequence[Claimed]) -> list[Callable[[], PreparedMessage | NoMessage]]:
+    async def prepare(
+        self, claimed: Sequence[ClaimedNotice]
+    ) -> list[Callable[[], PreparedMessage | NoMessage]]:
         """Load the notices' facts, and return one function per notice that builds its request."""
         await self.endpoints.refresh()
         facts = await self.data_loader.facts(
@@ -204,7 +206,9 @@ class WebhookSender:
         try:
             secrets = self.endpoints.secrets(endpoint.id, now_ms)
         except DecryptionError as error:
-            return Attempt(Sent.NOT_SENT, f"it cannot be signed: {error}", own_fault=True)
+            return Attempt(SendOutcome.NOT_SENT, f"it cannot be signed: {error}", own_fault=True)
         return await self.transport.post(
-            Post(notice.id, endpoint.id, endpoint.url, body, secrets, now_ms // 1000, notice.trace, headers)
+            WebhookPost(
+                notice.id, endpoint.id, endpoint.url, body, secrets, now_ms // 1000, notice.trace, headers
+            )
         )

@@ -54,7 +54,7 @@ DATABASES: Final = ("ledger", "vault")
 LEVELS: Final = ("debug", "info", "warning", "error")
 
 # The groups that each kind of process exports; others would always be 0.
-GROUPS_OF: Final[dict[str, frozenset[str]]] = {
+GROUPS_BY_SERVICE: Final[dict[str, frozenset[str]]] = {
     "registration": frozenset({HTTP, ACCEPT, WAIT, MONEY, ALERT, HOT, COORDINATE}),
     "processing": frozenset({DECIDE, PUBLISH, HOT, COORDINATE}),
     "ticker": frozenset({TICK, COORDINATE}),
@@ -112,7 +112,7 @@ PAGE_WAIT_SECONDS = counter(
 )
 HELD_REQUESTS = gauge("http_held_requests", HTTP, "Requests that wait for a decision.")
 STREAM_CLIENTS = gauge("http_stream_clients", HTTP, "Clients connected to server-sent events.")
-TURNED_AWAY = counter(
+REQUESTS_REJECTED = counter(
     "http_turned_away",
     HTTP,
     "Requests rejected because of rate limits or load, by problem code.",
@@ -205,7 +205,7 @@ COMMITS_FAILED = counter(
     COMMIT_FAILURE_REASONS,
 )
 FENCED = counter("fenced", DECIDE, "Writes rejected because another process took over the partition.")
-TERMS_HELD = gauge("terms_held", DECIDE, "Partitions owned by this process.")
+PARTITIONS_OWNED = gauge("terms_held", DECIDE, "Partitions owned by this process.")
 TAKE_OVERS = counter("partition_take_overs", DECIDE, "Takeovers of partitions: a new owner or a new term.")
 TAKE_OVER_SECONDS = histogram(
     "partition_take_over_seconds",
@@ -214,7 +214,7 @@ TAKE_OVER_SECONDS = histogram(
     buckets=FINE_S,
 )
 PARTITIONS_FAILED = gauge("partitions_failed", DECIDE, "Partitions that stopped and need an operator.")
-TICKED = counter("due_commands", TICK, "Commands that the ticker appended for due work.")
+DUE_COMMANDS = counter("due_commands", TICK, "Commands that the ticker appended for due work.")
 TICKS = counter("ticks", TICK, "Rounds of the ticker.")
 TIME_CORRECTIONS = counter(
     "log_time_corrections", TICK, "Commands that correct log time, because it followed a wrong clock."
@@ -352,7 +352,7 @@ PROVIDER_WEBHOOKS = counter(
     ("outcome",),
     ("accepted", "refused", "junk"),
 )
-WEBHOOKS_REFUSING = gauge(
+ORGANIZERS_WITH_REFUSED_WEBHOOKS = gauge(
     "provider_webhooks_refused_organizers",
     MONEY,
     "Organizers with a refused webhook in the last 15 to 30 minutes. All registration processes report the "

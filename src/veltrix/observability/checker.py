@@ -20,7 +20,7 @@ from veltrix.domain.rules_versions import Since
 from veltrix.observability.logging import get_logger
 from veltrix.ports.coordinator import Coordinator, Grant
 from veltrix.ports.errors import PortError
-from veltrix.ports.ledger import Head
+from veltrix.ports.ledger import PartitionHead
 from veltrix.ports.notification.notices import Notices
 from veltrix.ports.queries import Queries
 from veltrix.ports.samples import Balance, Run, Samples
@@ -52,7 +52,7 @@ def describe_unbalanced_pools(balance: Balance) -> list[str]:
     """Describe each pool whose `taken` differs from the number of held and confirmed seats."""
     seats = dict.fromkeys(balance.pools, 0)
     for ticket_type, count in balance.seats.items():
-        for pool in balance.pools_of.get(ticket_type, ()):
+        for pool in balance.pools_by_ticket_type.get(ticket_type, ()):
             seats[pool] = seats.get(pool, 0) + count
     return [
         f"pool {pool}: {numbers.taken} taken, {seats[pool]} held and confirmed"
@@ -74,14 +74,14 @@ def describe_overfull_pools(balance: Balance) -> list[str]:
     ]
 
 
-def gaps(label: str, run: Run) -> list[str]:
+def describe_gaps(label: str, run: Run) -> list[str]:
     """Describe the gap in a run of sequence numbers, or return an empty list if there is none."""
     if run.whole:
         return []
-    return [f"{run.count} {label} from {run.first} to {run.last}, and the next is {run.following}"]
+    return [f"{run.count} {label} from {run.first} to {run.last}, and the next is {run.next_number}"]
 
 
-def describe_regressions(before: Head, now: Head) -> list[str]:
+def describe_regressions(before: PartitionHead, now: PartitionHead) -> list[str]:
     """Describe each counter of a partition that has decreased, although it must only grow."""
     numbers = [
         ("next offset", before.next_offset, now.next_offset),
@@ -108,11 +108,11 @@ class Checker:
     metrics: CheckMetrics
     partitions: int
     interval_s: float = limits.CHECK_INTERVAL_S
-    _after: str = ""
+    _last_checked_event: str = ""
     """The last event id checked in rotation; empty to start from the beginning."""
-    _rests_until_s: float = 0.0
+    _paused_until_s: float = 0.0
     """The monotonic time until which seat counts are not checked."""
-    _heads: dict[int, Head] = field(default_factory=dict)
+    _heads: dict[int, PartitionHead] = field(default_factory=dict)
     _logged: set[tuple[str, str]] = field(default_factory=set)
 
     async def run(self, coordinator: Coordinator) -> None:
@@ -164,7 +164,7 @@ class Checker:
         self.metrics.unplanned(unplanned)
         await self._check_balances(sorted(recent_events)[-limits.CHECK_EVENTS :])
 
-    def _check_progress(self, head: Head) -> None:
+    def _check_progress(self, head: PartitionHead) -> None:
         before = self._heads.get(head.partition)
         self._heads[head.partition] = head
         if before is not None:
@@ -173,10 +173,10 @@ class Checker:
     async def _check_gaps(self, partition: int) -> None:
         decisions = await self.samples.decisions(partition, limits.CHECK_SAMPLE)
         if decisions is not None:
-            self._report("decisions_without_gap", gaps("decisions", decisions), partition=partition)
+            self._report("decisions_without_gap", describe_gaps("decisions", decisions), partition=partition)
         facts = await self.samples.facts(partition, limits.CHECK_SAMPLE)
         if facts is not None:
-            self._report("facts_without_gap", gaps("facts", facts), partition=partition)
+            self._report("facts_without_gap", describe_gaps("facts", facts), partition=partition)
 
     async def _check_notices(self, facts: Iterable[NumberedFact]) -> None:
         """Check that facts have a notice for everyone they concern."""
@@ -190,7 +190,7 @@ class Checker:
                     or notice.is_delayed_request
                     or notice.is_delayed_result
                 }
-                missing = numbered.seq not in seqs and await self._is_of_this_release(numbered)
+                missing = numbered.seq not in seqs and await self._was_decided_by_newest_rules(numbered)
                 self._report(
                     "decisions_have_notices",
                     [f"fact {numbered.seq} has no notice"] if missing else [],
@@ -199,7 +199,7 @@ class Checker:
                     registration=registration,
                 )
 
-    async def _is_of_this_release(self, numbered: NumberedFact) -> bool:
+    async def _was_decided_by_newest_rules(self, numbered: NumberedFact) -> bool:
         """Return whether a fact was decided by the newest rules, which are adopted only when no older process
         is left.
 
@@ -213,18 +213,18 @@ class Checker:
 
         The cost grows with the number of seats, so the check pauses in proportion to how many it counted.
         """
-        if self.clock.monotonic_s() < self._rests_until_s:
+        if self.clock.monotonic_s() < self._paused_until_s:
             return
         seats_counted = 0
-        next_events = await self.samples.events(self._after, limits.CHECK_EVENTS)
-        self._after = next_events[-1] if len(next_events) == limits.CHECK_EVENTS else ""
+        next_events = await self.samples.events(self._last_checked_event, limits.CHECK_EVENTS)
+        self._last_checked_event = next_events[-1] if len(next_events) == limits.CHECK_EVENTS else ""
         for event in dict.fromkeys([*recent_events, *next_events]):
             balance = await self.samples.balance(event)
             if balance is not None:
                 seats_counted += sum(balance.seats.values())
                 self._report("pools_balance", describe_unbalanced_pools(balance), event=event)
                 self._report("pools_within_capacity", describe_overfull_pools(balance), event=event)
-        self._rests_until_s = self.clock.monotonic_s() + seats_counted / limits.CHECK_SEATS_PER_S
+        self._paused_until_s = self.clock.monotonic_s() + seats_counted / limits.CHECK_SEATS_PER_S
 
     def _report(self, invariant: str, violations: list[str], **location: str | int) -> None:
         """Count a check, and log each violation once."""

@@ -34,11 +34,11 @@ class Diagnosis(msgspec.Struct, frozen=True):
         return f"{self.problem}; {self.remedy}" if self.remedy else self.problem
 
 
-OPTIONAL: Final = frozenset({"reply_slot_held"})
+OPTIONAL_CHECKS: Final = frozenset({"reply_slot_held"})
 """Checks that a process can work without. If they made it unready, a load balancer would remove every process
 at once, although all of them serve requests."""
 
-EXPLAINED: Final[Mapping[str, tuple[str, str]]] = {
+CHECK_EXPLANATIONS: Final[Mapping[str, tuple[str, str]]] = {
     "started": ("the process is still starting", "read its log if this takes longer than a minute"),
     "not_stopping": ("the process is stopping", "wait until it has ended"),
     "keys_reserved": (
@@ -74,7 +74,7 @@ EXPLAINED: Final[Mapping[str, tuple[str, str]]] = {
 
 def is_ready(checks: Mapping[str, bool]) -> bool:
     """Whether a process with these checks is ready."""
-    return all(passes for name, passes in checks.items() if name not in OPTIONAL)
+    return all(passes for name, passes in checks.items() if name not in OPTIONAL_CHECKS)
 
 
 def collect_diagnoses(
@@ -89,7 +89,7 @@ def collect_diagnoses(
     for name, passes in checks.items():
         if not passes and name not in explained:
             diagnoses.append(
-                Diagnosis(name, *EXPLAINED.get(name, (f"the check {name} fails", "read its log")))
+                Diagnosis(name, *CHECK_EXPLANATIONS.get(name, (f"the check {name} fails", "read its log")))
             )
     return [
         Diagnosis(diagnosis.check, mask_text(diagnosis.problem), diagnosis.remedy)
@@ -97,7 +97,7 @@ def collect_diagnoses(
     ]
 
 
-def of_error(check: str, what: str, error: str, remedy: str = "") -> Diagnosis:
+def diagnosis_from_error(check: str, what: str, error: str, remedy: str = "") -> Diagnosis:
     """Build a diagnosis from an adapter's error message, prefixed with `what` (the part that fails).
 
     If the message includes a remedy, as a second sentence or after its last semicolon, it replaces `remedy`.
@@ -116,12 +116,12 @@ def by_partition(check: str, problems: Mapping[int, str], what: str, remedy: str
     for partition, problem in sorted(problems.items()):
         partitions_by_problem.setdefault(problem, []).append(partition)
     return [
-        of_error(check, f"{partitions_of(numbers)}: {what}", problem, remedy)
+        diagnosis_from_error(check, f"{format_partitions(numbers)}: {what}", problem, remedy)
         for problem, numbers in partitions_by_problem.items()
     ]
 
 
-def partitions_of(numbers: Sequence[int]) -> str:
+def format_partitions(numbers: Sequence[int]) -> str:
     """Format sorted partition numbers, such as "partition 3" or "partitions 0 to 4, 7"."""
     runs: list[list[int]] = [[numbers[0]]]
     for before, number in pairwise(numbers):

@@ -20,7 +20,7 @@ from veltrix.observability.instruments import Family, Histogram, Metric, Number,
 
 AnyFamily = Family[Number] | Family[Histogram]
 _OPENMETRICS = "application/openmetrics-text"
-_START = "process_start_time_seconds"
+_START_TIME_METRIC = "process_start_time_seconds"
 
 
 class LibraryCollector(Collector):
@@ -31,10 +31,10 @@ class LibraryCollector(Collector):
 
     def collect(self) -> Iterator[ExposedMetric]:
         """One metric per family."""
-        yield from map(_exposed, self._families)
+        yield from map(_to_library_metric, self._families)
 
 
-def _exposed(family: AnyFamily) -> ExposedMetric:
+def _to_library_metric(family: AnyFamily) -> ExposedMetric:
     metric = family.metric
     labels = list(metric.labels)
     if metric.type is Type.HISTOGRAM:
@@ -61,7 +61,7 @@ def _cumulative(histogram: Histogram) -> list[tuple[str, float]]:
     return buckets
 
 
-class _Lines:
+class _FamilyWriter:
     """Writes the lines of a family. `_prefixes` caches the text before each number."""
 
     __slots__ = ("_family", "_heads", "_prefixes")
@@ -118,22 +118,22 @@ def _format_value(value: float) -> str:
     return "NaN" if math.isnan(value) else "+Inf" if value > 0 else "-Inf"
 
 
-class _Processes(Collector):
+class _SummedProcessCollector(Collector):
     """Memory, files and CPU time of this process and others, added up."""
 
     def __init__(self, others: Callable[[], Iterable[int]]) -> None:
-        self._others = others
+        self._other_pids = others
 
     def collect(self) -> Iterable[ExposedMetric]:
         """Return the process metrics, summed over all processes."""
         metrics = list(ProcessCollector(registry=None).collect())
-        for process in self._others():
+        for process in self._other_pids():
             other_metrics = ProcessCollector(pid=partial(int, process), registry=None).collect()
             values = {sample.name: sample.value for metric in other_metrics for sample in metric.samples}
             for metric in metrics:
                 metric.samples = [
                     sample
-                    if sample.name == _START
+                    if sample.name == _START_TIME_METRIC
                     else sample._replace(value=sample.value + values.get(sample.name, 0.0))
                     for sample in metric.samples
                 ]
@@ -144,9 +144,9 @@ class Page:
     """The `/metrics` page of a process. `others` returns the ids of further processes that it covers."""
 
     def __init__(self, families: Iterable[AnyFamily], others: Callable[[], Iterable[int]] = tuple) -> None:
-        self._lines = [_Lines(family) for family in families]
+        self._lines = [_FamilyWriter(family) for family in families]
         self._process = CollectorRegistry(auto_describe=False)
-        self._process.register(_Processes(others))
+        self._process.register(_SummedProcessCollector(others))
 
     def render(self, accept: str) -> tuple[bytes, str]:
         """The body and content type for an Accept header."""

@@ -30,8 +30,8 @@ class HotEvents:
         self._current: dict[str, list[int]] = {}
         self._previous: dict[str, list[int]] = {}
         self._monotonic_s = monotonic_s
-        self._began_s = monotonic_s()
-        self._previous_s = 0.0
+        self._window_started_s = monotonic_s()
+        self._previous_window_s = 0.0
 
     def count(self, event: str, outcome: str) -> None:
         """Count a command for an event."""
@@ -77,12 +77,12 @@ class HotEvents:
     def _merge_windows(self) -> tuple[float, dict[str, list[int]]]:
         """The covered seconds and the counts by event, of this window and the previous one."""
         now_s = self._monotonic_s()
-        if now_s - self._began_s >= WINDOW_S:
-            self._previous, self._previous_s = self._current, now_s - self._began_s
-            self._current, self._began_s = {}, now_s
+        if now_s - self._window_started_s >= WINDOW_S:
+            self._previous, self._previous_window_s = self._current, now_s - self._window_started_s
+            self._current, self._window_started_s = {}, now_s
         total = {event: list(counts) for event, counts in self._previous.items()}
         for event, counts in self._current.items():
             sums = total.setdefault(event, [0, 0, 0])
             for index, count in enumerate(counts):
                 sums[index] += count
-        return self._previous_s + (now_s - self._began_s), total
+        return self._previous_window_s + (now_s - self._window_started_s), total

@@ -17,23 +17,23 @@ class Lag:
     `_samples` holds the samples as (end offset of the log, time when that offset was first seen).
     """
 
-    __slots__ = ("_end", "_marks")
+    __slots__ = ("_end_offset", "_samples")
 
     def __init__(self) -> None:
-        self._marks: deque[tuple[int, float]] = deque()
-        self._end = -1
+        self._samples: deque[tuple[int, float]] = deque()
+        self._end_offset = -1
 
-    def seen(self, now_s: float, next_offset: int, end_offset: int) -> float:
+    def add_sample(self, now_s: float, next_offset: int, end_offset: int) -> float:
         """Add a sample; returns the age of the command at `next_offset` in seconds, 0 if there is none."""
-        samples = self._marks
-        if end_offset > self._end:
+        samples = self._samples
+        if end_offset > self._end_offset:
             samples.append((end_offset, now_s))
-            self._end = end_offset
+            self._end_offset = end_offset
         while samples and samples[0][0] <= next_offset:
             samples.popleft()
         if len(samples) > limits.LAG_MARKS_MAX:  # after many minutes, every other sample is enough
             kept = [
                 sample for index, sample in enumerate(samples) if index % 2 == 0 or index == len(samples) - 1
             ]
-            self._marks = samples = deque(kept)
+            self._samples = samples = deque(kept)
         return now_s - samples[0][1] if samples and end_offset > next_offset else 0.0

@@ -26,7 +26,7 @@ WARNING: Final = 30
 ERROR: Final = 40
 LEVELS: Final = {"debug": DEBUG, "info": INFO, "warning": WARNING, "error": ERROR}
 
-_DOUBLED_MAX: Final = 16
+_MAX_DOUBLINGS: Final = 16
 """The maximum number of times that a backoff delay is doubled."""
 
 
@@ -86,7 +86,7 @@ class Logger:
             fields.setdefault("exc_info", True)
             self._write(ERROR, message, fields)
 
-    def trouble(self, message: str, /, min_delay_s: float, max_delay_s: float) -> Backoff:
+    def backoff(self, message: str, /, min_delay_s: float, max_delay_s: float) -> Backoff:
         """Return an exponential backoff that logs failures as `message`."""
         return Backoff(self, message, min_delay_s, max_delay_s)
 
@@ -104,22 +104,22 @@ class Logger:
 class Backoff:
     """Exponential backoff with logging: the first failure is a warning, and further ones are debug lines."""
 
-    __slots__ = ("_least_s", "_log", "_message", "_most_s", "_tries")
+    __slots__ = ("_log", "_max_delay_s", "_message", "_min_delay_s", "_tries")
 
     def __init__(self, log: Logger, message: str, min_delay_s: float, max_delay_s: float) -> None:
         self._log = log
         self._message = message
-        self._least_s = min_delay_s
-        self._most_s = max_delay_s
+        self._min_delay_s = min_delay_s
+        self._max_delay_s = max_delay_s
         self._tries = 0
 
     def record_failure(self, error: Exception, **fields: Any) -> float:
         """Log a failure and return the delay before the next attempt, which doubles each time."""
         log = self._log.debug if self._tries else self._log.warning
         log(self._message, error=str(error), **fields)
-        wait_s = self._least_s * (1 << min(self._tries, _DOUBLED_MAX))
+        wait_s = self._min_delay_s * (1 << min(self._tries, _MAX_DOUBLINGS))
         self._tries += 1
-        return min(wait_s, self._most_s)
+        return min(wait_s, self._max_delay_s)
 
     def record_success(self) -> None:
         """Reset the delay, and log the recovery if there were failures."""

@@ -29,7 +29,7 @@ _MERGED_BY_MAX: Final = frozenset(
         catalogue.OLDEST_ESTIMATE,
         catalogue.OLDEST_DUE,
         catalogue.PROVIDER_FAILING,
-        catalogue.WEBHOOKS_REFUSING,
+        catalogue.ORGANIZERS_WITH_REFUSED_WEBHOOKS,
         catalogue.REFUNDS_UNRESOLVED,
         catalogue.JOURNAL_LAG,
     )
@@ -52,25 +52,29 @@ class MergedPage:
 
     def __init__(self, metrics: Metrics, processes: Callable[[], Iterable[int]]) -> None:
         self._metrics = metrics
-        self._shown = {family.metric.name: _empty(family.metric) for family in metrics.read()}
-        self._page = Page(self._shown.values(), processes)
-        self._last: dict[str, Values] = {}
-        self._ended = {
+        self._merged_families = {family.metric.name: _empty(family.metric) for family in metrics.read()}
+        self._page = Page(self._merged_families.values(), processes)
+        self._last_values_by_process: dict[str, Values] = {}
+        self._ended_process_totals = {
             name: _empty(family.metric)
-            for name, family in self._shown.items()
+            for name, family in self._merged_families.items()
             if family.metric.type is not Type.GAUGE
         }
         """The final counter and histogram values of processes that have ended."""
 
     def render(self, accept: str, others: Mapping[str, Values]) -> tuple[bytes, str]:
         """The body and content type for an Accept header. `others` are values by process."""
-        for process in self._last.keys() - others.keys():
-            _add(self._last[process], self._ended)
-        self._last = dict(others)
-        for family in self._shown.values():
+        for process in self._last_values_by_process.keys() - others.keys():
+            _add(self._last_values_by_process[process], self._ended_process_totals)
+        self._last_values_by_process = dict(others)
+        for family in self._merged_families.values():
             family.clear()
-        for values in (values_of(self._metrics.read()), *others.values(), values_of(self._ended.values())):
-            _add(values, self._shown)
+        for values in (
+            values_of(self._metrics.read()),
+            *others.values(),
+            values_of(self._ended_process_totals.values()),
+        ):
+            _add(values, self._merged_families)
         return self._page.render(accept)
 
 

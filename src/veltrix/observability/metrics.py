@@ -21,7 +21,7 @@ from veltrix.observability.instruments import Family, Histogram, Metric, Number,
 from veltrix.observability.logging import get_logger
 from veltrix.observability.problems import ProblemKind
 from veltrix.ports.client_statistics import ClientFigures, PoolFigures
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 
 if TYPE_CHECKING:
     from veltrix.observability.exposition import Page
@@ -50,11 +50,13 @@ class Readings:
         self._tables: list[tuple[Family[Number], Callable[[], Mapping[tuple[str, ...], float]]]] = []
         self._page: Page | None = None
 
-    def number(self, child: Number, read: Read) -> None:
+    def register_value(self, child: Number, read: Read) -> None:
         """Register the function that reads one value."""
         self._numbers.append((child, read))
 
-    def table(self, family: Family[Number], read: Callable[[], Mapping[tuple[str, ...], float]]) -> None:
+    def register_family(
+        self, family: Family[Number], read: Callable[[], Mapping[tuple[str, ...], float]]
+    ) -> None:
         """Register the function that reads all values of a metric by labels; missing labels are dropped."""
         self._tables.append((family, read))
 
@@ -165,10 +167,10 @@ class EngineMetrics:
     def pool(self, database: str, read: Callable[[], PoolFigures], maximum: int) -> None:
         """Register the connection pool of a database."""
         in_use, idle = (self._connections.child(database, state) for state in ("in_use", "idle"))
-        self._readings.number(in_use, lambda: read().in_use)
-        self._readings.number(idle, lambda: read().idle)
-        self._readings.number(self._pool_waiting.child(database), lambda: read().waiting)
-        self._readings.number(self._failovers.child(database), lambda: read().failovers)
+        self._readings.register_value(in_use, lambda: read().in_use)
+        self._readings.register_value(idle, lambda: read().idle)
+        self._readings.register_value(self._pool_waiting.child(database), lambda: read().waiting)
+        self._readings.register_value(self._failovers.child(database), lambda: read().failovers)
         self.bound(f"postgres_pool_{database}", lambda: read().in_use, maximum)
 
     # -- Kafka and etcd --------------------------------------------------------------------------
@@ -189,12 +191,12 @@ class EngineMetrics:
 
     def lease(self, margin_s: Callable[[], float], lost: Callable[[], int]) -> None:
         """Register the remaining lease time and the number of lost leases."""
-        self._readings.number(self._lease_margin, margin_s)
-        self._readings.number(self._leases_lost, lost)
+        self._readings.register_value(self._lease_margin, margin_s)
+        self._readings.register_value(self._leases_lost, lost)
 
     def engines_up(self, read: Callable[[], Mapping[str, bool]]) -> None:
         """Register the state of engines."""
-        self._readings.table(
+        self._readings.register_family(
             self._engine_up, lambda: {(name,): float(is_up) for name, is_up in read().items()}
         )
 
@@ -212,8 +214,12 @@ class EngineMetrics:
         self, free: Callable[[], Mapping[str, float]], used: Callable[[], Mapping[str, float]]
     ) -> None:
         """Register free space by directory and file sizes by name, in bytes."""
-        self._readings.table(self._storage_free, lambda: {(name,): size for name, size in free().items()})
-        self._readings.table(self._storage_used, lambda: {(name,): size for name, size in used().items()})
+        self._readings.register_family(
+            self._storage_free, lambda: {(name,): size for name, size in free().items()}
+        )
+        self._readings.register_family(
+            self._storage_used, lambda: {(name,): size for name, size in used().items()}
+        )
 
     def clock_jumped(self) -> None:
         """This machine's clock was set."""
@@ -229,7 +235,9 @@ class EngineMetrics:
 
     def readiness(self, read: Callable[[], Mapping[str, bool]]) -> None:
         """Register the checks of /readyz."""
-        self._readings.table(self._ready, lambda: {(name,): float(passes) for name, passes in read().items()})
+        self._readings.register_family(
+            self._ready, lambda: {(name,): float(passes) for name, passes in read().items()}
+        )
 
     def problems(self, diagnose: Callable[[], list[Diagnosis]]) -> None:
         """Register the list of current problems."""
@@ -238,26 +246,26 @@ class EngineMetrics:
             kinds = [ProblemKind(problem.check) for problem in diagnose()]
             return {(kind.value,): kinds.count(kind) for kind in ProblemKind}
 
-        self._readings.table(self._problems, counts)
+        self._readings.register_family(self._problems, counts)
 
     def bound(self, name: str, used: Callable[[], float], maximum: float | Callable[[], float]) -> None:
         """Register the use and the maximum of a limited resource."""
-        self._readings.number(self._bound_used.child(name), used)
+        self._readings.register_value(self._bound_used.child(name), used)
         if callable(maximum):
-            self._readings.number(self._bound_max.child(name), maximum)
+            self._readings.register_value(self._bound_max.child(name), maximum)
         else:
             self._bound_max.child(name).set(maximum)
 
-    def lines(self, read_counts: Callable[[], Mapping[str, int]]) -> None:
+    def register_log_line_counts(self, read_counts: Callable[[], Mapping[str, int]]) -> None:
         """Register the number of log lines by level."""
-        self._readings.table(
+        self._readings.register_family(
             self._log_lines, lambda: {(level,): float(count) for level, count in read_counts().items()}
         )
 
     def spans(self, read_counts: Callable[[], tuple[int, int]]) -> None:
         """Register the number of recorded and dropped spans."""
-        self._readings.number(self._spans.child("recorded"), lambda: read_counts()[0])
-        self._readings.number(self._spans.child("dropped"), lambda: read_counts()[1])
+        self._readings.register_value(self._spans.child("recorded"), lambda: read_counts()[0])
+        self._readings.register_value(self._spans.child("dropped"), lambda: read_counts()[1])
 
 
 class Metrics(EngineMetrics):
@@ -282,7 +290,7 @@ class Metrics(EngineMetrics):
         self._request_seconds = histogram(catalogue.REQUEST_SECONDS)
         self._pages = number(catalogue.PAGES)
         self._page_wait_seconds = number(catalogue.PAGE_WAIT_SECONDS).child()
-        self._turned_away = number(catalogue.TURNED_AWAY)
+        self._requests_rejected = number(catalogue.REQUESTS_REJECTED)
         self._connections_closed = number(catalogue.CONNECTIONS_CLOSED)
         self._connections_limited = number(catalogue.CONNECTIONS_LIMITED).child()
         self._gauges = {
@@ -290,7 +298,7 @@ class Metrics(EngineMetrics):
             "stream_clients": number(catalogue.STREAM_CLIENTS).child(),
             "keys_reserved": number(catalogue.KEYS_RESERVED).child(),
             "journal_lag": number(catalogue.JOURNAL_LAG).child(),
-            "webhooks_refusing": number(catalogue.WEBHOOKS_REFUSING).child(),
+            "webhooks_refusing": number(catalogue.ORGANIZERS_WITH_REFUSED_WEBHOOKS).child(),
         }
         self._undecided_estimate = number(catalogue.UNDECIDED_ESTIMATE)
         self._oldest_estimate = number(catalogue.OLDEST_ESTIMATE)
@@ -309,12 +317,12 @@ class Metrics(EngineMetrics):
         self._decisions = number(catalogue.DECISIONS)
         self._refusals = number(catalogue.REFUSALS)
         self._fenced = number(catalogue.FENCED).child()
-        self._terms_held = number(catalogue.TERMS_HELD).child()
+        self._partitions_owned = number(catalogue.PARTITIONS_OWNED).child()
         self._take_overs = number(catalogue.TAKE_OVERS).child()
         self._take_over_seconds = histogram(catalogue.TAKE_OVER_SECONDS).child()
         self._partitions_failed = number(catalogue.PARTITIONS_FAILED).child()
         self._owned: set[int] = set()
-        self._ticked = number(catalogue.TICKED).child()
+        self._due_commands = number(catalogue.DUE_COMMANDS).child()
         self._ticks = number(catalogue.TICKS).child()
         self._tick_seconds = histogram(catalogue.TICK_SECONDS).child()
         self._time_corrections = number(catalogue.TIME_CORRECTIONS).child()
@@ -347,7 +355,7 @@ class Metrics(EngineMetrics):
             self._provider_requests.child(*labels)
         self._provider_failures: dict[str, tuple[int, float]] = {}
         """By provider: the number of failures in a row, and the time of the latest."""
-        self._readings.table(number(catalogue.PROVIDER_FAILING), self._failing_providers)
+        self._readings.register_family(number(catalogue.PROVIDER_FAILING), self._failing_providers)
         self._provider_webhooks = number(catalogue.PROVIDER_WEBHOOKS)
         self._refunds_failed = number(catalogue.REFUNDS_FAILED).child()
         self._refunds_unresolved = number(catalogue.REFUNDS_UNRESOLVED)
@@ -402,7 +410,7 @@ class Metrics(EngineMetrics):
 
     def connections_limited(self, read: Callable[[], bool]) -> None:
         """Register whether connections were refused or closed early in the last minutes."""
-        self._readings.number(self._connections_limited, lambda: float(read()))
+        self._readings.register_value(self._connections_limited, lambda: float(read()))
 
     def appended(self, kind: str, seconds: float, event: str = "") -> None:
         """A command was appended to the log."""
@@ -419,9 +427,9 @@ class Metrics(EngineMetrics):
         """A request waited for its decision: `decided`, `timed_out` or `read_back`."""
         self._wait_seconds[outcome,].observe(seconds)
 
-    def turned_away(self, why: str) -> None:
+    def request_rejected(self, why: str) -> None:
         """A request was rejected because of rate limits or load."""
-        self._turned_away.child(why).add()
+        self._requests_rejected.child(why).add()
 
     def gauge(self, name: str, value: float) -> None:
         """Set one of the gauges that `Meters.gauge` names."""
@@ -506,7 +514,7 @@ class Metrics(EngineMetrics):
             self._owned.discard(partition)
             for family in (self._next_offset, self._undecided, self._oldest_undecided, self._unpublished):
                 family.drop(str(partition))
-        self._terms_held.set(len(self._owned))
+        self._partitions_owned.set(len(self._owned))
 
     def took_over(self, partition: int, seconds: float) -> None:
         """A takeover is complete."""
@@ -524,7 +532,7 @@ class Metrics(EngineMetrics):
     def ticked(self, appended: int, seconds: float) -> None:
         """The ticker completed a round."""
         self._ticks.add()
-        self._ticked.add(appended)
+        self._due_commands.add(appended)
         self._tick_seconds.observe(seconds)
 
     def time_corrected(self) -> None:
@@ -565,7 +573,7 @@ class Metrics(EngineMetrics):
         """A delivery attempt ended."""
         if channel not in self._channels:
             self._channels.add(channel)
-            for sent in Sent:  # export 0 first, so that an alert sees the first unknown one
+            for sent in SendOutcome:  # export 0 first, so that an alert sees the first unknown one
                 self._attempts.child(channel, sent.value)
         self._attempts.child(channel, outcome).add()
         self._attempt_seconds.observe(seconds)
@@ -615,22 +623,22 @@ class Metrics(EngineMetrics):
             self._unplanned.child(str(partition)).set(count)
 
     # -- the page --------------------------------------------------------------------------------
-    def reads(self, name: str, read: Callable[[], float]) -> None:
+    def register_gauge(self, name: str, read: Callable[[], float]) -> None:
         """Register a function that supplies one of the named gauges when the page is rendered."""
-        self._readings.number(self._gauges[name], read)
+        self._readings.register_value(self._gauges[name], read)
 
     def page(self, accept: str = "") -> tuple[bytes, str]:
         """The body and content type of `/metrics` for an Accept header."""
         self.read()
-        return self._readings.render(accept, self._shown)
+        return self._readings.render(accept, self._exported_families)
 
     def read(self) -> list[AnyFamily]:
         """All metrics that the page shows, with their present values."""
         self._rank_events()
         self._readings.refresh()
-        return self._shown()
+        return self._exported_families()
 
-    def _shown(self) -> list[AnyFamily]:
+    def _exported_families(self) -> list[AnyFamily]:
         groups = self._groups
         families = self._families.values()
         return [family for family in families if groups is None or family.metric.group in groups]

@@ -25,7 +25,7 @@ HEADER: Final = "traceparent"
 
 _VERSION_00 = re.compile(r"([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?", re.ASCII)
 _SAMPLED: Final = 0x01
-_JUMP_NS: Final = 1_000_000_000
+_CLOCK_JUMP_NS: Final = 1_000_000_000
 _NO_TRACE: Final = "0" * 32
 _NO_SPAN: Final = "0" * 16
 
@@ -106,7 +106,7 @@ class Tracer:
         """Whether tracing is on."""
         self._sink = sink
         self._entropy = entropy
-        self._trust = trust_callers and self.enabled
+        self._trust_callers = trust_callers and self.enabled
         self._sample_threshold = round(sample_ratio * 2**32) if self.enabled else 0
         self._clock = clock
         self._epoch_ns = 0
@@ -118,18 +118,20 @@ class Tracer:
         """
         if self._clock is not None:
             now_ns = self._clock.now_ms() * 1_000_000 - round(self._clock.monotonic_s() * 1e9)
-            if abs(now_ns - self._epoch_ns) > _JUMP_NS:
+            if abs(now_ns - self._epoch_ns) > _CLOCK_JUMP_NS:
                 self._epoch_ns = now_ns
         return self._epoch_ns
 
-    def samples(self, random: bytes, caller_sampled: bool) -> bool:
+    def should_sample(self, random: bytes, caller_sampled: bool) -> bool:
         """Decide from 4 random bytes whether to trace a request.
 
         `caller_sampled` is its header's sampled flag.
         """
         if not self._sample_threshold:
-            return caller_sampled and self._trust
-        return int.from_bytes(random, "big") < self._sample_threshold or (caller_sampled and self._trust)
+            return caller_sampled and self._trust_callers
+        return int.from_bytes(random, "big") < self._sample_threshold or (
+            caller_sampled and self._trust_callers
+        )
 
     def sampled_context(self, header: str) -> Traceparent | None:
         """The context of a header if it is sampled, else None."""

@@ -35,9 +35,9 @@ Row = tuple[str, tuple[object, ...]]
 Step = Callable[[str, int, int], None]
 """A progress callback, called with the name of the current phase, the amount done and the total."""
 OnFact = Callable[[NumberedFact], None]
-_COLLECTED_EVERY: Final = 20_000
+_COMMANDS_PER_GC: Final = 20_000
 """The number of commands between garbage collections. Surviving objects are not scanned again."""
-_REPORTED_EVERY: Final = 1_000
+_ROWS_PER_PROGRESS_REPORT: Final = 1_000
 
 
 class _NoClock:
@@ -94,7 +94,7 @@ class AuditReport:
             self.reason = "stored data cannot be decrypted; `veltrix vault check` lists the orders"
 
     def add_draws(self, draws: DrawAudit) -> None:
-        self.draws, self.draw_problems = draws.finished, draws.problems
+        self.draws, self.draw_problems = draws.finished_count, draws.problems
         if draws.problems and not self.reason:
             self.reason = "a draw does not follow the protocol"
 
@@ -164,7 +164,7 @@ async def _replay_and_compare(
         )
         report.commands += end - start_offset
     report.partitions = len(end_offsets)
-    replayed_rows = replayed.own_rows()
+    replayed_rows = replayed.rows_without_snapshot()
     for partition_row in partition_rows:
         if not _compare(report, partition_row, next(replayed_rows, None)):
             return report
@@ -213,7 +213,7 @@ async def _replay(
         # Drop cached state, to bound memory use.
         forget_touched(state, limits.EVENTS_CACHED)
         progress(state.next_offset)
-        if state.next_offset - collected_at >= _COLLECTED_EVERY:
+        if state.next_offset - collected_at >= _COMMANDS_PER_GC:
             collected_at = state.next_offset
             gc.collect(0)  # searches only the objects that were created since the last collection
 
@@ -234,7 +234,7 @@ async def _compare_all(
         if not _compare(report, row, replayed_row):
             return
         done += 1
-        if done % _REPORTED_EVERY == 0:
+        if done % _ROWS_PER_PROGRESS_REPORT == 0:
             step("Comparing", done, total)
         row = await anext(stored_rows, None)
 

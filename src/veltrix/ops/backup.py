@@ -20,11 +20,11 @@ from pathlib import Path
 from typing import Any, Final
 
 from veltrix import __version__
-from veltrix.adapters.generations import renumbered
+from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.sqlite import DataDirectoryLock, SqliteLedger, SqliteLog
 from veltrix.adapters.sqlite.backup import copy_databases
 from veltrix.adapters.sqlite.durable_files import sync_directory, write_durably
-from veltrix.adapters.sqlite.faults import damaged, is_damaged
+from veltrix.adapters.sqlite.faults import corruption_error, is_damaged
 from veltrix.adapters.sqlite.uploaded_files import FILES, needed_names
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.problems.storage import FAILED_BACKUP, LATEST_BACKUP
@@ -193,8 +193,8 @@ async def _copy_and_audit(
         for source, target in zip(sources, targets, strict=True):
             if await is_damaged(target):
                 if await is_damaged(source):
-                    write_durably(marker, str(damaged(source)).encode(errors="replace"))
-                    raise damaged(source)
+                    write_durably(marker, str(corruption_error(source)).encode(errors="replace"))
+                    raise corruption_error(source)
                 raise Unavailable(f"the copy of {source} is damaged; check the disk of {target.parents[1]}")
         report = await _audit_copy(directory, step)
         if report.passed:
@@ -223,7 +223,7 @@ async def _audit_copy(directory: Path, step: Step) -> AuditReport:
     try:
         ledger = await SqliteLedger.open(directory / "ledger.db", read_only=True)
         try:
-            return await audit(renumbered(log), ledger, step)
+            return await audit(with_generation_offsets(log), ledger, step)
         finally:
             await ledger.close()
     finally:

@@ -25,11 +25,11 @@ NOTIFIED_WITHIN_S: Final = 60.0
 _POLL_S: Final = 0.5
 _RESPONSE_MAX_BYTES: Final = 1024 * 1024
 
-Statuses = Callable[[str], Awaitable[list[tuple[str, str, str]]]]
+ReadNoticeStatuses = Callable[[str], Awaitable[list[tuple[str, str, str]]]]
 """Returns (channel, status, detail) of each notice of a registration."""
 
 
-class Refused(Exception):
+class CanaryFailed(Exception):
     """A request failed or was refused."""
 
 
@@ -64,7 +64,9 @@ class Api:
             except ValueError:
                 return error.code, {}
         except (OSError, ValueError) as error:
-            raise Refused(f"{self.url} does not answer: {getattr(error, 'reason', None) or error}") from error
+            raise CanaryFailed(
+                f"{self.url} does not answer: {getattr(error, 'reason', None) or error}"
+            ) from error
 
     def request_ok(self, step: str, method: str, path: str, body: Any = None, *, public: bool = False) -> Any:
         """Send a request and return its JSON body.
@@ -73,10 +75,10 @@ class Api:
         """
         status, document = self.request(method, path, body, public=public)
         if status == 202:
-            raise Refused(f"{step} was accepted, but not decided in time: nobody decides, or too slowly")
+            raise CanaryFailed(f"{step} was accepted, but not decided in time: nobody decides, or too slowly")
         if status not in (200, 201):
             detail = document.get("detail", "") if isinstance(document, dict) else ""
-            raise Refused(f"{step} failed with {status}{f': {detail}' if detail else ''}")
+            raise CanaryFailed(f"{step} failed with {status}{f': {detail}' if detail else ''}")
         return document
 
 
@@ -86,7 +88,7 @@ def register(api: Api, address: str) -> tuple[list[CheckResult], str, str]:
     Return (results, registration id, event id), or raise `CanaryFailed`.
     """
     began_s = time.monotonic()
-    event_id = str(api.request_ok("creating an event", "POST", "/v1/events", _event())["id"])
+    event_id = str(api.request_ok("creating an event", "POST", "/v1/events", _event_body())["id"])
     api.request_ok("opening it", "POST", f"/v1/events/{event_id}/open")
     creation_time_s = time.monotonic() - began_s
     body = {"contact": {"name": "Canary", "email": address, "locale": "en"}, "seats": [{"category": "std"}]}
@@ -97,7 +99,7 @@ def register(api: Api, address: str) -> tuple[list[CheckResult], str, str]:
     registration_time_s = time.monotonic() - began_s
     registration = response.get("registration", {})
     if registration.get("status") != "confirmed":
-        raise Refused(f"the registration is {registration.get('status', 'undecided')}, not confirmed")
+        raise CanaryFailed(f"the registration is {registration.get('status', 'undecided')}, not confirmed")
     results = [
         ok("canary: an event", f"created and opened in {creation_time_s:.2f} s"),
         ok("canary: a registration", f"decided and answered in {registration_time_s:.2f} s")
@@ -112,7 +114,7 @@ def register(api: Api, address: str) -> tuple[list[CheckResult], str, str]:
 
 
 async def check_notice(
-    registration: str, read_statuses: Statuses, within_s: float = NOTIFIED_WITHIN_S
+    registration: str, read_statuses: ReadNoticeStatuses, within_s: float = NOTIFIED_WITHIN_S
 ) -> CheckResult:
     """Wait until the mail channel has accepted the canary's confirmation mail."""
     import asyncio
@@ -141,12 +143,12 @@ def cancel_event(api: Api, event: str) -> CheckResult:
     """Cancel the canary's event."""
     try:
         api.request_ok("cancelling the event", "POST", f"/v1/events/{event}/cancel")
-    except Refused as error:
+    except CanaryFailed as error:
         return warning("canary: its end", str(error), f"cancel the event {event} by hand")
     return ok("canary: its end", "the event is cancelled")
 
 
-def _event() -> dict[str, Any]:
+def _event_body() -> dict[str, Any]:
     starts_at = datetime.now(UTC) + timedelta(days=30)
     return {
         "slug": f"canary-{secrets.token_hex(4)}",

@@ -29,21 +29,26 @@ from veltrix.app.data_directory import DataDirectory
 from veltrix.app.disk_check import DiskCheck
 from veltrix.app.replica.fencing import is_retired, refuse_retired
 from veltrix.app.telemetry import certificate_files, not_after_s
-from veltrix.config import Config, Loaded
+from veltrix.config import Config, LoadedConfig
 from veltrix.config.trial import is_trial
 from veltrix.domain import limits
 from veltrix.manual import MANUAL
 from veltrix.observability.checker import RESOURCE as CHECKER
-from veltrix.observability.diagnosis import Diagnosis, collect_diagnoses, of_error, partitions_of
-from veltrix.ops.canary import ORGANIZER, Api, Refused, cancel_event, check_notice, register
+from veltrix.observability.diagnosis import (
+    Diagnosis,
+    collect_diagnoses,
+    diagnosis_from_error,
+    format_partitions,
+)
+from veltrix.ops.canary import ORGANIZER, Api, CanaryFailed, cancel_event, check_notice, register
 from veltrix.ops.findings import (
     SKEW_DANGER_S,
     CheckResult,
     Finding,
     State,
     failed,
-    of_findings,
     ok,
+    results_from_findings,
     skipped,
     warning,
 )
@@ -82,7 +87,9 @@ class DoctorOptions:
     test_alerts: bool = False
 
 
-async def examine_all(loaded_config: Loaded, options: DoctorOptions, report: Report) -> list[CheckResult]:
+async def examine_all(
+    loaded_config: LoadedConfig, options: DoctorOptions, report: Report
+) -> list[CheckResult]:
     """Run all checks in order; `report` is called with each result at once."""
     results: list[CheckResult] = []
 
@@ -143,7 +150,7 @@ def _engine_results(findings: Sequence[Finding]) -> list[CheckResult]:
     ]
     # Omit the finding that `veltrix_owner` is too privileged: the operator is meant to log in with that role.
     # `veltrix config check` reports a service that uses it.
-    results = of_findings(
+    results = results_from_findings(
         finding for finding in findings if not finding.what.startswith("the role veltrix_owner ")
     )
     if available:
@@ -151,9 +158,9 @@ def _engine_results(findings: Sequence[Finding]) -> list[CheckResult]:
     return results
 
 
-def _check_secret_files(loaded_config: Loaded) -> list[CheckResult]:
+def _check_secret_files(loaded_config: LoadedConfig) -> list[CheckResult]:
     key_file = loaded_config.config.secrets.master_key_file
-    results = of_findings(judge_files(loaded_config))
+    results = results_from_findings(judge_files(loaded_config))
     exists = os.path.exists(key_file)  # noqa: PTH110 - a Path raises an error for what this user may not see
     if not exists and loaded_config.config.clustered:
         remedy = "copy the deployment's key file there; for a new deployment, run `veltrix cluster prepare`"
@@ -220,17 +227,21 @@ async def _check_schemas(config: Config) -> list[CheckResult]:
         except PortError as error:
             results.append(skipped(name, str(error), "fix PostgreSQL first, or grant the role read access"))
             continue
-        if schema.steps:
-            message = f"missing: {', '.join(schema.steps)}"
+        if schema.pending_changes:
+            message = f"missing: {', '.join(schema.pending_changes)}"
             results.append(failed(name, message, "run veltrix cluster prepare"))
         else:
             results.append(ok(name, f"up to date ({schema.step})"))
-        if schema.constraints:
+        if schema.missing_constraints:
             remedy = (
                 "a bug could now oversell events: restore them from the migrations, then run veltrix audit"
             )
             results.append(
-                failed(f"constraints of the {database}", f"{', '.join(schema.constraints)} missing", remedy)
+                failed(
+                    f"constraints of the {database}",
+                    f"{', '.join(schema.missing_constraints)} missing",
+                    remedy,
+                )
             )
         elif not is_vault:
             results.append(ok(f"constraints of the {database}", "present and validated"))
@@ -286,7 +297,9 @@ def _check_sqlite_ledger(path: Path) -> list[CheckResult]:
 
 def _unusable_data_result(error: PortError) -> CheckResult:
     """Return a failure for an unusable data directory, with the remedy from the error."""
-    diagnosis = of_error("data", "cannot be used", str(error), f"see {MANUAL}/operators/backup.md#restore")
+    diagnosis = diagnosis_from_error(
+        "data", "cannot be used", str(error), f"see {MANUAL}/operators/backup.md#restore"
+    )
     return failed("data", diagnosis.problem, diagnosis.remedy)
 
 
@@ -381,7 +394,7 @@ async def _run_canary(config: Config, url: str, mail_to: str) -> list[CheckResul
             results.append(await _check_canary_mail(config, registration))
             results.append(await asyncio.to_thread(cancel_event, api, event_id))
             return results
-    except Refused as refused:
+    except CanaryFailed as refused:
         return [failed("canary", str(refused), "see registration's log, and veltrix top for delays")]
     except PortError as error:
         return [failed("canary", str(error), f"fix that, or set an API key in {_KEY_VARIABLE}")]
@@ -453,7 +466,7 @@ async def examine_owners(config: Config) -> list[CheckResult]:
 
 def judge_terms(error: TermsBehind) -> CheckResult:
     """Return the failure for an etcd whose terms (fencing tokens) are older than the ledger's."""
-    diagnosis = of_error("terms", "no process can take a partition", str(error))
+    diagnosis = diagnosis_from_error("terms", "no process can take a partition", str(error))
     return failed("processing", diagnosis.problem, diagnosis.remedy)
 
 
@@ -482,7 +495,7 @@ def judge_owners(partitions: int, owned: Collection[str]) -> list[CheckResult]:
     unowned = [number for number in range(partitions) if f"partition/{number}" not in owned]
     results = [ok("processing", f"all {partitions} partitions have an owner")]
     if unowned:
-        message = f"no process owns {partitions_of(unowned)}: registrations are not decided"
+        message = f"no process owns {format_partitions(unowned)}: registrations are not decided"
         results = [failed("processing", message, _START_REMEDY.format("processing"))]
     for name, resource, duty, consequence in (
         ("ticker", "ticker", "process due work", "holds do not expire, events do not end"),

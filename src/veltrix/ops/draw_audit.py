@@ -15,7 +15,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.draws import protocol
-from veltrix.domain.draws.files import hash_of_list, hash_of_results, request_of
+from veltrix.domain.draws.files import hash_of_list, hash_of_results, seats_requested_by
 from veltrix.domain.events.event import Draw, DrawProgress, Event
 from veltrix.domain.facts import DRAWN, LAPSED, Fact, FactKind, NumberedFact
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Entry, Registration, RegistrationStatus
@@ -30,17 +30,17 @@ class _Draw:
 
     terms: Draw
     progress: DrawProgress | None = None
-    listed: dict[str, Entry] = field(default_factory=dict)
+    listed_entries: dict[str, Entry] = field(default_factory=dict)
     """The entries on the draw's list, by registration id."""
     undecided: dict[str, int] = field(default_factory=dict)
     """The arrival numbers of the entries without a result, by registration id."""
-    order: list[str] = field(default_factory=list)
+    drawn_order: list[str] = field(default_factory=list)
     """The registration ids in drawn order; empty until the secret is revealed."""
-    seated: set[str] = field(default_factory=set)
+    winners: set[str] = field(default_factory=set)
     """The registration ids of the winners."""
-    passed: int = 0
+    next_position: int = 0
     """The index in `drawn_order` of the next entry to be decided."""
-    ended: int = 0
+    removed_count: int = 0
     """How many entries were permanently removed before the list closed."""
     last_arrival: int = -1
 
@@ -52,7 +52,7 @@ class DrawAudit:
         self._is_valid_signature = is_valid_signature
         self._draws: dict[str, _Draw] = {}
         self.problems: list[str] = []
-        self.finished = 0
+        self.finished_count = 0
 
     def read(self, numbered: NumberedFact) -> None:
         fact = numbered.fact
@@ -68,7 +68,7 @@ class DrawAudit:
 
     def _read_event(self, fact: Fact, event: Event, now_ms: int) -> Iterator[str]:
         terms, progress, draw = event.spec.draw, event.draw, self._draws.get(event.id)
-        is_commitment_final = draw is not None and (draw.listed or draw.progress is not None)
+        is_commitment_final = draw is not None and (draw.listed_entries or draw.progress is not None)
         if (
             draw is not None
             and is_commitment_final
@@ -96,7 +96,7 @@ class DrawAudit:
         elif fact.kind is FactKind.DRAW_FINISHED:
             yield from _check_results(draw, progress)
             self._draws[event.id] = _Draw(terms, progress)
-            self.finished += 1
+            self.finished_count += 1
 
     def _check_reveal(self, draw: _Draw, progress: DrawProgress) -> Iterator[str]:
         secret, signature = progress.secret or "", progress.signature
@@ -108,22 +108,25 @@ class DrawAudit:
         elif signature is None or not self._is_valid_signature(progress.round, signature):
             yield f"the signature is not that of round {progress.round}"
         registration_by_entry = {
-            protocol.entry_id(registration_id): registration_id for registration_id in draw.listed
+            protocol.entry_id(registration_id): registration_id for registration_id in draw.listed_entries
         }
         seed = protocol.seed(secret, progress.list_hash, signature)
-        draw.order = [
+        draw.drawn_order = [
             registration_by_entry[entry] for entry in protocol.drawn_order(seed, registration_by_entry)
         ]
 
 
 def _check_closing(draw: _Draw, progress: DrawProgress, now_ms: int) -> Iterator[str]:
-    list_hash = hash_of_list(draw.listed, progress.pools or (), progress.removals)
-    if (progress.entries, progress.list_hash) != (len(draw.listed), list_hash):
-        yield f"the list is not that of the {len(draw.listed)} entries"
-    if len({entry.mailbox for entry in draw.listed.values()}) != len(draw.listed):
+    list_hash = hash_of_list(draw.listed_entries, progress.pools or (), progress.removals)
+    if (progress.entries, progress.list_hash) != (len(draw.listed_entries), list_hash):
+        yield f"the list is not that of the {len(draw.listed_entries)} entries"
+    if len({entry.mailbox for entry in draw.listed_entries.values()}) != len(draw.listed_entries):
         yield "a mailbox is on the list twice"
-    if progress.removals and sum(progress.removals[reason] for reason in protocol.SKIPPED) != draw.ended:
-        yield f"the list does not count the {draw.ended} entries that were removed"
+    if (
+        progress.removals
+        and sum(progress.removals[reason] for reason in protocol.SKIPPED) != draw.removed_count
+    ):
+        yield f"the list does not count the {draw.removed_count} entries that were removed"
     if now_ms < draw.terms.closes_ms:
         yield "the list was fixed before its time"
     if progress.round != (protocol.round_after(now_ms) if draw.terms.beacon else None):
@@ -135,20 +138,26 @@ def _check_results(draw: _Draw, progress: DrawProgress) -> Iterator[str]:
         yield f"the draw left out {min(draw.undecided)}"
     if not progress.pools:
         return
-    hashes = hash_of_list(draw.listed, progress.pools, progress.removals), hash_of_results(draw.listed)
+    hashes = (
+        hash_of_list(draw.listed_entries, progress.pools, progress.removals),
+        hash_of_results(draw.listed_entries),
+    )
     if hashes != (progress.list_hash, progress.results_hash):
         yield "the entries do not match the published files"
     requests = {
-        registration_id: request_of(entry, progress.pools) for registration_id, entry in draw.listed.items()
+        registration_id: seats_requested_by(entry, progress.pools)
+        for registration_id, entry in draw.listed_entries.items()
     }
-    withdrawn = {registration_id for registration_id, entry in draw.listed.items() if entry.withdrew_late}
+    withdrawn = {
+        registration_id for registration_id, entry in draw.listed_entries.items() if entry.withdrew_late
+    }
     order = (
         registration_id
-        for registration_id in draw.order
-        if draw.listed[registration_id].place or registration_id in withdrawn
+        for registration_id in draw.drawn_order
+        if draw.listed_entries[registration_id].place or registration_id in withdrawn
     )
     seats = tuple(pool.seats for pool in progress.pools)
-    if draw.seated != protocol.winners(order, seats, requests) - withdrawn:
+    if draw.winners != protocol.winners(order, seats, requests) - withdrawn:
         yield "the winners do not follow from the list"
 
 
@@ -161,18 +170,18 @@ def _read_entry(draw: _Draw | None, fact: Fact, registration: Registration) -> I
     # A winning entry counts as a winner even if it expires (`LAPSED`) at the moment it is drawn.
     is_lapsed_winner = fact.reason == LAPSED and registration_id in draw.undecided
     if fact.reason == DRAWN or is_lapsed_winner:
-        yield from _check_turn(draw, registration, entry.place)
+        yield from _check_decision_order(draw, registration, entry.place)
         if entry.listed and (registration.status in SEATED or is_lapsed_winner):
-            draw.seated.add(registration_id)
-    if entry.listed and (draw.progress is None or registration_id in draw.listed):
-        draw.listed[registration_id] = entry
+            draw.winners.add(registration_id)
+    if entry.listed and (draw.progress is None or registration_id in draw.listed_entries):
+        draw.listed_entries[registration_id] = entry
     elif draw.progress is None:
         if (
-            draw.listed.pop(registration_id, None)
+            draw.listed_entries.pop(registration_id, None)
             and registration.status is not RegistrationStatus.UNVERIFIED
         ):
-            draw.ended += 1
-    elif draw.progress.finished_ms is None and entry.listed != (registration_id in draw.listed):
+            draw.removed_count += 1
+    elif draw.progress.finished_ms is None and entry.listed != (registration_id in draw.listed_entries):
         yield f"{registration_id} joined or left the list after closing"
     if registration.status is RegistrationStatus.ENTERED:
         draw.undecided[registration_id] = registration.arrival
@@ -182,22 +191,23 @@ def _read_entry(draw: _Draw | None, fact: Fact, registration: Registration) -> I
         yield f"{registration_id} became {registration.status} without being drawn"
 
 
-def _check_turn(draw: _Draw, registration: Registration, place: int | None) -> Iterator[str]:
+def _check_decision_order(draw: _Draw, registration: Registration, place: int | None) -> Iterator[str]:
     """Check that listed entries are decided in drawn order and before unlisted ones, and that arrival
     numbers increase.
     """
-    registration_id, order = registration.id, draw.order
+    registration_id, order = registration.id, draw.drawn_order
     if draw.progress is None or draw.progress.revealed_ms is None:
         yield f"{registration_id} was drawn before the reveal"
     if registration_id not in draw.undecided:
         yield f"{registration_id} was drawn twice, or is no entry"
         return
-    while draw.passed < len(order) and order[draw.passed] not in draw.undecided:
-        draw.passed += 1
-    if draw.passed < len(order):
-        if (registration_id, place) != (order[draw.passed], draw.passed + 1):
+    while draw.next_position < len(order) and order[draw.next_position] not in draw.undecided:
+        draw.next_position += 1
+    if draw.next_position < len(order):
+        if (registration_id, place) != (order[draw.next_position], draw.next_position + 1):
             yield (
-                f"{registration_id} got place {place}, but {order[draw.passed]} is next, at {draw.passed + 1}"
+                f"{registration_id} got place {place}, but {order[draw.next_position]} is "
+                f"next, at {draw.next_position + 1}"
             )
     elif place is not None or registration.arrival != draw.undecided[registration_id]:
         yield f"{registration_id} is not on the list, and did not keep its position"

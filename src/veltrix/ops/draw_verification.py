@@ -35,7 +35,7 @@ _RESULT_LINE: Final = re.compile(rf"{_ENTRY.pattern} (?:{'|'.join(EntryOutcome)}
 _SHORT_ENTRY: Final = re.compile(r"([0-9A-HJKMNP-TV-Z]{4})[- ]?([0-9A-HJKMNP-TV-Z]{4})")
 _LOOKALIKES: Final = str.maketrans("OIL", "011")
 """Corrects letters that people type for similar digits in a short entry id."""
-_GZIP: Final = b"\x1f\x8b"
+_GZIP_MAGIC: Final = b"\x1f\x8b"
 
 
 class UnusableInput(Exception):
@@ -66,7 +66,7 @@ class Verification:
     """The entry ids in drawn order; empty without a seed."""
     seats: Seats = ()
     """The number of seats to draw in each pool; empty if the list is invalid."""
-    outside: Seats = ()
+    seats_outside_draw: Seats = ()
     """The number of seats in each pool that were taken without the draw; empty if the list is invalid."""
     outcomes: dict[str, EntryOutcome] = field(default_factory=dict)
     """The outcome by entry id; empty unless the results were verified."""
@@ -134,7 +134,7 @@ def _read(path: Path, max_bytes: int) -> tuple[bytes, str]:
     try:
         with path.open("rb") as file:
             raw_bytes = content = file.read(max_bytes + 1)
-        if content.startswith(_GZIP) and len(content) <= max_bytes:
+        if content.startswith(_GZIP_MAGIC) and len(content) <= max_bytes:
             content = gzip.GzipFile(fileobj=io.BytesIO(content)).read(max_bytes + 1)
         if len(content) > max_bytes:
             raise UnusableInput(f"{path} has more than {max_bytes:,} bytes, which is too much for this file")
@@ -176,7 +176,10 @@ def verify(
     result = Verification(weaknesses=weaknesses_of(proof, is_test=is_test), late_ms=late_ms(proof))
     requested_seats = {} if faults[Check.LIST] else dict(map(_parse_line, lines))
     requested_seats.pop("removed", None)
-    result.seats, result.outside = requested_seats.pop("seats", ()), requested_seats.pop("outside", ())
+    result.seats, result.seats_outside_draw = (
+        requested_seats.pop("seats", ()),
+        requested_seats.pop("outside", ()),
+    )
     if proof.secret is not None and not any(faults.values()):
         result.seed = protocol.seed(proof.secret, proof.list_hash, proof.signature)
         result.order = protocol.drawn_order(result.seed, requested_seats)

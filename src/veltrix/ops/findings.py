@@ -55,7 +55,7 @@ class Verdict:
     findings: tuple[Finding, ...]
 
     @property
-    def good(self) -> bool:
+    def is_production_ready(self) -> bool:
         """Whether there is only advice."""
         return all(finding.level is Level.ADVICE for finding in self.findings)
 
@@ -100,7 +100,7 @@ def skipped(name: str, message: str, remedy: str) -> CheckResult:
 
 
 # Preflight findings that mean that the deployment does not work, in production or not.
-NOT_WORKING: Final = frozenset(
+FATAL_CODES: Final = frozenset(
     {
         "clients_missing",
         "clock_skew",
@@ -125,11 +125,11 @@ NOT_WORKING: Final = frozenset(
 )
 
 
-def of_findings(findings: Iterable[Finding]) -> list[CheckResult]:
+def results_from_findings(findings: Iterable[Finding]) -> list[CheckResult]:
     """Convert preflight findings. Those that only matter in production become warnings."""
     results = []
     for finding in dict.fromkeys(findings):
-        broken = finding.level is not Level.ADVICE and finding.code in NOT_WORKING
+        broken = finding.level is not Level.ADVICE and finding.code in FATAL_CODES
         state = State.FAILED if broken else State.WARNING
         results.append(CheckResult(finding.what, state, f"{finding.value}: {finding.why}", finding.remedy))
     return results

@@ -39,7 +39,7 @@ class JournalReport:
     skipped: str = ""
 
 
-class _Transit(NamedTuple):
+class _TransitKey(NamedTuple):
     """The key of movements that must add up to zero: those of one payment or one legacy rebooking.
 
     A legacy rebooking moved a registration to another date before the business rules had a journal.
@@ -59,12 +59,12 @@ class _DerivedJournal:
         self._rebookings = rebookings
         self._states = MemoryJournal()
         self._converter = FactConverter(self._states, rebookings)
-        self._series: dict[str, str] = {}
+        self._series_by_event: dict[str, str] = {}
         self.last_seqs = Counter[int]()
         self.rows: dict[RowPosition, JournalRow] = {}
         self.registrations: dict[str, Registration] = {}
-        self.transit = Counter[_Transit]()
-        self.last_moves: dict[_Transit, JournalRow] = {}
+        self.in_transit_minor = Counter[_TransitKey]()
+        self.last_moves: dict[_TransitKey, JournalRow] = {}
 
     async def read(self, partitions: int, progress: Callable[[int, int], None]) -> None:
         """Process the facts that were added to the ledger since the last call."""
@@ -87,7 +87,7 @@ class _DerivedJournal:
         for fact in (numbered.fact for numbered in facts):
             registration, event = fact.registration, fact.event_after
             if event is not None and event.spec.series is not None:
-                self._series[event.id] = event.spec.series.id
+                self._series_by_event[event.id] = event.spec.series.id
             if registration is not None and (
                 registration.id in self.registrations or registration.has_price() or concerns_journal(fact)
             ):
@@ -100,10 +100,10 @@ class _DerivedJournal:
     async def _add_move(self, fact: NumberedFact, row: JournalRow, entry: Entry) -> None:
         """Add a movement into or out of transit to the balance of its payment or legacy rebooking."""
         arrives, job_id = entry.from_pot is Pot.TRANSIT, ""
-        if series := self._series.get(row.event):
-            job_id = await self._rebookings.job_of(fact, series, arrives=arrives)
-        key = _Transit(row.organizer, row.currency, job_id or entry.payment)
-        self.transit[key] += -entry.amount_minor if arrives else entry.amount_minor
+        if series := self._series_by_event.get(row.event):
+            job_id = await self._rebookings.job_of(fact, series, is_incoming=arrives)
+        key = _TransitKey(row.organizer, row.currency, job_id or entry.payment)
+        self.in_transit_minor[key] += -entry.amount_minor if arrives else entry.amount_minor
         if not arrives or key not in self.last_moves:
             self.last_moves[key] = row
 
@@ -121,7 +121,7 @@ class JournalAudit:
         derived = _DerivedJournal(self.queries, self.rebookings)
         await derived.read(self.partitions, progress)
         stuck = await self._find_stuck_money(derived, now_ms, progress)
-        problems = list(islice(_unbalanced(derived), limits.AUDIT_PROBLEMS_SHOWN))
+        problems = list(islice(_find_unbalanced_accounts(derived), limits.AUDIT_PROBLEMS_SHOWN))
         problems += stuck[: limits.AUDIT_PROBLEMS_SHOWN]
         if (row := await self._differing_row(derived, cursors)) is not None:
             problems.append(
@@ -137,7 +137,7 @@ class JournalAudit:
 
         The ledger is read again after the jobs, because a job that just finished has added facts.
         """
-        unbalanced_keys = [key for key, amount_minor in derived.transit.items() if amount_minor]
+        unbalanced_keys = [key for key, amount_minor in derived.in_transit_minor.items() if amount_minor]
         if not unbalanced_keys:
             return []
         # Money may be in transit while a job of its event is still scheduled.
@@ -148,7 +148,7 @@ class JournalAudit:
             f"{amount_minor} {key.currency} (minor units) of {key.subject} are stuck in transit "
             f"at {row.registration}"
             for key in unbalanced_keys
-            if (amount_minor := derived.transit[key])
+            if (amount_minor := derived.in_transit_minor[key])
             and (row := derived.last_moves[key]).event not in busy_events
         ]
 
@@ -173,7 +173,7 @@ class JournalAudit:
         return next(iter(expected.values()), None)
 
 
-def _unbalanced(derived: _DerivedJournal) -> Iterator[str]:
+def _find_unbalanced_accounts(derived: _DerivedJournal) -> Iterator[str]:
     rows = defaultdict[str, list[Charge | Entry]](list)
     for row in derived.rows.values():
         rows[row.registration].append(row.row)

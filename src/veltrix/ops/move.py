@@ -21,8 +21,8 @@ from msgspec.structs import replace
 
 from veltrix.adapters.etcd.client import EtcdClient
 from veltrix.adapters.etcd.epoch import record_log
-from veltrix.adapters.etcd.names import Names
-from veltrix.adapters.generations import renumbered
+from veltrix.adapters.etcd.names import KeyNames
+from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.kafka import KafkaLog
 from veltrix.adapters.kafka.log_copy import LogCopy
 from veltrix.adapters.master_key import create_master_key, read_master_key, set_aside
@@ -38,10 +38,10 @@ from veltrix.domain import limits
 from veltrix.domain.decider import RULES
 from veltrix.ops.audit import Row, Step, audit
 from veltrix.ports.errors import Mismatch
-from veltrix.ports.ledger import MOVING, Head, LedgerRows
+from veltrix.ports.ledger import MOVING_TOPIC_PREFIX, LedgerRows, PartitionHead
 from veltrix.ports.log import Log
 
-_NAME: Final = "veltrix-move"
+_CLIENT_NAME: Final = "veltrix-move"
 _FILES: Final = ("log.db", "ledger.db", "notices.db", "vault.db", "access.db", "master.key")
 
 
@@ -105,21 +105,21 @@ class _Move:
     config: Config
     data: DataDirectory
     command: str
-    step: Step
+    progress: Step
     """The progress callback."""
     dump: Dump
     """The reader of the source's database rows."""
-    heads: list[Head]
+    heads: list[PartitionHead]
     """The position of each partition in the source's ledger."""
-    log: SqliteLog
-    ledger: SqliteLedger
+    source_log: SqliteLog
+    source_ledger: SqliteLedger
     etcd: EtcdClient
-    copy: LogCopy
+    log_copy: LogCopy
     """The writer that copies log records to Kafka."""
-    target: KafkaLog
-    platform: DatabaseImport
+    target_log: KafkaLog
+    main_import: DatabaseImport
     """The import into the cluster's main database. `vault_import` is for the encryption keys."""
-    vault: DatabaseImport
+    vault_import: DatabaseImport
     postgres: Postgres
     report: MoveReport
 
@@ -135,21 +135,21 @@ class _Move:
         source_ledger = await SqliteLedger.open(source / "ledger.db", read_only=True)
         stack.push_async_callback(source_ledger.close)
         etcd = await open_etcd(config, stack)
-        log_copy = LogCopy(kafka_settings(config, _NAME))
+        log_copy = LogCopy(kafka_settings(config, _CLIENT_NAME))
         target_log = await KafkaLog.open(
-            kafka_settings(config, _NAME),
+            kafka_settings(config, _CLIENT_NAME),
             generation=source_log.identity.generation,
             write=False,
             partitions=config.log.partitions,
         )
         stack.push_async_callback(target_log.close)
-        main_import = await DatabaseImport.open(postgres_settings(config, _NAME, OWNER), vault=False)
+        main_import = await DatabaseImport.open(postgres_settings(config, _CLIENT_NAME, OWNER), vault=False)
         stack.callback(main_import.close)
         vault_import = await DatabaseImport.open(
-            postgres_settings(config, _NAME, OWNER, vault=True), vault=True
+            postgres_settings(config, _CLIENT_NAME, OWNER, vault=True), vault=True
         )
         stack.callback(vault_import.close)
-        postgres = await open_postgres(config, _NAME, OWNER, stack)
+        postgres = await open_postgres(config, _CLIENT_NAME, OWNER, stack)
         return cls(
             config,
             data,
@@ -171,36 +171,38 @@ class _Move:
     async def run(self) -> MoveReport:
         """Run all steps."""
         self._check_source()
-        if await self._moved_before():
+        if await self._is_already_moved():
             return self.report
         await self._check_target()
-        # `renumbered` converts the log's raw offsets to the offsets that the ledger uses.
-        await self._audit("source", renumbered(self.log), self.ledger)
+        # `with_generation_offsets` converts the log's raw offsets to the offsets that the ledger uses.
+        await self._audit("source", with_generation_offsets(self.source_log), self.source_ledger)
         if not self.report.passed:
             return self.report
         if not self.report.resumed:
-            await self.platform.mark(self._identity, self.target.identity.partitions)
+            await self.main_import.mark(self._source_log_id, self.target_log.identity.partitions)
         await self._copy_log()
         await self._copy_rows()
         if self.report.passed:
             await self._audit(
-                "target", renumbered(self.target), _CompletedLedgerView(PostgresLedger(self.postgres), self)
+                "target",
+                with_generation_offsets(self.target_log),
+                _CompletedLedgerView(PostgresLedger(self.postgres), self),
             )
         if self.report.passed:
             self.report.master_key = self._copy_master_key()
-            target_identity = self.target.identity
+            target_identity = self.target_log.identity
             await self.etcd.run(record_log, self.etcd, target_identity)
             marker = Moved(target_identity.topic_id, self.command)
             self.data.mark_moved(marker)
-            await self.platform.complete(
-                self.heads, target_identity.topic_id, self.target.identity.partitions
+            await self.main_import.complete(
+                self.heads, target_identity.topic_id, self.target_log.identity.partitions
             )
             self.data.mark_moved(replace(marker, complete=True))
         return self.report
 
     @property
-    def _identity(self) -> str:
-        return self.log.identity.topic_id
+    def _source_log_id(self) -> str:
+        return self.source_log.identity.topic_id
 
     def _check_source(self) -> None:
         """Raise `Mismatch` if the source is inconsistent, or needs newer rules or more partitions."""
@@ -210,39 +212,40 @@ class _Move:
                     f"partition {head.partition} of {self.data.path} uses rules version "
                     f"{head.rules_version}, which this version of Veltrix does not support; use a newer one"
                 )
-            if head.topic_id != self._identity:
+            if head.topic_id != self._source_log_id:
                 raise Mismatch(
                     f"log and ledger of {self.data.path} do not belong together; see veltrix restore"
                 )
-        if self.log.identity.partitions > self.config.log.partitions:
+        if self.source_log.identity.partitions > self.config.log.partitions:
             raise Mismatch(
-                f"{self.data.path} has {self.log.identity.partitions} partitions, the cluster has only "
+                f"{self.data.path} has {self.source_log.identity.partitions} partitions, the "
+                "cluster has only "
                 f"{self.config.log.partitions}; raise log.partitions and run veltrix cluster prepare"
             )
 
-    async def _moved_before(self) -> bool:
+    async def _is_already_moved(self) -> bool:
         """Whether an earlier run completed the move. Raises `Mismatch` if another cluster has the data."""
         if (marker := self.data.moved) is None:
             return False
-        target_log_ids = await self.platform.logs()
+        target_log_ids = await self.main_import.logs()
         if target_log_ids == [marker.log]:
             self.data.mark_moved(replace(marker, complete=True))
             self.report.before = True
-        elif target_log_ids != [MOVING + self._identity]:
+        elif target_log_ids != [MOVING_TOPIC_PREFIX + self._source_log_id]:
             self.data.refuse_moved()
         return self.report.before
 
     async def _check_target(self) -> None:
         """Refuse a running cluster, and one with data other than that of an interrupted move."""
-        running = await self.etcd.run(self.etcd.list, Names(self.etcd.prefix).members)
+        running = await self.etcd.run(self.etcd.list, KeyNames(self.etcd.prefix).members)
         if running.entries:
             raise Mismatch(f"{len(running.entries)} process(es) of the cluster are running; stop them first")
-        target_log_ids = await self.platform.logs()
-        commands, facts = await self.copy.ends()
-        if target_log_ids == [MOVING + self._identity]:
+        target_log_ids = await self.main_import.logs()
+        commands, facts = await self.log_copy.ends()
+        if target_log_ids == [MOVING_TOPIC_PREFIX + self._source_log_id]:
             self.report.resumed = True
         else:
-            occupied = [*await self.platform.occupied(), *await self.vault.occupied()]
+            occupied = [*await self.main_import.occupied(), *await self.vault_import.occupied()]
             occupied += [
                 f"{name} in Kafka"
                 for name, ends in (("commands", commands), ("facts", facts))
@@ -256,7 +259,7 @@ class _Move:
 
     async def _audit(self, side: str, log: Log, ledger: LedgerRows) -> None:
         audit_report = await audit(
-            log, ledger, lambda part, done, total: self.step(f"{part} the {side}", done, total)
+            log, ledger, lambda part, done, total: self.progress(f"{part} the {side}", done, total)
         )
         self.report.audits[side] = "PASS" if audit_report.passed else "FAIL"
         if not audit_report.passed:
@@ -264,22 +267,25 @@ class _Move:
 
     async def _copy_log(self) -> None:
         """Append the missing records, then read all of them back."""
-        copied_ends, _ = await self.copy.ends()
-        bounds = [await self.log.bounds(partition) for partition in range(self.log.identity.partitions)]
+        copied_ends, _ = await self.log_copy.ends()
+        bounds = [
+            await self.source_log.bounds(partition)
+            for partition in range(self.source_log.identity.partitions)
+        ]
         total = sum(end for _, end in bounds)
-        await self.copy.begin()
+        await self.log_copy.begin()
         done = 0
         for partition, (_, end) in enumerate(bounds):
             offset = copied_ends.get(partition, 0)
             if offset > end:
                 raise Mismatch(f"partition {partition} of the cluster's log is longer than the source's")
             while offset < end:
-                page = await self.log.read(partition, offset, limits.READ_BATCH_MAX, wait_s=0)
-                await self.copy.append(partition, page)
+                page = await self.source_log.read(partition, offset, limits.READ_BATCH_MAX, wait_s=0)
+                await self.log_copy.append(partition, page)
                 offset += len(page)
-                self.step("Copying the log", done + offset, total)
+                self.progress("Copying the log", done + offset, total)
             done += end
-        await self.copy.end()
+        await self.log_copy.end()
         done = 0
         for partition, (_, end) in enumerate(bounds):
             await self._compare_log(partition, end, done, total)
@@ -296,17 +302,17 @@ class _Move:
     def _first_offset(self) -> int:
         from veltrix.domain.identifiers import first_offset
 
-        return first_offset(self.log.identity.generation)
+        return first_offset(self.source_log.identity.generation)
 
     async def _compare_log(self, partition: int, end: int, done: int, total: int) -> None:
         """Compare offsets, bytes, times and headers with the source."""
         offset = 0
         while offset < end:
-            target_records = await self.target.read(
+            target_records = await self.target_log.read(
                 partition, offset, limits.READ_BATCH_MAX, limits.READ_WAIT_S
             )
             source_records = (
-                await self.log.read(partition, offset, len(target_records), wait_s=0)
+                await self.source_log.read(partition, offset, len(target_records), wait_s=0)
                 if target_records
                 else []
             )
@@ -317,23 +323,23 @@ class _Move:
                         "Delete the topic, run veltrix cluster prepare and move again"
                     )
             offset += len(source_records)
-            self.step("Reading the log back", done + offset, total)
-        if (await self.target.bounds(partition))[1] != end:
+            self.progress("Reading the log back", done + offset, total)
+        if (await self.target_log.bounds(partition))[1] != end:
             raise Mismatch(f"partition {partition} of the cluster's log is longer than the source's")
 
     async def _copy_rows(self) -> None:
         """Copy all tables, and compare every row."""
-        tables = [(self.vault, name) for name in self.vault.tables]
-        tables += [(self.platform, name) for name in self.platform.tables]
+        tables = [(self.vault_import, name) for name in self.vault_import.tables]
+        tables += [(self.main_import, name) for name in self.main_import.tables]
         total, done = sum(self.dump.count(name) for _, name in tables), 0
         for database, name in tables:
             await database.fill(name, self.dump.rows(name))
             done += self.dump.count(name)
-            self.step("Copying rows", done, total)
+            self.progress("Copying rows", done, total)
         for database, name in tables:
             self.report.rows[name], mismatch = await database.compare(name, self.dump.rows(name))
             self.report.reason = self.report.reason or mismatch
-            self.step("Comparing rows", sum(self.report.rows.values()), total)
+            self.progress("Comparing rows", sum(self.report.rows.values()), total)
 
     def _copy_master_key(self) -> str:
         """Copy the master key. An unused one in the target is renamed."""
@@ -352,12 +358,12 @@ class _CompletedLedgerView:
     """A view of the target ledger as it will be once the move's mark is removed."""
 
     ledger: PostgresLedger
-    moving: _Move
+    move: _Move
 
     async def rows(self) -> AsyncGenerator[Row, None]:
         """Yield the rows of `partitions` from the source, and all other rows from the target."""
-        topic_id = self.moving.target.identity.topic_id
-        for head in self.moving.heads:
+        topic_id = self.move.target_log.identity.topic_id
+        for head in self.move.heads:
             yield (
                 "partitions",
                 (

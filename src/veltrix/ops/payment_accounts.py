@@ -12,12 +12,12 @@ from veltrix.ops.findings import CheckResult, failed, ok, skipped, warning
 from veltrix.ops.stores import documents, links_signer
 from veltrix.payments.online.accounts import KIND, SecretCheck, StoredProviderAccount
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
-from veltrix.ports.payment_books import BookedProvider
+from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import TooManyRequests
 from veltrix.ports.payment_setup import Permission, is_permitted
 from veltrix.records.store import Record, RecordStore
 
-_PAGE: Final = "Organization → Payment"
+_SETTINGS_PAGE: Final = "Organization → Payment"
 """The console page on which organizers enter their provider's credentials."""
 
 
@@ -44,7 +44,7 @@ async def examine_payment_accounts(config: Config) -> list[CheckResult]:
 
 
 async def _check_account(
-    record: Record[StoredProviderAccount], provider: BookedProvider, config: Config
+    record: Record[StoredProviderAccount], provider: FullPaymentProvider, config: Config
 ) -> list[CheckResult]:
     """Check the API key and the webhook of one account."""
     organizer, account = record.document.organizer, record.value
@@ -56,7 +56,7 @@ async def _check_account(
             failed(
                 name,
                 f"the API key is wrong or lacks a permission: {error}",
-                f"give it the missing permission, or enter a new one on {_PAGE}",
+                f"give it the missing permission, or enter a new one on {_SETTINGS_PAGE}",
             )
         ]
     except TooManyRequests as error:
@@ -66,7 +66,7 @@ async def _check_account(
     kind = "for tests: nobody pays real money" if key_info.test else "for real payments"
     results = [ok(name, f"the API key works, {kind}")]
     if not key_info.restricted:
-        remedy = f"create a restricted key at the provider, and enter it on {_PAGE}"
+        remedy = f"create a restricted key at the provider, and enter it on {_SETTINGS_PAGE}"
         results = [warning(name, f"the API key works, {kind}, but may do everything", remedy)]
     if not await is_permitted(provider, account.credentials, Permission.DISPUTES):
         message = "the API key may not read disputes, so chargebacks are missing from the books"
@@ -75,7 +75,9 @@ async def _check_account(
         )
     if not await is_permitted(provider, account.credentials, Permission.BALANCE):
         message = "the balance cannot be read, so fees and payouts are missing from the books"
-        results.append(warning(f"balance of {organizer}", message, f"select Check this account on {_PAGE}"))
+        results.append(
+            warning(f"balance of {organizer}", message, f"select Check this account on {_SETTINGS_PAGE}")
+        )
     if account.provider == "stripe":
         path = f"/payment-notices/{account.provider}/{organizer}"
         results += await _check_webhook(
@@ -88,12 +90,12 @@ async def _check_account(
 
 
 async def _check_payouts_token(
-    name: str, account: StoredProviderAccount, provider: BookedProvider
+    name: str, account: StoredProviderAccount, provider: FullPaymentProvider
 ) -> CheckResult:
     try:
         await provider.probe(account.credentials, Permission.PAYOUTS)
     except Rejected as error:
-        return warning(name, f"the access token was refused: {error}", f"enter a new one on {_PAGE}")
+        return warning(name, f"the access token was refused: {error}", f"enter a new one on {_SETTINGS_PAGE}")
     except (Unavailable, OutcomeUnknown) as error:
         return skipped(name, str(error), "try again")
     return ok(name, "the access token reads payouts")
@@ -105,7 +107,7 @@ def judge_unreachable(name: str, error: PortError) -> CheckResult:
 
 
 async def _check_webhook(
-    name: str, account: StoredProviderAccount, provider: BookedProvider, address: str
+    name: str, account: StoredProviderAccount, provider: FullPaymentProvider, address: str
 ) -> list[CheckResult]:
     """Check that the provider has an enabled webhook for `address`."""
     try:
@@ -129,7 +131,7 @@ async def _check_webhook(
 
 def _check_signing_secret(name: str, account: StoredProviderAccount) -> CheckResult:
     """Check the signing secret for the provider's webhooks, which is stored as `notice_secret`."""
-    remedy = f"copy the webhook's signing secret from Stripe to {_PAGE}"
+    remedy = f"copy the webhook's signing secret from Stripe to {_SETTINGS_PAGE}"
     if not account.notice_secret:
         return failed(name, "there is no signing secret, so all are refused", remedy)
     if account.notice_secret_check is SecretCheck.REFUSED:

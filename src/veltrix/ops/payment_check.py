@@ -29,7 +29,7 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 from veltrix.web.problems import Problem
 
-_NAME: Final = "unaccounted money"
+_CHECK_NAME: Final = "unaccounted money"
 
 
 async def read_open_items(config: Config) -> list[OpenItem]:
@@ -41,15 +41,15 @@ async def examine_open_items(config: Config) -> list[CheckResult]:
     try:
         return [judge_open_items(await read_open_items(config))]
     except PortError as error:
-        return [skipped(_NAME, str(error), "fix the data or PostgreSQL first")]
+        return [skipped(_CHECK_NAME, str(error), "fix the data or PostgreSQL first")]
 
 
 def judge_open_items(items: Sequence[OpenItem]) -> CheckResult:
     if not items:
-        return ok(_NAME, "none")
+        return ok(_CHECK_NAME, "none")
     counts = Counter(item.organizer for item in items)
     message = ", ".join(f"{count} item(s) of {organizer}" for organizer, count in counts.items())
-    return warning(_NAME, message, "veltrix restore --check names them, and what to do")
+    return warning(_CHECK_NAME, message, "veltrix restore --check names them, and what to do")
 
 
 async def check_payments(

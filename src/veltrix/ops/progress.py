@@ -12,7 +12,7 @@ from typing import Final
 
 from veltrix.config import Config
 from veltrix.ops.findings import CheckResult, failed, ok, skipped
-from veltrix.ops.records import opened_records
+from veltrix.ops.records import open_log_and_ledger
 from veltrix.ports.errors import PortError
 from veltrix.ports.ledger import Ledger
 from veltrix.ports.log import Log
@@ -20,7 +20,7 @@ from veltrix.ports.log import Log
 POLL_COUNT: Final = 10
 POLL_INTERVAL_S: Final = 0.5
 """A partition with undecided records must decide one between the first poll and the last."""
-_NAME: Final = "decisions"
+_CHECK_NAME: Final = "decisions"
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,10 +35,10 @@ class StalledPartition:
 async def examine_progress(config: Config) -> list[CheckResult]:
     """Check the partitions of a deployment."""
     try:
-        async with opened_records(config, write=False) as (log, ledger):
+        async with open_log_and_ledger(config, write=False) as (log, ledger):
             return judge_progress(await find_stalled_partitions(log, ledger))
     except PortError as error:
-        return [skipped(_NAME, str(error), "fix log and ledger first")]
+        return [skipped(_CHECK_NAME, str(error), "fix log and ledger first")]
 
 
 async def find_stalled_partitions(
@@ -75,10 +75,10 @@ async def _read_backlogs(
 def judge_progress(stalled: list[StalledPartition]) -> list[CheckResult]:
     """Return a failure for each stalled partition, or a single success."""
     if not stalled:
-        return [ok(_NAME, "every partition decides what is in the log")]
+        return [ok(_CHECK_NAME, "every partition decides what is in the log")]
     return [
         failed(
-            f"{_NAME} of partition {stall.partition}",
+            f"{_CHECK_NAME} of partition {stall.partition}",
             f"none for {POLL_COUNT * POLL_INTERVAL_S:g} s, and {stall.waiting:,} records wait "
             f"from offset {stall.offset} on",
             "see processing's log: partition_stuck and partition_interrupted name the error. If the record "

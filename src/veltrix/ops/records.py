@@ -12,16 +12,16 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from veltrix.adapters.generations import renumbered
+from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.sqlite import DataDirectoryLock, SqliteLedger, SqliteLog
-from veltrix.app.cluster_extra import require_extra
+from veltrix.app.cluster_extra import require_cluster_libraries
 from veltrix.app.data_directory import DataDirectory
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import PartitionState
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
-from veltrix.ports.ledger import Head, Ledger, LedgerRows
+from veltrix.ports.ledger import Ledger, LedgerRows, PartitionHead
 from veltrix.ports.log import Log
 from veltrix.processing.batch import decide_batch, quarantine_reasons, read_entries
 from veltrix.processing.loading import load_state
@@ -44,7 +44,7 @@ class QuarantinedRecord:
 
 async def list_quarantined(config: Config) -> list[QuarantinedRecord]:
     """Return all quarantined or skipped records, ordered by partition and offset."""
-    async with opened_records(config, write=False) as (log, ledger):
+    async with open_log_and_ledger(config, write=False) as (log, ledger):
         return [
             QuarantinedRecord(partition, offset, reason)
             for partition in range(log.identity.partitions)
@@ -54,7 +54,7 @@ async def list_quarantined(config: Config) -> list[QuarantinedRecord]:
 
 async def skip(config: Config, partition: int, offset: int, reason: str) -> Decision:
     """Skip the next record of a partition; see `skip_record`. On one machine, Veltrix must be stopped."""
-    async with opened_records(config, write=True) as (log, ledger):
+    async with open_log_and_ledger(config, write=True) as (log, ledger):
         return await skip_record(log, ledger, partition, offset, reason)
 
 
@@ -82,7 +82,7 @@ async def skip_record(log: Log, ledger: Ledger, partition: int, offset: int, rea
     last_error: Rejected | None = None
     # If the ledger rejects the commit, retry with a reason that makes it omit the record's long texts.
     for stored_reason in quarantine_reasons(f"{BY_OPERATOR}: {reason}" if reason else BY_OPERATOR):
-        state, quarantined = _state(log, head), {offset: stored_reason}
+        state, quarantined = _partition_state(log, head), {offset: stored_reason}
         await load_state(state, entries, ledger, quarantined)
         changes = decide_batch(state, entries, head.term, quarantined).changes
         try:
@@ -96,7 +96,7 @@ async def skip_record(log: Log, ledger: Ledger, partition: int, offset: int, rea
     raise Unavailable(f"the ledger refuses to skip record {offset}: {last_error}")
 
 
-def _state(log: Log, head: Head) -> PartitionState:
+def _partition_state(log: Log, head: PartitionHead) -> PartitionState:
     return PartitionState(
         head.partition,
         log.identity.generation,
@@ -108,15 +108,15 @@ def _state(log: Log, head: Head) -> PartitionState:
 
 
 @asynccontextmanager
-async def opened_records(config: Config, *, write: bool) -> AsyncIterator[tuple[Log, RecordLedger]]:
+async def open_log_and_ledger(config: Config, *, write: bool) -> AsyncIterator[tuple[Log, RecordLedger]]:
     """Open the log read-only, and the ledger read-only unless `write` is true."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
+            require_cluster_libraries()
             from veltrix.adapters.postgres import PostgresLedger
             from veltrix.app.engines import (
                 ROLES,
-                Kind,
+                ServiceKind,
                 open_for_audit,
                 open_log,
                 open_postgres,
@@ -125,7 +125,7 @@ async def opened_records(config: Config, *, write: bool) -> AsyncIterator[tuple[
             if not write:
                 yield await open_for_audit(config, stack)
                 return
-            postgres = await open_postgres(config, "veltrix-record", ROLES[Kind.PROCESSING], stack)
+            postgres = await open_postgres(config, "veltrix-record", ROLES[ServiceKind.PROCESSING], stack)
             log, _ = await open_log(config, "veltrix-record", postgres, stack, write=False)
             yield log, PostgresLedger(postgres)
             return
@@ -137,4 +137,4 @@ async def opened_records(config: Config, *, write: bool) -> AsyncIterator[tuple[
         stack.push_async_callback(sqlite_log.close)
         ledger = await SqliteLedger.open(directory / "ledger.db", read_only=not write)
         stack.push_async_callback(ledger.close)
-        yield renumbered(sqlite_log), ledger
+        yield with_generation_offsets(sqlite_log), ledger

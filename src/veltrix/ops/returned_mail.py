@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 
 from veltrix.adapters.sqlite import SqliteLedger, SqliteVault
 from veltrix.adapters.system import SystemClock
-from veltrix.app.cluster_extra import require_extra
+from veltrix.app.cluster_extra import require_cluster_libraries
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.notification_ports import open_notification_ports
 from veltrix.config import Config
@@ -45,7 +45,7 @@ async def opened_bounce_handler(config: Config) -> AsyncIterator[BounceHandler]:
 
 async def _open_ledger_and_vault(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault]:
     if config.clustered:
-        require_extra()
+        require_cluster_libraries()
         from veltrix.adapters.postgres import PostgresLedger, PostgresVault
         from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 

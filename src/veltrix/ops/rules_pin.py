@@ -14,10 +14,10 @@ from veltrix.config.runtime import apply_valid
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.rules_versions import Fix, Since
 from veltrix.ops.findings import CheckResult, ok, skipped, warning
-from veltrix.ops.records import opened_records
+from veltrix.ops.records import open_log_and_ledger
 from veltrix.ports.errors import PortError
 
-_NAME: Final = "rules version"
+_CHECK_NAME: Final = "rules version"
 _SETTING: Final = "processing.rules_version"
 _JOURNAL_SUMMARY: Final = (
     "refunds that are tracked until they arrive, and transfers and rebookings that keep every fee and payer"
@@ -27,10 +27,10 @@ _JOURNAL_SUMMARY: Final = (
 async def examine_rules(config: Config) -> list[CheckResult]:
     try:
         pinned = await pinned_version(config)
-        async with opened_records(config, write=False) as (log, ledger):
+        async with open_log_and_ledger(config, write=False) as (log, ledger):
             heads = [await ledger.head(partition) for partition in range(log.identity.partitions)]
     except PortError as error:
-        return [skipped(_NAME, str(error), "fix log and ledger first")]
+        return [skipped(_CHECK_NAME, str(error), "fix log and ledger first")]
     oldest = min((head.rules_version for head in heads if head is not None), default=pinned)
     return [judge_rules(pinned, oldest, clustered=config.clustered)]
 
@@ -38,20 +38,20 @@ async def examine_rules(config: Config) -> list[CheckResult]:
 def judge_rules(pinned: int, oldest: int, *, clustered: bool) -> CheckResult:
     """Warn if `oldest`, the lowest rules version of any partition, is not the newest version."""
     if oldest >= NEWEST_RULES:
-        return ok(_NAME, f"every partition decides by the newest rules ({NEWEST_RULES})")
+        return ok(_CHECK_NAME, f"every partition decides by the newest rules ({NEWEST_RULES})")
     missing_fixes = [fix.summary for fix in Fix if fix.since > oldest]
     if oldest < Since.JOURNAL:
         missing_fixes.insert(0, _JOURNAL_SUMMARY)
     consequence = f"holds back rules {NEWEST_RULES}: {'; '.join(missing_fixes)}"
     if pinned >= NEWEST_RULES:
         return warning(
-            _NAME,
+            _CHECK_NAME,
             f"a partition still decides by rules {oldest}, which {consequence}",
             f"update and start every process, and check that none has {_SETTING} in its own configuration",
         )
     unpin_command = f"run: veltrix cluster settings set {_SETTING}={NEWEST_RULES}"
     return warning(
-        _NAME,
+        _CHECK_NAME,
         f"{_SETTING} is pinned at {pinned}, which {consequence}",
         "once you no longer need to go back to an older release, "
         + (unpin_command if clustered else "remove the setting and restart Veltrix"),

@@ -12,11 +12,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from veltrix.adapters import sqlite
-from veltrix.adapters.generations import renumbered
+from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sql.members import SqlMembers
-from veltrix.app.cluster_extra import require_extra
+from veltrix.app.cluster_extra import require_cluster_libraries
 from veltrix.app.data_directory import DataDirectory, signer_of
 from veltrix.app.sqlite_documents import SqliteDocuments
 from veltrix.ports.errors import Mismatch, PortError
@@ -47,7 +47,7 @@ async def audit(config: Config, progress: Step) -> AuditReport:
     queries: Queries
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
+            require_cluster_libraries()
             from veltrix.app.engines import open_for_audit
 
             log, postgres = await open_for_audit(config, stack)
@@ -59,7 +59,7 @@ async def audit(config: Config, progress: Step) -> AuditReport:
             stack.push_async_callback(sqlite_log.close)
             queries = ledger = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
             stack.push_async_callback(ledger.close)
-            report = await run_audit(renumbered(log), ledger, progress, draws.read)
+            report = await run_audit(with_generation_offsets(log), ledger, progress, draws.read)
         report.add_draws(draws)
         if report.passed:
             report.add_journal(await audit_journal(config, queries, log.identity.partitions, progress))
@@ -130,7 +130,7 @@ async def opened_trace_stores(config: Config) -> AsyncIterator[tuple[Log, Querie
     """The log, ledger and deliveries for `veltrix trace`, and the signer that reads links and tokens."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
+            require_cluster_libraries()
             from veltrix.adapters.postgres import PostgresNotices
             from veltrix.app.engines import AUDIT_ROLE, open_for_audit, open_postgres, shared_signer
 
@@ -146,7 +146,7 @@ async def opened_trace_stores(config: Config) -> AsyncIterator[tuple[Log, Querie
         stack.push_async_callback(sqlite_ledger.close)
         notices = await sqlite.SqliteNotices.open(directory / "notices.db")
         stack.push_async_callback(notices.close)
-        yield renumbered(sqlite_log), sqlite_ledger, notices, signer_of(config)
+        yield with_generation_offsets(sqlite_log), sqlite_ledger, notices, signer_of(config)
 
 
 @asynccontextmanager
@@ -154,10 +154,10 @@ async def api_keys(config: Config) -> AsyncIterator[Access]:
     """Open the store of API keys."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
-            from veltrix.app.engines import opened_api_keys
+            require_cluster_libraries()
+            from veltrix.app.engines import open_api_keys
 
-            yield await opened_api_keys(config, stack)
+            yield await open_api_keys(config, stack)
             return
         DataDirectory.of(config).refuse_unusable()
         access = SqlAccess(await sqlite.AccessFile.open(config.data.directory / "access.db"))
@@ -170,10 +170,10 @@ async def members(config: Config) -> AsyncIterator[Members]:
     """Open the store of organizers' team members."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
-            from veltrix.app.engines import opened_members
+            require_cluster_libraries()
+            from veltrix.app.engines import open_members
 
-            yield await opened_members(config, stack)
+            yield await open_members(config, stack)
             return
         DataDirectory.of(config).refuse_unusable()
         store = SqlMembers(await sqlite.MembersFile.open(config.data.directory / "members.db"))
@@ -186,10 +186,10 @@ async def documents(config: Config) -> AsyncIterator[Documents]:
     """Open the document store, which holds records outside the ledger, such as jobs and notes."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            require_extra()
-            from veltrix.app.engines import opened_documents
+            require_cluster_libraries()
+            from veltrix.app.engines import open_documents
 
-            yield await opened_documents(config, stack)
+            yield await open_documents(config, stack)
             return
         DataDirectory.of(config).refuse_unusable()
         store = await SqliteDocuments.open(config.data.directory)

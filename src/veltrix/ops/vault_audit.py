@@ -79,20 +79,20 @@ class _Payload(NamedTuple):
 
     organizer: str
     registration: Registration
-    box: EncryptedPayload
+    encrypted: EncryptedPayload
     person: str | None
     """The keyed hash of the person whose data this is; None for invoice data."""
 
     @property
     def invoices(self) -> list[Invoice]:
-        return self.registration.invoices_under(self.box.key_id)
+        return self.registration.invoices_under(self.encrypted.key_id)
 
     @property
     def key_ids(self) -> Sequence[str]:
-        return [self.box.key_id]
+        return [self.encrypted.key_id]
 
     def decrypt(self, keys: Mapping[str, bytes]) -> bytes | None:
-        return decrypt_content(self.box, self.registration.event, keys.get(self.box.key_id))
+        return decrypt_content(self.encrypted, self.registration.event, keys.get(self.encrypted.key_id))
 
     def is_retained_invoice(self, today: str, years: int) -> bool:
         retention_ends = (self.registration.kept_until(invoice, years) for invoice in self.invoices)
@@ -186,10 +186,11 @@ class VaultAudit:
         lost_invoices = [
             payload
             for payload in unreadable
-            if payload.is_retained_invoice(today, invoice_years) and payload.box.key_id not in erased_keys
+            if payload.is_retained_invoice(today, invoice_years)
+            and payload.encrypted.key_id not in erased_keys
         ]
-        keys = await backup.keys([payload.box.key_id for payload in lost_invoices])
-        valid_ids = (payload.box.key_id for payload in lost_invoices if _is_readable(payload, keys))
+        keys = await backup.keys([payload.encrypted.key_id for payload in lost_invoices])
+        valid_ids = (payload.encrypted.key_id for payload in lost_invoices if _is_readable(payload, keys))
         return {key_id: keys[key_id] for key_id in valid_ids}
 
     async def _find_unreadable(self, pages: AsyncIterator[list[_Item]], report: VaultReport) -> list[_Item]:

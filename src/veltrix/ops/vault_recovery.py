@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from veltrix.adapters.memory import MemoryDocuments
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sqlite import DataDirectoryLock, DocumentsFile, SqliteLedger, SqliteVault
-from veltrix.app.cluster_extra import require_extra
+from veltrix.app.cluster_extra import require_cluster_libraries
 from veltrix.app.data_directory import DataDirectory, signer_of
 from veltrix.config import Config
 from veltrix.encoding.encryption import KEY_BYTES
@@ -90,7 +90,7 @@ async def _open_vault(
     config: Config, stack: AsyncExitStack, *, write: bool = False
 ) -> SqliteVault | PostgresVault:
     if config.clustered:
-        require_extra()
+        require_cluster_libraries()
         from veltrix.adapters.postgres import PostgresVault
         from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 

@@ -61,7 +61,7 @@ class AuditLogOperations:
         f"Successful changes by API keys and members, for {limits.AUDIT_LOG_DAYS} days. What people changed "
         "themselves is in the history of their registration.",
         scope=Scope.WRITE,
-        by_event=True,
+        filters_by_event=True,
         query=(
             QueryParam("event", "Only changes of this event.", {"type": "string"}),
             QueryParam("registration", "Only changes of this registration.", {"type": "string"}),
@@ -111,7 +111,9 @@ class AuditLogOperations:
                 before=before,
             )  # fmt: skip
             records += [
-                record for record in page if key.sees(record.document.event) and _matches(record.value, query)
+                record
+                for record in page
+                if key.can_access_event(record.document.event) and _matches(record.value, query)
             ]
             if len(records) >= limit or len(page) < size:
                 return records[:limit], None

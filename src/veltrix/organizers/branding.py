@@ -16,7 +16,7 @@ from veltrix.domain import limits
 from veltrix.domain.colours import is_colour, shades_of
 from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.events.event import Event
-from veltrix.domain.languages import spelled
+from veltrix.domain.languages import canonical_tag
 from veltrix.formatting.codes import parse_colour
 from veltrix.organizers.images import ImageOperations
 from veltrix.ports.access import Scope
@@ -40,7 +40,7 @@ _STYLE: Final = """\
 }}
 .branded-dark {{ --accent: {dark}; --accent-ink: {dark_ink}; }}
 """
-_SHEET: Final = re.compile(r"([0-9a-f]{6})\.css", re.ASCII)
+_STYLE_SHEET_NAME: Final = re.compile(r"([0-9a-f]{6})\.css", re.ASCII)
 
 WebAddress = Annotated[str, Meta(max_length=limits.WEBHOOK_URL_MAX_CHARS)]
 
@@ -179,7 +179,7 @@ class BrandingOperations:
     )
     async def style_sheet(self, request: HttpRequest) -> HttpResponse:
         """Serve CSS with readable shades of the colour in the path. The response never changes."""
-        sheet_match = _SHEET.fullmatch(request.params["sheet"])
+        sheet_match = _STYLE_SHEET_NAME.fullmatch(request.params["sheet"])
         if sheet_match is None:
             raise Problem("not_found")
         text = _STYLE.format_map(shades_of(f"#{sheet_match[1]}")._asdict())
@@ -207,7 +207,7 @@ class BrandingOperations:
         fields = msgspec.structs.asdict(body)
         fields["region"] = previous.region if body.region is UNSET else body.region.upper()
         fields["languages"] = (
-            previous.languages if body.languages is UNSET else tuple(map(spelled, body.languages))
+            previous.languages if body.languages is UNSET else tuple(map(canonical_tag, body.languages))
         )
         stored = StoredBranding(**fields)
         if not await self._brandings.save(organizer, event, stored):
@@ -243,7 +243,7 @@ def _validate(body: BrandingIn, private_domains: tuple[str, ...]) -> Iterator[Fi
     if body.region and body.region.upper() not in COUNTRIES:
         yield FieldFault("/region", "answer_country")
     for index, language in enumerate(body.languages or ()):
-        if spelled(language) not in LANGUAGES:
+        if canonical_tag(language) not in LANGUAGES:
             yield FieldFault(f"/languages/{index}", "wrong_value", {"expected": ", ".join(LANGUAGES)})
     for name in ("imprint", "privacy", "terms"):
         address = getattr(body, name)

@@ -18,12 +18,12 @@ from PIL import Image
 from veltrix.domain import limits
 from veltrix.organizers.image_decoding import TooManyPixels, decode_image
 
-_DRAWING: Final = re.compile(
+_VECTOR_SIGNATURE: Final = re.compile(
     rb"%PDF|%!PS|\xc5\xd0\xd3\xc6|(?:\xef\xbb\xbf)?\s*<(?:.{0,2000}<)?svg", re.DOTALL
 )
 """How PDF, Illustrator, EPS and SVG files begin."""
 _PNG_MAX_BYTES: Final = 100_000
-_QUALITY: Final = 88
+_LOGO_QUALITY: Final = 88
 _PHOTO_QUALITY: Final = 80
 _Encode = Callable[[Image.Image], tuple[str, bytes]]
 
@@ -47,7 +47,7 @@ def _encode(source: BinaryIO, output: BinaryIO, max_size: tuple[int, int], encod
     except MemoryError:
         raise
     except Exception:  # damaged files make the decoders raise errors of every kind
-        output.write(b"vector_image\n" if _DRAWING.match(upload) else b"no_image\n")
+        output.write(b"vector_image\n" if _VECTOR_SIGNATURE.match(upload) else b"no_image\n")
     else:
         kind, content = encoder(scaled)
         output.write(f"{kind} {scaled.width} {scaled.height}\n".encode() + content)
@@ -63,7 +63,7 @@ def _logo_bytes(logo: Image.Image) -> tuple[str, bytes]:
     if len(content) <= _PNG_MAX_BYTES:
         return "png", content
     if logo.mode == "RGB":
-        return "jpg", _to_bytes(logo, "JPEG", quality=_QUALITY, optimize=True)
+        return "jpg", _to_bytes(logo, "JPEG", quality=_LOGO_QUALITY, optimize=True)
     return "png", _to_bytes(logo.quantize(method=Image.Quantize.FASTOCTREE), "PNG", optimize=True)
 
 

@@ -37,11 +37,11 @@ from veltrix.web.requests import (
 from veltrix.web.signatures import Query
 
 _log = get_logger("registration")
-_TYPES: Final = (
+_ACCEPTED_TYPES: Final = (
     *(f"image/{name}" for name in ("png", "jpeg", "webp", "heic", "heif", "avif", "tiff", "gif", "bmp")),
     "application/octet-stream",
 )
-_DRAWING_TYPES: Final = ("image/svg+xml", "application/pdf", "application/postscript")
+_VECTOR_TYPES: Final = ("image/svg+xml", "application/pdf", "application/postscript")
 _LIMITS: Final = Limits(
     limits.IMAGE_MEMORY_MAX_BYTES, limits.PICTURE_MAX_BYTES, limits.IMAGE_CPU_S, limits.IMAGE_TOTAL_S
 )
@@ -91,7 +91,7 @@ class ImageOperations:
         self._settings = settings
         self._brandings = brandings
         self._isolation = isolation
-        self._decoding = asyncio.Lock()  # two large images at once would not fit into a small server
+        self._decoding_lock = asyncio.Lock()  # two large images at once would not fit into a small server
         self._records = image_records(documents, signer, entropy)
         self._invoice_keys = invoice_key_records(documents, signer, entropy)
 
@@ -106,9 +106,9 @@ class ImageOperations:
         scope=Scope.WRITE,
         upload_max_bytes=limits.IMAGE_MAX_BYTES,
         replay="upload",
-        by_event=True,  # an event may have a logo of its own
+        filters_by_event=True,  # an event may have a logo of its own
         query=(_USE,),
-        body=tuple(BodySchema(None, image_type, "The image") for image_type in _TYPES),
+        body=tuple(BodySchema(None, image_type, "The image") for image_type in _ACCEPTED_TYPES),
         returns="The image",
     )
     async def upload(self, request: HttpRequest, organizer: str, query: Query) -> Created[ImageOut]:
@@ -117,10 +117,12 @@ class ImageOperations:
         if use not in _ENCODERS:
             raise invalid_query("use", "wrong_value", expected=", ".join(_ENCODERS))
         content_type = request.headers.get(b"content-type")
-        if media_type(content_type or b"") in _DRAWING_TYPES:
+        if media_type(content_type or b"") in _VECTOR_TYPES:
             fault = FieldFault("", "vector_image", {"width": _WIDTHS[use]})
-            raise Problem("unsupported_media_type", errors=[fault], params={"types": ", ".join(_TYPES)})
-        require_media_type(content_type, _TYPES)
+            raise Problem(
+                "unsupported_media_type", errors=[fault], params={"types": ", ".join(_ACCEPTED_TYPES)}
+            )
+        require_media_type(content_type, _ACCEPTED_TYPES)
         raw = await request.file(limits.IMAGE_MAX_BYTES)
         kind, width, height, content = await self._encode(raw, use)
         name = f"{hashlib.sha256(content).hexdigest()[:24]}-{width}x{height}.{kind}"
@@ -170,7 +172,7 @@ class ImageOperations:
             yield raw
 
         try:
-            async with self._decoding:
+            async with self._decoding_lock:
                 output = await self._isolation.run(_ENCODERS[use], content(), _LIMITS)
         except TaskFailed as error:
             _log.warning("image_not_read", error=str(error), bytes=len(raw))

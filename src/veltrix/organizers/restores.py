@@ -69,7 +69,7 @@ class PauseOperations:
             return RestoreOut(None, None, [], [], acknowledged=True)
         paused: dict[Pause, list[str]] = {pause: [] for pause in Pause}
         for event, pause in await self.restores.paused(self.queries, key.organizer):
-            if key.sees(event.id):
+            if key.can_access_event(event.id):
                 paused[pause].append(event.id)
         return RestoreOut(
             format_timestamp(restore.backup_ms),
@@ -96,7 +96,7 @@ class PauseOperations:
     async def resolve(self, key: ApiKey, body: RestoreDecision) -> RestoreOut:
         chosen = {Pause.SALES: {*body.resume_sales, *body.keep_closed}, Pause.DRAW: set(body.run_draws)}
         for event, pause in await self.restores.paused(self.queries, key.organizer):
-            if not key.sees(event.id) or event.id not in chosen[pause]:
+            if not key.can_access_event(event.id) or event.id not in chosen[pause]:
                 continue
             if pause is Pause.SALES and event.id not in body.keep_closed:
                 cached_event = await self.event_cache.latest(event.id)

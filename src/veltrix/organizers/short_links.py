@@ -63,7 +63,7 @@ class ShortLinkOperations:
     @html_page("GET", "/s/{word}", "shortAddress", Audience.EVERYBODY)
     async def redirect(self, request: HttpRequest) -> HttpResponse:
         word = request.params["word"].lower()
-        target = await self._cache.get(_SHARED_NAMESPACE, word) if _is_word(word) else ShortLinkTarget()
+        target = await self._cache.get(_SHARED_NAMESPACE, word) if _is_valid_word(word) else ShortLinkTarget()
         if not target.event:
             raise Problem("unknown_event")
         event = (await self._event_cache.find(target.event)).event
@@ -100,7 +100,7 @@ class ShortLinkOperations:
     )
     async def save(self, body: ShortAddressIn, event: Event) -> ShortAddressOut:
         word = body.word.strip().lower()
-        if not _is_word(word):
+        if not _is_valid_word(word):
             raise invalid_body(
                 FieldFault("/word", "no_short_address", {"most": limits.SHORT_ADDRESS_MAX_CHARS})
             )
@@ -108,7 +108,7 @@ class ShortLinkOperations:
             _SHARED_NAMESPACE, limits.SHORT_ADDRESSES_PER_EVENT_MAX, event=event.id
         )
         if links and links[0].id == word:
-            return self._out(word)
+            return self._response(word)
         if len(links) == limits.SHORT_ADDRESSES_PER_EVENT_MAX and all(link.id != word for link in links):
             raise invalid_body(
                 FieldFault("/word", "many_entries", {"count": len(links) + 1, "most": len(links)})
@@ -127,14 +127,14 @@ class ShortLinkOperations:
         if not added:
             raise invalid_body(FieldFault("/word", "short_address_taken"))
         self._cache.invalidate(_SHARED_NAMESPACE, word)
-        return self._out(word)
+        return self._response(word)
 
     async def for_event(self, event: str) -> ShortAddressOut:
         """An event's newest short link."""
         links = await self._records.page(_SHARED_NAMESPACE, 1, event=event)
-        return self._out(links[0].id if links else None)
+        return self._response(links[0].id if links else None)
 
-    def _out(self, word: str | None) -> ShortAddressOut:
+    def _response(self, word: str | None) -> ShortAddressOut:
         url = None if word is None else f"{self._settings.current.base_url}{_PATH_PREFIX}{word}"
         return ShortAddressOut(word, url)
 
@@ -149,5 +149,5 @@ class ShortLinkOperations:
         return view.event.spec.ends_ms() < self._ports.clock.now_ms()
 
 
-def _is_word(text: str) -> bool:
+def _is_valid_word(text: str) -> bool:
     return 2 <= len(text) <= limits.SHORT_ADDRESS_MAX_CHARS and _WORD.fullmatch(text) is not None

@@ -21,7 +21,7 @@ from yarl import URL
 
 from veltrix.domain import limits
 from veltrix.outbound.addresses import AddressPolicy
-from veltrix.outbound.exchange import ClientResponse, Exchange, NoResponse
+from veltrix.outbound.exchange import ClientResponse, HttpConnection, NoResponse
 from veltrix.outbound.guard import HAPPY_EYEBALLS_S, AddrInfo, Forbidden, Guard, HostResolver
 from veltrix.outbound.route import DIRECT, Route, default_tls, open_tunnel
 from veltrix.ports.tls_errors import ca_remedy
@@ -54,21 +54,21 @@ class HttpClient:
         address_policy: AddressPolicy | None,
         route: Route = DIRECT,
         *,
-        names: HostResolver | None = None,
+        resolver: HostResolver | None = None,
         tls_context: ssl.SSLContext | None = None,
         timeout_s: float = limits.OUTBOUND_TIMEOUT_S,
-        silence_s: float | None = None,
+        read_timeout_s: float | None = None,
         body_max_bytes: int | None = None,
     ) -> None:
         self._body_max_bytes = body_max_bytes
-        self._allowed = address_policy
+        self._address_policy = address_policy
         self._route = route
-        self._names = names
+        self._resolver = resolver
         self._tls_context = tls_context
         self._timeout_s = timeout_s
-        self._silence_s = silence_s
-        self._connect_s = min(silence_s or limits.OUTBOUND_CONNECT_S, timeout_s)
-        self._idle: dict[tuple[bool, str, int], list[Exchange]] = {}
+        self._read_timeout_s = read_timeout_s
+        self._connect_timeout_s = min(read_timeout_s or limits.OUTBOUND_CONNECT_S, timeout_s)
+        self._idle: dict[tuple[bool, str, int], list[HttpConnection]] = {}
         self._slots: WeakValueDictionary[tuple[str, int], asyncio.Semaphore] = WeakValueDictionary()
         self._sweep_timer: asyncio.TimerHandle | None = None
 
@@ -104,9 +104,9 @@ class HttpClient:
             for connection in idle:
                 connection.close()
         self._idle.clear()
-        if self._names is not None:
-            await self._names.close()
-            self._names = None
+        if self._resolver is not None:
+            await self._resolver.close()
+            self._resolver = None
 
     async def _acquire_slot(self, host: str, port: int) -> asyncio.Semaphore:
         """Wait for one of the host's connection slots, first come first served."""
@@ -117,13 +117,13 @@ class HttpClient:
             await slot.acquire()
             return slot
         try:
-            async with asyncio.timeout(self._connect_s):
+            async with asyncio.timeout(self._connect_timeout_s):
                 await slot.acquire()
         except TimeoutError:
             raise NotSent("every connection to its host stayed busy") from None
         return slot
 
-    def _take_from_pool(self, target: Target) -> Exchange | None:
+    def _take_from_pool(self, target: Target) -> HttpConnection | None:
         """Take the most recently used idle connection, if there is one."""
         idle = self._idle.get((target.secure, target.host, target.port))
         idle_cutoff_s = asyncio.get_running_loop().time() - limits.OUTBOUND_CONNECTION_IDLE_S
@@ -134,7 +134,7 @@ class HttpClient:
             connection.close()
         return None
 
-    def _return_to_pool(self, target: Target, connection: Exchange) -> None:
+    def _return_to_pool(self, target: Target, connection: HttpConnection) -> None:
         loop = asyncio.get_running_loop()
         connection.idle_since_s = loop.time()
         self._idle.setdefault((target.secure, target.host, target.port), []).append(connection)
@@ -160,16 +160,16 @@ class HttpClient:
             loop.call_later(limits.OUTBOUND_CONNECTION_IDLE_S, self._sweep) if self._idle else None
         )
 
-    async def _open_connection(self, target: Target, deadline_s: float) -> Exchange:
+    async def _open_connection(self, target: Target, deadline_s: float) -> HttpConnection:
         """Open a connection to an allowed address. Raises `NotSent`."""
-        connect_deadline_s = asyncio.get_running_loop().time() + self._connect_s
+        connect_deadline_s = asyncio.get_running_loop().time() + self._connect_timeout_s
         try:
             async with asyncio.timeout_at(min(connect_deadline_s, deadline_s)):
                 return await self._connect(target)
         except TimeoutError:
             raise NotSent("no connection in time") from None
         except Forbidden as error:
-            raise NotSent(f"not allowed: {error.why}") from None
+            raise NotSent(f"not allowed: {error.explanation}") from None
         except ssl.SSLCertVerificationError as error:
             reason = "; ".join(filter(None, (error.verify_message, ca_remedy(error))))
             raise NotSent(f"the certificate does not hold: {reason}") from None
@@ -180,9 +180,9 @@ class HttpClient:
 
     async def _addresses(self, host: str, port: int, guard: Guard | None) -> list[AddrInfo]:
         """The host's present addresses that the guard allows. Raises `Forbidden` if there are none."""
-        self._names = self._names or HostResolver()
+        self._resolver = self._resolver or HostResolver()
         try:
-            infos = await self._names.resolve(host, port)
+            infos = await self._resolver.resolve(host, port)
         except (OSError, UnicodeError):
             raise NotSent("the name does not resolve") from None
         return infos if guard is None else guard.select(infos)
@@ -210,15 +210,19 @@ class HttpClient:
             else:
                 return connection
 
-    async def _connect(self, target: Target) -> Exchange:
-        guard = None if self._allowed is None else Guard(self._allowed, listed_only=not target.secure)
+    async def _connect(self, target: Target) -> HttpConnection:
+        guard = (
+            None
+            if self._address_policy is None
+            else Guard(self._address_policy, listed_only=not target.secure)
+        )
         if target.secure and (proxy := self._route.proxy_for(target.host)):
             sock = await self._tunnel(proxy, target, guard)
         else:
             sock = await self._socket(target.host, target.port, guard)
         try:
             _, connection = await asyncio.get_running_loop().create_connection(
-                lambda: Exchange(self._body_max_bytes, self._silence_s),
+                lambda: HttpConnection(self._body_max_bytes, self._read_timeout_s),
                 sock=sock,
                 ssl=self._tls() if target.secure else None,
                 server_hostname=target.host.rstrip(".") if target.secure else None,

@@ -11,7 +11,7 @@ import httptools
 from veltrix.domain import limits
 
 _INFORMATIONAL: Final = range(100, 200)
-_SWITCHING: Final = 101
+_SWITCHING_PROTOCOLS: Final = 101
 
 
 class NoResponse(Exception):
@@ -27,15 +27,15 @@ class ClientResponse:
     body: bytes
 
 
-class Exchange(asyncio.Protocol):
+class HttpConnection(asyncio.Protocol):
     """An HTTP client connection.
 
     With `body_max_bytes`, a response is valid only with its whole body. Otherwise the status is enough, and
     only an excerpt of the body is read.
     """
 
-    def __init__(self, body_max_bytes: int | None = None, silence_s: float | None = None) -> None:
-        self._silence_s = silence_s
+    def __init__(self, body_max_bytes: int | None = None, read_timeout_s: float | None = None) -> None:
+        self._read_timeout_s = read_timeout_s
         self._deadline_s = 0.0
         self._needs_body = body_max_bytes is not None
         self._body_max_bytes = body_max_bytes or limits.WEBHOOK_EXCERPT_BYTES
@@ -69,7 +69,7 @@ class Exchange(asyncio.Protocol):
         self._parser = httptools.HttpResponseParser(self)
         self._response = loop.create_future()
         self._deadline_s = loop.time() + timeout_s
-        self._timer = self._restart_timer(self._silence_s or timeout_s)
+        self._timer = self._restart_timer(self._read_timeout_s or timeout_s)
         try:
             self._transport.write(request)
             return await self._response
@@ -120,8 +120,8 @@ class Exchange(asyncio.Protocol):
         elif not (self._response.done() or self._awaits_excerpt or self._needs_body):
             self._awaits_excerpt = True  # the outcome is known, so wait only briefly for the body
             self._timer = self._restart_timer(limits.WEBHOOK_EXCERPT_S)
-        if self._silence_s and not (self._response.done() or self._awaits_excerpt):
-            self._timer = self._restart_timer(self._silence_s)
+        if self._read_timeout_s and not (self._response.done() or self._awaits_excerpt):
+            self._timer = self._restart_timer(self._read_timeout_s)
 
     def eof_received(self) -> bool:
         """Let the transport close, which ends a body that has no length."""
@@ -156,7 +156,7 @@ class Exchange(asyncio.Protocol):
         """Record the status, ignoring informational (1xx) responses."""
         assert self._parser is not None
         status = self._parser.get_status_code()
-        if status == _SWITCHING:
+        if status == _SWITCHING_PROTOCOLS:
             raise httptools.HttpParserError("unexpected switch of protocols")
         if status in _INFORMATIONAL:
             self._retry_after = None

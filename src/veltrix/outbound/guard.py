@@ -31,7 +31,7 @@ class Forbidden(OSError):
 
     def __init__(self, host: str, reason: str) -> None:
         super().__init__(errno.EACCES, f"{host} is {reason}")
-        self.why = f"{host} is {reason}"
+        self.explanation = f"{host} is {reason}"
 
 
 class Guard:
@@ -41,7 +41,7 @@ class Guard:
     """
 
     def __init__(self, policy: AddressPolicy, *, listed_only: bool = False) -> None:
-        self._allowed = policy
+        self._policy = policy
         self._listed_only = listed_only
 
     def select(self, infos: list[AddrInfo]) -> list[AddrInfo]:
@@ -53,8 +53,8 @@ class Guard:
 
     def refusal(self, host: str) -> str | None:
         """Why an address is not allowed; None if it is."""
-        reason = self._allowed.refusal(host)
-        if reason is None and self._listed_only and not self._allowed.is_listed(host):
+        reason = self._policy.refusal(host)
+        if reason is None and self._listed_only and not self._policy.is_listed(host):
             return "reached without TLS, which is for networks in webhooks.allow_networks only"
         return reason
 
@@ -119,18 +119,18 @@ class HostResolver:
 class GuardedSockets:
     """Opens sockets for other clients, with the same address restrictions as for webhooks."""
 
-    def __init__(self, networks: Iterable[str] = (), *, names: HostResolver | None = None) -> None:
-        self._allowed = AddressPolicy(networks)
-        self._names = names or HostResolver()
+    def __init__(self, networks: Iterable[str] = (), *, resolver: HostResolver | None = None) -> None:
+        self._policy = AddressPolicy(networks)
+        self._resolver = resolver or HostResolver()
 
     async def connect(self, host: str, port: int, encrypted: bool) -> socket.socket:
         """Connect to an allowed address of the host. Raises `Forbidden` or another `OSError`."""
-        guard = Guard(self._allowed, listed_only=not encrypted)
-        infos = guard.select(await self._names.resolve(host, port))
+        guard = Guard(self._policy, listed_only=not encrypted)
+        infos = guard.select(await self._resolver.resolve(host, port))
         return await aiohappyeyeballs.start_connection(infos, happy_eyeballs_delay=HAPPY_EYEBALLS_S)
 
     async def close(self) -> None:
-        await self._names.close()
+        await self._resolver.close()
 
 
 def _retrieve_exception(task: asyncio.Task[list[AddrInfo]]) -> None:

@@ -38,10 +38,10 @@ from veltrix.schemas.payment_methods import TextOut
 from veltrix.series.bookings.booking_actions import BookingActions, SharedPayment, all_cancelled
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import (
-    BY_REF,
-    BY_REF_CHANGING,
     ORGANIZER,
     PUBLIC,
+    REGISTRATION_CHANGE_ERRORS,
+    REGISTRATION_READ_ERRORS,
     Operation,
 )
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -122,7 +122,7 @@ class BookingPaymentOperations:
         "A registration that was booked alone returns one date.",
         scope=Scope.READ,
         open_to=Audience.CONTACT,
-        problems=BY_REF,
+        problems=REGISTRATION_READ_ERRORS,
         returns="The dates",
     )
     async def read(self, request: HttpRequest, access: RegistrationAccess) -> DatesTogetherOut:
@@ -143,7 +143,7 @@ class BookingPaymentOperations:
         example={"amount_minor": 28000, "reference": "statement 4, line 17"},
         returns="The dates after the payment",
         problems=(
-            *BY_REF,
+            *REGISTRATION_READ_ERRORS,
             Refusal.PAYMENT_REFUSED,
             Refusal.REFUND_IN_PROGRESS,
             "payment_being_recorded",
@@ -157,7 +157,7 @@ class BookingPaymentOperations:
         if body.seat:
             raise invalid_body(FieldFault("/seat", "unknown_field"))
         access = await self._registrations.resolve(request)
-        await self._check_sees_all(request, access)
+        await self._require_access_to_all_dates(request, access)
         day = earlier_day(self._clock, access, body.day) if body.day else ""
         idempotency_key = request.recorded_key
         await self._refuse_double_entry(key, access.registration, body.amount_minor, idempotency_key)
@@ -181,7 +181,7 @@ class BookingPaymentOperations:
         open_to=Audience.CONTACT,
         returns="The dates after the cancellation",
         problems=(
-            *BY_REF_CHANGING,
+            *REGISTRATION_CHANGE_ERRORS,
             Refusal.EVENT_ENDED,
             Refusal.ORGANIZER_MUST_CHANGE,
             "upgrade_in_progress",
@@ -189,7 +189,7 @@ class BookingPaymentOperations:
         ),
     )
     async def cancel(self, request: HttpRequest, access: RegistrationAccess) -> DatesTogetherOut:
-        await self._check_sees_all(request, access)
+        await self._require_access_to_all_dates(request, access)
         key = None if access.link is not None else request.organizer_key
         await self._actions.cancel(key, access.registration, request.recorded_key)
         return await self._booking_out(request, access)
@@ -206,12 +206,12 @@ class BookingPaymentOperations:
         example={"keep": True},
         body_required=False,
         returns="The dates after the decision",
-        problems=(*BY_REF, "organizers_only", "upgrade_in_progress", "overloaded"),
+        problems=(*REGISTRATION_READ_ERRORS, "organizers_only", "upgrade_in_progress", "overloaded"),
     )
-    async def decide(
+    async def decide_refund(
         self, request: HttpRequest, key: ApiKey, body: DatesReturnBody, access: RegistrationAccess
     ) -> DatesTogetherOut:
-        await self._check_sees_all(request, access)
+        await self._require_access_to_all_dates(request, access)
         await self._actions.decide_refund(key, access.registration, request.recorded_key, keep=body.keep)
         return await self._booking_out(request, access)
 
@@ -237,7 +237,7 @@ class BookingPaymentOperations:
         if await self._actions.was_requested(key, registration, idempotency_key):
             return reversal
         # The payment may be split among dates that the buyer still holds and dates that they transferred.
-        _, held, transferred = await self._actions.dates.order_occurrences(registration)
+        _, held, transferred = await self._actions.booking_lookup.order_occurrences(registration)
         shares = [
             line
             for booked in (*held, *transferred)
@@ -255,21 +255,23 @@ class BookingPaymentOperations:
             await self._transfers.reopen(access.cached_event.event, line, -body.amount_minor, reversal_id)
         return reversal
 
-    async def _check_sees_all(self, request: HttpRequest, access: RegistrationAccess) -> None:
+    async def _require_access_to_all_dates(self, request: HttpRequest, access: RegistrationAccess) -> None:
         """Raise `Problem` if the key is limited to some of the occurrences."""
         if access.link is None and request.key is not None:
-            _, held, transferred = await self._actions.dates.order_occurrences(access.registration)
-            if not all(request.key.sees(booked.event.id) for booked in (*held, *transferred)):
+            _, held, transferred = await self._actions.booking_lookup.order_occurrences(access.registration)
+            if not all(request.key.can_access_event(booked.event.id) for booked in (*held, *transferred)):
                 raise Problem("forbidden", params={"scope": Scope.WRITE.value})
 
     async def _booking_out(self, request: HttpRequest, access: RegistrationAccess) -> DatesTogetherOut:
         """Build the response from the current state of the occurrences that the caller may see."""
         registration = await self._queries.registration(access.registration.id) or access.registration
-        order = await self._actions.dates.order_occurrences(registration)
+        order = await self._actions.booking_lookup.order_occurrences(registration)
         visible = occurrences = order.held
         if access.link is None and request.key is not None:
-            visible = [booked for booked in occurrences if request.key.sees(booked.event.id)]
-            transferred = [booked for booked in order.transferred if request.key.sees(booked.event.id)]
+            visible = [booked for booked in occurrences if request.key.can_access_event(booked.event.id)]
+            transferred = [
+                booked for booked in order.transferred if request.key.can_access_event(booked.event.id)
+            ]
             order = order._replace(held=visible, transferred=transferred)
         body = DatesTogetherOut(
             [
@@ -283,7 +285,7 @@ class BookingPaymentOperations:
         )
         if len(visible) == len(occurrences) > 1:
             body.given_up = all_cancelled(visible) or UNSET
-            body.refund = _refund_out(await self._actions.dates.cancelled_with(registration))
+            body.refund = _refund_out(await self._actions.booking_lookup.refund_group(registration))
         return body
 
     def _occurrence_out(self, booked: BookedOccurrence, *, with_link: bool) -> DateTogetherOut:

@@ -69,7 +69,7 @@ class PaymentListOperations:
         self._vault = vault
         self._people = people
         # An LRU cache by event id: the journal position read so far, and the rows found up to it.
-        self._scanned: dict[str, tuple[RowPosition | None, list[JournalRow]]] = {}
+        self._journal_cache: dict[str, tuple[RowPosition | None, list[JournalRow]]] = {}
 
     @Operation(
         "GET",
@@ -135,16 +135,16 @@ class PaymentListOperations:
         The journal is append-only, so only new rows are read for a recently listed event.
         """
         await catch_up(self._journal)
-        position, rows = self._scanned.pop(event.id, (None, []))
+        position, rows = self._journal_cache.pop(event.id, (None, []))
         async for row in self._journal.scan(
             RowFilter(event.organizer, events=frozenset({event.id})), position
         ):
             position, entry = row.position, row.row
             if isinstance(entry, Entry) and entry.kind in CASH_SIGNS and entry.kind is not EntryKind.PAYMENT:
                 rows.append(row)
-        self._scanned[event.id] = position, rows
-        if len(self._scanned) > limits.SEARCHED_EVENTS_MAX:
-            del self._scanned[next(iter(self._scanned))]
+        self._journal_cache[event.id] = position, rows
+        if len(self._journal_cache) > limits.SEARCHED_EVENTS_MAX:
+            del self._journal_cache[next(iter(self._journal_cache))]
         return sorted(rows, key=lambda row: row.cash_position, reverse=True)
 
     async def _only_in_journal(self, event: Event) -> list[Movement]:

@@ -31,7 +31,7 @@ from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.registration_requests import TicketNumber, check_line
 from veltrix.schemas.registration_responses import Changed
-from veltrix.web.operations import BY_REF_CHANGING, ORGANIZER, Idempotency, Operation
+from veltrix.web.operations import ORGANIZER, REGISTRATION_CHANGE_ERRORS, Idempotency, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, JsonResponse
 
@@ -222,13 +222,13 @@ class ManualPaymentOperations:
         " seats are free; otherwise a refund is owed.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         etag=True,
         if_match=True,
         example={"amount_minor": 2500, "reference": "statement 4, line 17"},
         returns="The registration after the payment",
         problems=(
-            *BY_REF_CHANGING,
+            *REGISTRATION_CHANGE_ERRORS,
             Refusal.PAYMENT_REFUSED,
             Refusal.REFUND_IN_PROGRESS,
             Refusal.UNKNOWN_SEAT,
@@ -286,13 +286,13 @@ class ManualPaymentOperations:
         "refunded automatically. For the rest, `due_minor` is negative until you record the refund.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         etag=True,
         if_match=True,
         example={},
         body_required=False,
         returns="The registration after the decision",
-        problems=(*BY_REF_CHANGING, "organizers_only", "payment_refused", "upgrade_in_progress"),
+        problems=(*REGISTRATION_CHANGE_ERRORS, "organizers_only", "payment_refused", "upgrade_in_progress"),
     )
     async def decide_refund(
         self, request: HttpRequest, body: ReturnBody, access: RegistrationAccess

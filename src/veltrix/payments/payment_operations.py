@@ -18,7 +18,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.payment_provider import RefundState
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.registration_responses import format_timestamp
-from veltrix.web.operations import BY_REF, BY_REF_CHANGING, ORGANIZER, Operation
+from veltrix.web.operations import ORGANIZER, REGISTRATION_CHANGE_ERRORS, REGISTRATION_READ_ERRORS, Operation
 from veltrix.web.problems import FieldFault, MoneyParam, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, JsonResponse, json_response
 
@@ -41,7 +41,7 @@ class PaymentOperations:
         ORGANIZER,
         scope=Scope.READ,
         returns="The payment with its refunds",
-        problems=(*BY_REF, "organizers_only", "unknown_payment"),
+        problems=(*REGISTRATION_READ_ERRORS, "organizers_only", "unknown_payment"),
     )
     async def read(self, access: RegistrationAccess, payment_id: str) -> PaymentShown:
         if payment := await self._online.find(access, payment_id):
@@ -60,7 +60,7 @@ class PaymentOperations:
         ORGANIZER,
         scope=Scope.READ,
         returns="The refund",
-        problems=(*BY_REF, "organizers_only", "not_found"),
+        problems=(*REGISTRATION_READ_ERRORS, "organizers_only", "not_found"),
     )
     async def read_refund(self, access: RegistrationAccess, refund_id: str) -> RefundOut:
         statement = statement_of(access.cached_event.event, access.registration)
@@ -87,7 +87,7 @@ class PaymentOperations:
         example={"payment": "pay_0123456789abcdef0123456789abcdef"},
         returns="The payment with its refunds",
         problems=(
-            *BY_REF_CHANGING,
+            *REGISTRATION_CHANGE_ERRORS,
             Refusal.UNKNOWN_SEAT,
             Refusal.PAYMENT_REFUSED,
             Refusal.REFUND_IN_PROGRESS,

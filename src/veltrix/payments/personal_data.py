@@ -1,7 +1,7 @@
 """Exports and erases a person's payments, their bank accounts, and their unmatched bank transfers.
 
-The classes implement `PersonalDataStore` for data access and erasure requests. A `Presence` is the person's
-data in one event, and a "question" is an unmatched transfer that awaits the organizer's review.
+The classes implement `PersonalDataStore` for data access and erasure requests. A `SubjectEventData` is the
+person's data in one event, and a "question" is an unmatched transfer that awaits the organizer's review.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import MoneySource, ReceivedPayment, Refund, RefundStatus
 from veltrix.domain.statement import statement_of
 from veltrix.formatting.email_addresses import same_email
-from veltrix.organizers.privacy.data_subject import DataSubject, Presence
+from veltrix.organizers.privacy.data_subject import DataSubject, SubjectEventData
 from veltrix.organizers.privacy.export_schemas import (
     AccountOrigin,
     KeptBankAccount,
@@ -61,7 +61,7 @@ class PaymentData(PersonalDataStore):
         references += [
             KeptReference(registration.id, registration.external_ref)
             for presence in subject.presences
-            for registration in presence.held
+            for registration in presence.own_registrations
             if registration.external_ref
             and all(
                 payment.reference != registration.external_ref
@@ -104,7 +104,7 @@ class BankAccountData(PersonalDataStore):
                 # an account entered under another address may not be theirs
                 if same_email(entered.email, subject.email or "")
             ]
-            returned = await self._accounts.returned_of(organizer, order)
+            returned = await self._accounts.returned_accounts(organizer, order)
             accounts += [_exported_account(AccountOrigin.RETURNED, account) for account in returned.values()]
         known = {account.iban for account in accounts}
         accounts += [account for account in await self._legacy_accounts(subject) if account.iban not in known]
@@ -124,7 +124,7 @@ class BankAccountData(PersonalDataStore):
         ]
         return [
             _exported_account(origin, account)
-            for entered, paid_from in await self._accounts.of_registrations(subject.organizer, holders)
+            for entered, paid_from in await self._accounts.legacy_accounts(subject.organizer, holders)
             for origin, account in ((AccountOrigin.PAYMENT, paid_from), (AccountOrigin.ENTERED, entered))
             if account is not None
         ]
@@ -148,7 +148,7 @@ class UnmatchedPaymentData(PersonalDataStore):
     kinds = ("payment-question", "payment-dismissed")
 
     def __init__(self, questions: UnmatchedPaymentStore, accounts: BankAccountData) -> None:
-        self._questions = questions
+        self._unmatched_payments = questions
         self._accounts = accounts
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
@@ -167,10 +167,10 @@ class UnmatchedPaymentData(PersonalDataStore):
         ibans = {account.iban for account in accounts if account.origin is AccountOrigin.PAYMENT} - {""}
         # `question.by` says what a suggested match was based on.
         reliable_match_kinds = ("reference",) if subject.by_link else ("reference", "name")
-        for record, payer in await self._questions.with_payers(subject.organizer):
+        for record, payer in await self._unmatched_payments.with_payers(subject.organizer):
             question = record.value
-            if _compact(payer.account) in ibans or (
-                question.by in reliable_match_kinds and _is_for(subject, question)
+            if _normalize_iban(payer.account) in ibans or (
+                question.by in reliable_match_kinds and _belongs_to_subject(subject, question)
             ):
                 export.unmatched_payments.append(
                     KeptUnmatchedPayment(
@@ -187,9 +187,9 @@ class UnmatchedPaymentData(PersonalDataStore):
         """
         ibans = {account.iban for account in await self._accounts.find(subject)} - {""}
         keys = sorted({key for presence in subject.presences for key in presence.keys})
-        for record, payer in await self._questions.with_payers(subject.organizer) if ibans else ():
-            if _compact(payer.account) in ibans:
-                await self._questions.encrypt_with_any(record, keys)
+        for record, payer in await self._unmatched_payments.with_payers(subject.organizer) if ibans else ():
+            if _normalize_iban(payer.account) in ibans:
+                await self._unmatched_payments.add_encryption_key(record, keys)
 
 
 class UnaccountedPaymentData(PersonalDataStore):
@@ -229,7 +229,7 @@ class UnaccountedPaymentData(PersonalDataStore):
         ]
 
 
-def _payments(presence: Presence) -> Iterator[KeptPayment]:
+def _payments(presence: SubjectEventData) -> Iterator[KeptPayment]:
     """What the person has paid, and their refunds as negative amounts."""
     for registration in presence.registrations:
         statement = presence.statement(registration)
@@ -261,7 +261,7 @@ def _has_manual_reference(payment: KeptPayment) -> bool:
     return bool(reference) and not is_generated and payment.source is not MoneySource.PROVIDER
 
 
-def _is_for(subject: DataSubject, question: UnmatchedPayment) -> bool:
+def _belongs_to_subject(subject: DataSubject, question: UnmatchedPayment) -> bool:
     """Return whether the transfer names one of the person's orders, or was suggested while they held the
     registration.
     """
@@ -274,5 +274,5 @@ def _exported_account(origin: AccountOrigin, account: BankAccount) -> KeptBankAc
     return KeptBankAccount(origin, account.holder, account.iban)
 
 
-def _compact(account: str) -> str:
+def _normalize_iban(account: str) -> str:
     return "".join(account.split()).upper()

@@ -52,7 +52,7 @@ def _draw_state(event: Event) -> DrawState:
     return DrawState.IMPOSSIBLE if event.draw and event.draw.finished_ms else DrawState.PENDING
 
 
-async def arrival_at(queries: Queries, event: str) -> Arrival | None:
+async def load_arrival_pattern(queries: Queries, event: str) -> Arrival | None:
     """Return the arrival pattern in the busiest hour of an event's first registrations, or None if it has
     none.
 
@@ -63,10 +63,10 @@ async def arrival_at(queries: Queries, event: str) -> Arrival | None:
         times_ms += [registration.decided_ms for registration in page]
         if len(times_ms) >= limits.PLAN_ARRIVALS_READ:
             break
-    return arrival_of(times_ms)
+    return arrival_pattern(times_ms)
 
 
-def arrival_of(times_ms: list[int]) -> Arrival | None:
+def arrival_pattern(times_ms: list[int]) -> Arrival | None:
     """Return the pattern of the busiest hour of these times; None without any."""
     if not times_ms:
         return None

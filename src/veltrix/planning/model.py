@@ -23,7 +23,7 @@ from veltrix.planning.results import Resource, WaitKind
 from veltrix.ports.payment_provider import RateLimit
 
 _POLL_EVERY_S: Final = 25.0  # an open form asks for the free seats: checkout_base.js
-_TICKS: Final = 400
+_TARGET_TICKS: Final = 400
 """The target number of ticks for a short simulation."""
 _TICKS_PER_S_MAX: Final = 20
 _PEOPLE_FOR_ALL_FORMS: Final = 250  # visitors needed to request a form in all languages and quantities
@@ -56,7 +56,7 @@ class Request(Enum):
     LAST_RELOAD = auto()
 
 
-_IF_SOLD_OUT: Final = {
+_SOLD_OUT_VARIANTS: Final = {
     Request.PAGE: Request.SOLD_OUT_PAGE,
     Request.RELOAD: Request.SOLD_OUT_RELOAD,
     Request.FORM: Request.SOLD_OUT_FORM,
@@ -220,27 +220,27 @@ class _Backlog:
         self.late = self.longest_wait_s = 0.0
         self.done_s: float | None = None
         self._load = load
-        self._each_s = max(1 / per_s, *load.values())
+        self._seconds_per_item = max(1 / per_s, *load.values())
         self._patience_s = patience_s
         self._budget = budget
         self._first_s = math.inf
-        self._open = self._total = 0.0
+        self._pending = self._total = 0.0
 
     def add(self, group: Group, start_s: float, now_s: float) -> None:
         """Add work that came up between these times."""
         count = group.people
-        self._open += count
+        self._pending += count
         self._total += count
         self._first_s = min(self._first_s, start_s)
         ahead = max(0, round(self._total) - 1)
         allowed_s = self._first_s + self._allowed_ms(ahead) / 1000
-        self.done_s = max(max(self.done_s or 0.0, start_s) + count * self._each_s, now_s, allowed_s)
+        self.done_s = max(max(self.done_s or 0.0, start_s) + count * self._seconds_per_item, now_s, allowed_s)
         self.longest_wait_s = max(self.longest_wait_s, self.done_s - group.due_s)
         if (deadline_s := now_s + self._patience_s) < allowed_s:
             in_time = bisect_right(range(ahead), 1000 * (deadline_s - self._first_s), key=self._allowed_ms)
             self.late += min(count, self._total - in_time)
         elif deadline_s < self.done_s:
-            self.late += min(count, (self.done_s - deadline_s) / self._each_s)
+            self.late += min(count, (self.done_s - deadline_s) / self._seconds_per_item)
 
     def _allowed_ms(self, ahead: int) -> int:
         """Return how long after the first mail the sending limit allows a mail with `ahead` mails before
@@ -250,10 +250,12 @@ class _Backlog:
 
     def work(self, used: Load, tick_s: float) -> None:
         """Process one tick of the backlog, and add its resource use to `used`."""
-        if self._open and self._each_s:
-            count = min(self._open, tick_s / self._each_s, _remaining_capacity(self._load, used, tick_s))
+        if self._pending and self._seconds_per_item:
+            count = min(
+                self._pending, tick_s / self._seconds_per_item, _remaining_capacity(self._load, used, tick_s)
+            )
             _spend(used, self._load, count)
-            self._open -= count
+            self._pending -= count
 
 
 def _remaining_capacity(load: Load, used: Load, tick_s: float) -> float:
@@ -286,17 +288,17 @@ class _Run:
         self._mails = _Backlog(mail, mails_per_s, limits.PLAN_MAIL_WAIT_S, setup.mail_budget)
         self._mail_delay_s = 0.0 if setup.is_cluster else setup.mail_delay_s
         self._delayed_mails: list[tuple[Group, float]] = []
-        self._start_s = self._rush_s = 0.0
+        self._start_s = self._rush_duration_s = 0.0
         self._queue = _Queue()
         self._typing: deque[tuple[float, Group]] = deque()
         self._free_orders = situation.seats / situation.seats_per_order
         self._free_waitlist = float(situation.waitlist)
-        self._arrived = self._in_form = self._polling = 0.0
+        self._arrived = self._people_in_form = self._polling = 0.0
         serving_s = situation.people * sum(max(load.values()) for load in self._loads.values())
         longest_s = situation.arrival.within_s + situation.typing_s + serving_s
         self._outcome = Outcome(step_s=max(1, math.ceil(longest_s / limits.PLAN_STEPS)))
-        self._ticks = max(1, min(_TICKS_PER_S_MAX, int(_TICKS / (longest_s + 1))))
-        self._tick_s = self._outcome.step_s / self._ticks
+        self._ticks_per_step = max(1, min(_TICKS_PER_S_MAX, int(_TARGET_TICKS / (longest_s + 1))))
+        self._tick_s = self._outcome.step_s / self._ticks_per_step
         if not situation.seats:
             self._outcome.sold_out_s = 0.0
 
@@ -306,7 +308,7 @@ class _Run:
         outcome.waiting.append(outcome.peak)
         ticks = queued_ticks = 0
         total_load, load_while_queued = dict.fromkeys(Resource, 0.0), dict.fromkeys(Resource, 0.0)
-        while self._arrived < people or self._queue or self._typing or ticks % self._ticks:
+        while self._arrived < people or self._queue or self._typing or ticks % self._ticks_per_step:
             self._start_s, ticks = ticks * tick_s, ticks + 1
             self._enqueue(ticks * tick_s)
             used = self._serve()
@@ -316,7 +318,7 @@ class _Run:
                 queued_ticks += 1
             waiting = max(0.0, self._arrived - outcome.answered)
             outcome.peak = max(outcome.peak, waiting)
-            if not ticks % self._ticks:
+            if not ticks % self._ticks_per_step:
                 outcome.waiting.append(waiting)
         outcome.has_queue, end_s = queued_ticks > 0, ticks * tick_s
         spent, spent_s = (load_while_queued, queued_ticks * tick_s) if queued_ticks else (total_load, end_s)
@@ -336,16 +338,16 @@ class _Run:
         """Add the requests that are sent in this tick."""
         arrival = self._situation.arrival
         arrived = self._situation.people * arrival.share_by(until_s)
-        self._join(Request.PAGE, arrived - self._arrived, min(until_s, arrival.within_s))
+        self._queue_request(Request.PAGE, arrived - self._arrived, min(until_s, arrival.within_s))
         self._arrived = arrived
         while self._typing and self._typing[0][0] <= until_s:
             self._queue.append(self._typing.popleft()[1])
-        polls = (self._in_form - self._polling) * min(1.0, self._tick_s / _POLL_EVERY_S)
+        polls = (self._people_in_form - self._polling) * min(1.0, self._tick_s / _POLL_EVERY_S)
         if polls >= 1:
             self._polling += polls
-            self._join(Request.POLL, polls, until_s)
+            self._queue_request(Request.POLL, polls, until_s)
 
-    def _join(self, request: Request, people: float, due_s: float) -> None:
+    def _queue_request(self, request: Request, people: float, due_s: float) -> None:
         if people > 0:
             self._queue.append(Group(request, people, due_s))
 
@@ -353,11 +355,11 @@ class _Run:
         """Serve requests for one tick, and return the resources used."""
         used = dict.fromkeys(Resource, 0.0)
         self._payments.work(used, self._tick_s)
-        if self._rush_s >= self._mail_delay_s:
+        if self._rush_duration_s >= self._mail_delay_s:
             self._mails.work(used, self._tick_s * _MAILS_SHARE)
         blocked: set[Request] = set()
         while group := self._queue.first(blocked):
-            request, max_people = self._decide(group.request)
+            request, max_people = self._resolve_request(group.request)
             room = _remaining_capacity(self._loads[request], used, self._tick_s)
             if room < _EPSILON:
                 blocked.add(group.request)
@@ -366,18 +368,18 @@ class _Run:
             self._queue.remove(group.request, served)
             _spend(used, self._loads[request], served)
             self._advance(Group(request, served, group.due_s), self._start_s + max(used.values()))
-        self._rush_s = self._rush_s + self._tick_s if self._queue else 0.0
-        if not 0 < self._rush_s < self._mail_delay_s:
+        self._rush_duration_s = self._rush_duration_s + self._tick_s if self._queue else 0.0
+        if not 0 < self._rush_duration_s < self._mail_delay_s:
             for accepted, accepted_s in self._delayed_mails:
                 self._mails.add(accepted, self._start_s, max(self._start_s, accepted_s))
             self._delayed_mails.clear()
             self._mails.work(used, self._tick_s)
         return used
 
-    def _decide(self, request: Request) -> tuple[Request, float]:
+    def _resolve_request(self, request: Request) -> tuple[Request, float]:
         """Return the request's variant given the remaining seats, and the most people that it applies to."""
-        if request in _IF_SOLD_OUT and not self._free_orders + self._free_waitlist:
-            return _IF_SOLD_OUT[request], math.inf
+        if request in _SOLD_OUT_VARIANTS and not self._free_orders + self._free_waitlist:
+            return _SOLD_OUT_VARIANTS[request], math.inf
         if request is not Request.ORDER:
             return request, math.inf
         if self._free_orders > 0:
@@ -393,41 +395,41 @@ class _Run:
         if request is Request.POLL:
             self._polling -= people
         elif request is Request.PAGE:
-            self._join(Request.STYLES, people, due_s)
+            self._queue_request(Request.STYLES, people, due_s)
         elif request is Request.STYLES:
-            self._join(Request.SCRIPT, people, due_s)
+            self._queue_request(Request.SCRIPT, people, due_s)
         elif request is Request.SCRIPT:
             self._leave_page(people * (1 - reloads), due_s, now_s)
-            self._join(Request.RELOAD, people * reloads, due_s)
+            self._queue_request(Request.RELOAD, people * reloads, due_s)
         elif request is Request.RELOAD:
             self._leave_page(people, due_s, now_s)
         elif request is Request.FORM:
-            self._fill_in(people, due_s, now_s)
+            self._fill_in_form(people, due_s, now_s)
         elif request in (Request.ORDER, Request.WAITLIST_ORDER):
-            self._in_form -= people
+            self._people_in_form -= people
             self._accept(group, now_s)
-            self._join(Request.TICKET, people, due_s)
+            self._queue_request(Request.TICKET, people, due_s)
         elif request is Request.TICKET:
-            self._answer(group, now_s)
+            self._record_answer(group, now_s)
         elif request is not Request.LAST_RELOAD:
-            self._in_form -= people if request is Request.REFUSED_ORDER else 0
-            self._answer(group, now_s)
+            self._people_in_form -= people if request is Request.REFUSED_ORDER else 0
+            self._record_answer(group, now_s)
             impatient = people if request is Request.SOLD_OUT_RELOAD else people * reloads
-            self._join(Request.LAST_RELOAD, impatient, due_s)
+            self._queue_request(Request.LAST_RELOAD, impatient, due_s)
 
     def _leave_page(self, people: float, due_s: float, now_s: float) -> None:
         """Move people on to the form. A free event has its form on the first page."""
         if self._situation.payment is Payment.FREE:
-            self._fill_in(people, due_s, now_s)
+            self._fill_in_form(people, due_s, now_s)
         else:
-            self._join(Request.FORM, people, due_s)
+            self._queue_request(Request.FORM, people, due_s)
 
-    def _fill_in(self, people: float, due_s: float, now_s: float) -> None:
-        self._in_form += people
+    def _fill_in_form(self, people: float, due_s: float, now_s: float) -> None:
+        self._people_in_form += people
         if people and (typing_s := self._situation.typing_s):
             self._typing.append((now_s + typing_s, Group(Request.ORDER, people, due_s + typing_s)))
         else:
-            self._join(Request.ORDER, people, due_s)
+            self._queue_request(Request.ORDER, people, due_s)
 
     def _accept(self, group: Group, now_s: float) -> None:
         request, people, _ = group
@@ -443,7 +445,7 @@ class _Run:
         if self._free_orders <= _EPSILON:
             self._free_orders, self._outcome.sold_out_s = 0.0, now_s
 
-    def _answer(self, group: Group, now_s: float) -> None:
+    def _record_answer(self, group: Group, now_s: float) -> None:
         outcome = self._outcome
         if outcome.answered < self._situation.people / 2 - _EPSILON:
             outcome.half_answered_s = max(outcome.half_answered_s, now_s)

@@ -31,12 +31,12 @@ from veltrix.planning.results import (
 )
 
 # How long measured sales took, as multiples of their prediction: `python -m benchmarks.plan` prints both.
-FASTEST: Final = 0.75
-SLOWEST: Final = 1.4
+MIN_SLOWDOWN: Final = 0.75
+MAX_SLOWDOWN: Final = 1.4
 _EXTRAPOLATION_MARGIN: Final = 0.05
 """The additional relative error for a setup that differs from the measured one."""
 _MEMORY_ERROR: Final = 0.2
-_WIDE: Final = SLOWEST - 1 + _EXTRAPOLATION_MARGIN
+_WIDE_RANGE_THRESHOLD: Final = MAX_SLOWDOWN - 1 + _EXTRAPOLATION_MARGIN
 """The relative deviation from the likely time beyond which a range is reported as wide."""
 _RESOLUTION_S: Final = 0.5
 _NOTICEABLE_S: Final = 1.0
@@ -72,7 +72,7 @@ def predict(situation: Situation, calibration: Calibration, setup: Setup | None 
     """
     setup, costs = setup or calibration.setup, calibration.costs
     is_drawn = situation.draw is DrawState.PENDING
-    situation = _as_entries(situation) if is_drawn else situation
+    situation = _as_draw_entries(situation) if is_drawn else situation
     runs = _run(situation, setup, calibration)
     fast, likely, slow = runs.fast, runs.likely, runs.slow
     sold_out_s = None if is_drawn else _optional_range(fast.sold_out_s, likely.sold_out_s, slow.sold_out_s)
@@ -136,7 +136,7 @@ def _is_extrapolated(setup: Setup, measured: Setup) -> bool:
 def _run(situation: Situation, setup: Setup, calibration: Calibration) -> _Runs:
     costs = calibration.costs
     margin = _EXTRAPOLATION_MARGIN if _is_extrapolated(setup, calibration.setup) else 0.0
-    slowdowns, error = (FASTEST - margin, 1, SLOWEST + margin), _MEMORY_ERROR + margin
+    slowdowns, error = (MIN_SLOWDOWN - margin, 1, MAX_SLOWDOWN + margin), _MEMORY_ERROR + margin
     fast, likely, slow = outcomes = [simulate(situation, setup, costs, factor) for factor in slowdowns]
     runs = list(zip(outcomes, (1 - error, 1, 1 + error), strict=True))
     memory = [_memory_bytes(run, setup, costs) * factor for run, factor in runs]
@@ -159,7 +159,8 @@ def _is_wide(time_s: Range | None) -> bool:
     if time_s is None:
         return False
     return (
-        max(time_s.high - time_s.likely, time_s.likely - time_s.low) > _WIDE * time_s.likely + _NOTICEABLE_S
+        max(time_s.high - time_s.likely, time_s.likely - time_s.low)
+        > _WIDE_RANGE_THRESHOLD * time_s.likely + _NOTICEABLE_S
     )
 
 
@@ -264,7 +265,7 @@ def _suggest_changes(
     return tuple(sorted(changes[:_CHANGES_MAX], key=lambda change: change.kind is kind_listed_last))
 
 
-def _as_entries(situation: Situation) -> Situation:
+def _as_draw_entries(situation: Situation) -> Situation:
     """Model a draw as a sale with only a waitlist, because the costs are similar: two decisions, a mail,
     and no payment.
     """
@@ -282,7 +283,7 @@ def _with_draw(
     is_oversubscribed = 0 < limits.PLAN_DRAW_DEMAND * situation.seats <= situation.people <= max_entries
     if situation.draw is not DrawState.POSSIBLE or not (is_race and is_oversubscribed):
         return None
-    alternative = _run(replace(_as_entries(situation), arrival=_OVER_A_DAY), setup, calibration)
+    alternative = _run(replace(_as_draw_entries(situation), arrival=_OVER_A_DAY), setup, calibration)
     return (
         WithDraw(alternative.verdict, alternative.likely.longest_wait_s)
         if alternative.verdict.rank <= baseline.verdict.rank

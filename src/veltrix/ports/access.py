@@ -41,7 +41,7 @@ class ApiKey:
         """Whether a member acts through the console."""
         return self.id.startswith(MEMBER_PREFIX)
 
-    def sees(self, event: str) -> bool:
+    def can_access_event(self, event: str) -> bool:
         """Return whether this key may access the given event of its organizer."""
         return not self.events or event in self.events
 

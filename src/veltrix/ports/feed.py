@@ -45,13 +45,13 @@ class Feed(Protocol):
         """
         ...
 
-    def subscribe(self) -> AsyncIterator[Published]:
+    def subscribe(self) -> AsyncIterator[FactBatch]:
         """Return all batches from now on. A slow subscriber loses the oldest batches, never the newest."""
         ...
 
 
 @dataclass(slots=True)
-class Published:
+class FactBatch:
     """A batch of facts of one partition; all commands before `next_offset` are decided."""
 
     partition: int
@@ -65,12 +65,12 @@ class Subscription:
     A full queue drops its oldest batch; the subscriber notices the gap and reads the ledger.
     """
 
-    def __init__(self, most: int = limits.FEED_QUEUE_MAX_BATCHES) -> None:
-        self._batches: deque[Published] = deque(maxlen=most)
+    def __init__(self, max_batches: int = limits.FEED_QUEUE_MAX_BATCHES) -> None:
+        self._batches: deque[FactBatch] = deque(maxlen=max_batches)
         self._wake = asyncio.Event()
         self._closed = False
 
-    def put(self, batch: Published) -> None:
+    def put(self, batch: FactBatch) -> None:
         """Add a batch."""
         if not self._closed:
             self._batches.append(batch)
@@ -84,7 +84,7 @@ class Subscription:
     def __aiter__(self) -> Subscription:
         return self
 
-    async def __anext__(self) -> Published:
+    async def __anext__(self) -> FactBatch:
         while not self._batches:
             if self._closed:
                 raise StopAsyncIteration

@@ -17,10 +17,10 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.state import EventState, Needs, Person
+from veltrix.domain.state import EventState, Person, RequiredKeys
 from veltrix.ports.log import LogIdentity
 
-MOVING = "moving:"
+MOVING_TOPIC_PREFIX = "moving:"
 """The prefix of a `topic_id` that no log has. A ledger has it while its data is being moved, so that no
 process takes a partition."""
 
@@ -41,7 +41,7 @@ class Term(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Head:
+class PartitionHead:
     """The state of a partition. `last_hash` is the hash of record `next_offset - 1`, empty at 0.
 
     `relayed_seq`: facts up to it are published. `next_seq` is the sequence number of the next fact.
@@ -106,7 +106,7 @@ class Changes:
 
 
 @dataclass(slots=True)
-class Loaded:
+class LoadedState:
     """What `load` found. Requested items that do not exist are None (people: zeros)."""
 
     events: dict[str, EventState | None] = field(default_factory=dict)
@@ -141,7 +141,7 @@ class Loaded:
 
 
 @dataclass(frozen=True, slots=True)
-class Due:
+class DueItem:
     """Scheduled work that is due: the expiry of a hold, the end of an event, or an event reminder.
 
     `hold_number` is 0 for the end of an event, and `remind` is true for a reminder.
@@ -216,7 +216,7 @@ class Ledger(Protocol):
     Reads see at least the committed writes of this process.
     """
 
-    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         """Take the partition under `term`, and create it at offset 0 if it is new; `owner` may repeat this.
 
         Raises `Fenced` if the ledger has a newer term, or the same with another owner; `Mismatch` if the
@@ -224,7 +224,7 @@ class Ledger(Protocol):
         """
         ...
 
-    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         """Take the partition under `term` and bind it to another log, which continues at the `first_offset`
         of its generation. A partition that is already bound to that log stays as it is.
 
@@ -232,7 +232,7 @@ class Ledger(Protocol):
         """
         ...
 
-    async def load(self, partition: int, needs: Needs) -> Loaded:
+    async def load(self, partition: int, needs: RequiredKeys) -> LoadedState:
         """Load the state that a batch needs.
 
         An event includes its pools, counters, whole waitlist, registrations that wait for add-ons, `unpaid`,
@@ -248,7 +248,7 @@ class Ledger(Protocol):
         """
         ...
 
-    async def head(self, partition: int) -> Head | None:
+    async def head(self, partition: int) -> PartitionHead | None:
         """Return the state of the partition; None if it never had an owner."""
         ...
 
@@ -274,7 +274,7 @@ class Ledger(Protocol):
         *,
         reminders: bool = True,
         outlasting: bool = False,
-    ) -> list[Due]:
+    ) -> list[DueItem]:
         """Return work that is due before `before_ms`, by time.
 
         This is: holds of registrations and add-ons past their deadline whose full duration has also passed
@@ -288,7 +288,7 @@ class Ledger(Protocol):
         """Return the time of the ledger's clock, which other processes share."""
         ...
 
-    async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[Due]:
+    async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[DueItem]:
         """Return the holds whose registration last changed after this log time, by deadline.
 
         These are the holds created while log time was ahead.

@@ -115,5 +115,5 @@ class WithoutBalance(WithoutSetup):
         return Page([])
 
 
-class BookedProvider(PaymentProvider, PaymentBooks, PaymentSetup, Protocol):
+class FullPaymentProvider(PaymentProvider, PaymentBooks, PaymentSetup, Protocol):
     """The complete provider interface: payments, accounting data and account setup."""

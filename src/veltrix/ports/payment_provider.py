@@ -136,7 +136,7 @@ class ProviderAccount:
 
 
 @dataclass(frozen=True, slots=True)
-class Opening:
+class CheckoutRequest:
     """A request to create a checkout. The amount is in ISO 4217 minor units."""
 
     id: str
@@ -220,7 +220,7 @@ class ProviderRefund:
 
 
 @dataclass(frozen=True, slots=True)
-class AccountFound:
+class VerifiedAccount:
     """The provider account that a valid API key belongs to."""
 
     name: str
@@ -245,7 +245,7 @@ class PaymentProvider(Protocol):
     `OutcomeUnknown` if something may have, and `Rejected` if it can never happen as asked. Repeating a call
     is safe."""
 
-    async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
+    async def open(self, account: ProviderAccount, opening: CheckoutRequest) -> ProviderPayment:
         """Open a payment."""
         ...
 
@@ -272,7 +272,7 @@ class PaymentProvider(Protocol):
         """
         ...
 
-    async def check(self, account: ProviderAccount) -> AccountFound:
+    async def check(self, account: ProviderAccount) -> VerifiedAccount:
         """Validate the API key and describe its account, without moving money.
 
         Raises `Rejected` if the key is invalid or lacks a needed permission, such as refunds.

@@ -17,7 +17,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import SEATED, Entry, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import Slot
-from veltrix.ports.ledger import Head
+from veltrix.ports.ledger import PartitionHead
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,7 +189,7 @@ class Queries(Protocol):
         outcome, by offset, each with the fact that answers it."""
         ...
 
-    async def head(self, partition: int) -> Head | None:
+    async def head(self, partition: int) -> PartitionHead | None:
         """Return the state of a partition."""
         ...
 
@@ -208,7 +208,7 @@ class Queries(Protocol):
         was published, in ms. None if that has not happened, or an older version did not record it."""
         ...
 
-    async def barrier(self) -> None:
+    async def sync_reads(self) -> None:
         """Wait until the following reads are sure to see all committed writes (are linearizable).
 
         This does not succeed on a former primary database that is cut off from the cluster.

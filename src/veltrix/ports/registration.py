@@ -57,7 +57,7 @@ class NotificationPorts:
     secret_key: bytes
     """The 32-byte key that encrypts secrets and mails for the notification service."""
     previews: Previews
-    carried_out: ActionProgress
+    action_progress: ActionProgress
     """The progress of queued admin actions, read from the same store as `deliveries`."""
     mail_servers: MailServers
     mail_budget: MailBudget = UNLIMITED

@@ -30,7 +30,7 @@ class Balance:
     event: str
     pools: Mapping[str, PoolNumbers]
     seats: Mapping[str, int]
-    pools_of: Mapping[str, Sequence[str]]
+    pools_by_ticket_type: Mapping[str, Sequence[str]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,13 +43,13 @@ class Run:
     count: int
     first: int
     last: int
-    following: int
+    next_number: int
 
     @property
     def whole(self) -> bool:
         """Whether the numbers have no gaps and end just before `next_number`."""
         return self.count == 0 or (
-            self.last == self.following - 1 and self.count == self.last - self.first + 1
+            self.last == self.next_number - 1 and self.count == self.last - self.first + 1
         )
 
 

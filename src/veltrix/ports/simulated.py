@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-LATE_S: Final = 0.3
+INJECTED_DELAY_S: Final = 0.3
 """The delay of sites that delay something."""
 
 SITES: Final[dict[str, str]] = {

@@ -12,7 +12,7 @@ from typing import Any, Protocol
 class PassPushes(Protocol):
     """Tells phones to fetch a changed pass from us."""
 
-    async def tell(self, phone: str) -> bool:
+    async def push(self, phone: str) -> bool:
         """Send a push to the device with this token.
 
         Return False if the token is no longer valid and should be deleted.

@@ -17,10 +17,10 @@ import msgspec
 _HEADER: Final = b"%PDF-1.7\n%\x80\x80\x80\x80\n"
 _CATALOG, _TREE, _FIRST = 1, 2, 3
 """The numbers of the catalog, of the root of all pages, and of the first part's first object."""
-_PAGES: Final = b"<</Type/Pages"
+_PAGE_TREE_START: Final = b"<</Type/Pages"
 _STARTXREF: Final = re.compile(rb"startxref\s+(\d+)\s+%%EOF\s*$")
 _XREF_TABLE: Final = re.compile(rb"xref\s+0 (\d+)\s+")
-_ENTRY_BYTES: Final = 20
+_XREF_ENTRY_BYTES: Final = 20
 _ROOT: Final = re.compile(rb"/Root (\d+) 0 R")
 _PAGES_OF_ROOT: Final = re.compile(rb"/Pages (\d+) 0 R")
 _COUNT: Final = re.compile(rb"/Count (\d+)")
@@ -46,7 +46,7 @@ def renumber_objects(pdf: bytes, first: int) -> tuple[PdfPart, bytes]:
     # Each table entry begins with the object's offset, in 10 digits.
     entries = [
         pdf[position : position + 10]
-        for position in range(table.end(), table.end() + int(table[1]) * _ENTRY_BYTES, _ENTRY_BYTES)
+        for position in range(table.end(), table.end() + int(table[1]) * _XREF_ENTRY_BYTES, _XREF_ENTRY_BYTES)
     ]
     offsets = [int(entry) for entry in entries[1:]]  # entry 0 is not an object
     end_by_offset = dict(zip(sorted(offsets), [*sorted(offsets)[1:], int(startxref[1])], strict=True))
@@ -57,9 +57,11 @@ def renumber_objects(pdf: bytes, first: int) -> tuple[PdfPart, bytes]:
     assert pages_of_root is not None, "the root names the pages"
     tree_index = int(pages_of_root[1]) - 1
     count = _COUNT.search(objects[tree_index])
-    assert count is not None and _PAGES in objects[tree_index], "the pages object is a page tree"
+    assert count is not None and _PAGE_TREE_START in objects[tree_index], "the pages object is a page tree"
     shifted = list(_shift_object_numbers(objects, first - 1))
-    shifted[tree_index] = shifted[tree_index].replace(_PAGES, _PAGES + b"/Parent %d 0 R" % _TREE, 1)
+    shifted[tree_index] = shifted[tree_index].replace(
+        _PAGE_TREE_START, _PAGE_TREE_START + b"/Parent %d 0 R" % _TREE, 1
+    )
     return PdfPart([len(pdf_object) for pdf_object in shifted], tree_index + first, int(count[1])), b"".join(
         shifted
     )

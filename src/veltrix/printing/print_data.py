@@ -28,7 +28,7 @@ from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter, Queries
 from veltrix.registrations.rows import RegistrationRows, SeatRow
-from veltrix.registrations.selections import SELECTION, select_registration_ids
+from veltrix.registrations.selections import SELECTION_PARAM_NAMES, select_registration_ids
 from veltrix.schemas.answer_labels import format_answer, labels_for_answers
 from veltrix.texts import texts
 from veltrix.web.problems import invalid_query
@@ -72,7 +72,7 @@ class AttendeePrintData:
         """
         event, signer = cached_event.event, self._signer
         selection = {"status": RegistrationStatus.CONFIRMED.value} | {
-            name: query[name] for name in SELECTION if name in query
+            name: query[name] for name in SELECTION_PARAM_NAMES if name in query
         }
         ids = await select_registration_ids(self._people, signer, event, selection)
         tickets: list[dict[str, Any]] = []

@@ -31,7 +31,7 @@ from veltrix.printing.labels import (
 from veltrix.printing.layouts import PrintLayouts
 from veltrix.printing.print_data import AttendeePrintData, PrintedFields
 from veltrix.printing.typesetting import PDF, pdf_disposition, pdf_response, render_pdf, render_pdf_in_parts
-from veltrix.registrations.selections import FILTERS, SEARCHES
+from veltrix.registrations.selections import FILTER_PARAMS, SEARCH_PARAMS
 from veltrix.web.disconnects import cancel_on_disconnect
 from veltrix.web.links import Links, parse_scan
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
@@ -79,7 +79,7 @@ class PrintOperations:
         self._people = people
         self._designs = designs
         self._layouts = layouts
-        self._courtesy = create_throttle
+        self._create_throttle = create_throttle
 
     @Operation(
         "GET",
@@ -90,7 +90,7 @@ class PrintOperations:
         "One for each ticket, by last name, in the event's print design. Without `status`, only for "
         "confirmed registrations.",
         scope=Scope.READ,
-        query=(_LABELS, _CODES, _SKIP, *FILTERS, *SEARCHES),
+        query=(_LABELS, _CODES, _SKIP, *FILTER_PARAMS, *SEARCH_PARAMS),
         answers={200: BodySchema(None, PDF, "The badges")},
         problems=("unknown_event",),
     )
@@ -134,7 +134,7 @@ class PrintOperations:
         ORGANIZER,
         "A page for each ticket, by last name. Without `checked_in`, only for people who were checked in.",
         scope=Scope.READ,
-        query=(PAPER_PARAM, *FILTERS, *SEARCHES),
+        query=(PAPER_PARAM, *FILTER_PARAMS, *SEARCH_PARAMS),
         answers={200: BodySchema(None, PDF, "The certificates")},
         problems=("unknown_event",),
     )
@@ -147,12 +147,12 @@ class PrintOperations:
         )
         design = (await self._designs.find(cached_event.event)).certificates
         data = await self._layouts.certificates(cached_event.event, design, paper, language)
-        throttle = self._courtesy()
+        throttle = self._create_throttle()
         people = await self._people.load_selected(cached_event, query, PrintedFields(), language, throttle)
         if query["checked_in"] == "true":  # others of the same registration may not have come
             people = [person for person in people if person["present"]]
         return await self._render_response(
-            request, cached_event, "certificates", people, data, limits.BADGES_TOGETHER, throttle
+            request, cached_event, "certificates", people, data, limits.BADGES_PER_BATCH, throttle
         )
 
     @Operation(
@@ -164,7 +164,7 @@ class PrintOperations:
         "All tickets by last name, with a box to tick, and room to sign if the event's print design says so."
         " Without `status`, only those of confirmed registrations.",
         scope=Scope.READ,
-        query=(PAPER_PARAM, *FILTERS, *SEARCHES),
+        query=(PAPER_PARAM, *FILTER_PARAMS, *SEARCH_PARAMS),
         answers={200: BodySchema(None, PDF, "The list")},
         problems=("unknown_event",),
     )
@@ -176,12 +176,12 @@ class PrintOperations:
         )
         design = (await self._designs.find(cached_event.event)).lists
         data = self._layouts.lists(cached_event.event, design, paper, language)
-        throttle = self._courtesy()
+        throttle = self._create_throttle()
         people = await self._people.load_selected(
             cached_event, query, PrintedFields(design.question), language, throttle
         )
         return await self._render_response(
-            request, cached_event, "attendance", people, data, limits.LISTED_TOGETHER, throttle
+            request, cached_event, "attendance", people, data, limits.ATTENDEES_PER_BATCH, throttle
         )
 
     async def _render_badges(
@@ -202,7 +202,7 @@ class PrintOperations:
         sheet = find_label_sheet(design.labels)
         assert sheet is not None, "the design was checked"
         fields = PrintedFields(design.question, design.codes or bool(ticket), design.colours)
-        throttle = self._courtesy()
+        throttle = self._create_throttle()
         people = await self._people.load_selected(cached_event, query, fields, language, throttle)
         if ticket:
             people = [person for person in people if person.get("code") == ticket]
@@ -213,7 +213,7 @@ class PrintOperations:
         data = await self._layouts.badges(cached_event.event, design, sheet, language)
         per_sheet = sheet.columns * sheet.rows
         # Round the number of badges per part up to whole sheets.
-        part_size = -(-limits.BADGES_TOGETHER // per_sheet) * per_sheet
+        part_size = -(-limits.BADGES_PER_BATCH // per_sheet) * per_sheet
         data["skip"] = skip % per_sheet
         return await self._render_response(request, cached_event, "badges", people, data, part_size, throttle)
 

@@ -67,7 +67,7 @@ class ReportFileOperations:
             lambda: xlsx_export.chunks(workbook),
             xlsx_export.XLSX.encode(),
             [(b"content-disposition", disposition.encode())],
-            closed=workbook.close,
+            on_close=workbook.close,
         )
 
     @Operation(

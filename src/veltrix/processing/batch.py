@@ -29,11 +29,11 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.domain.outcomes import Decision, Refusal, split_keys
 from veltrix.domain.outcomes import Outcome as Decided
 from veltrix.domain.rules_versions import Since
-from veltrix.domain.state import EventState, Needs, PartitionState, collect_needs, stays_loaded
+from veltrix.domain.state import EventState, PartitionState, RequiredKeys, collect_needs, stays_loaded
 from veltrix.encoding.wire import WireError, decode_command, describe_invalid_value
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.feed import Reply
-from veltrix.ports.ledger import Changes, EventRow, Loaded, PoolRow, Term
+from veltrix.ports.ledger import Changes, EventRow, LoadedState, PoolRow, Term
 from veltrix.ports.log import LogRecord
 
 WITHOUT_TEXTS: Final = "stored without its long texts: "
@@ -98,7 +98,9 @@ def read_entries(records: Sequence[LogRecord]) -> list[Entry]:
     return entries
 
 
-def needs_of(state: PartitionState, entries: Sequence[Entry], quarantined: Collection[int] = ()) -> Needs:
+def needs_of(
+    state: PartitionState, entries: Sequence[Entry], quarantined: Collection[int] = ()
+) -> RequiredKeys:
     """Return the data that these records need and `state` lacks.
 
     A quarantined record only needs to know whether its command was already decided.
@@ -106,7 +108,7 @@ def needs_of(state: PartitionState, entries: Sequence[Entry], quarantined: Colle
     A person's registrations are skipped if the event has no limit per person, unless the first command
     changes the event and could add one.
     """
-    needs = Needs()
+    needs = RequiredKeys()
     for entry in entries:
         if entry.record.offset in quarantined:
             if isinstance(entry.decoded, Envelope):
@@ -122,14 +124,14 @@ def needs_of(state: PartitionState, entries: Sequence[Entry], quarantined: Colle
                 event.registrations
             )  # includes the waitlist: too long to iterate for every batch
             needs.registrations = {key for key in needs.registrations if key not in loaded_registrations}
-            if event_id != first_event_id and not event.event.spec.limits_people:
+            if event_id != first_event_id and not event.event.spec.has_per_person_limit:
                 events_without_person_limit.add(event_id)
     needs.events = {key for key in needs.events if key not in state.events}
     needs.people = {key for key in needs.people if key[0] not in events_without_person_limit}
     return needs
 
 
-def merge(state: PartitionState, entries: Sequence[Entry], loaded: Loaded) -> None:
+def merge(state: PartitionState, entries: Sequence[Entry], loaded: LoadedState) -> None:
     """Add the loaded data to the state.
 
     Events of another partition are left out: they have another owner and do not exist for this one.
@@ -199,7 +201,7 @@ def decide_batch(
             own_fact = None if decision.own_seq is None else facts[decision.own_seq - next_seq]
             replies.setdefault(record.reply_to, []).append(Reply(decision, own_fact))
         # `more` means that the command left work for a follow-up command.
-        if judgement.more:
+        if judgement.needs_continuation:
             continuations[decision.event] = Continuation(decision.organizer, decision.event, record.offset)
         elif continuations and decision.kind == _CONTINUE and decision.outcome is Decided.ACCEPTED:
             continuations.pop(decision.event, None)
@@ -254,7 +256,7 @@ def forget_touched(state: PartitionState, max_events: int) -> None:
             state.events.pop(event_id, None)
             continue
         # `whole` means that all of the event's data is in memory.
-        event.whole = False
+        event.is_fully_loaded = False
         event.people.clear()
         event.seat_owners.clear()
         while event.touched:

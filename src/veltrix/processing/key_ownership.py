@@ -19,7 +19,7 @@ from veltrix.domain.identifiers import REGISTRATION, is_id, split_arrival
 from veltrix.domain.orders.payloads import payloads_of
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, split_keys
-from veltrix.domain.state import Needs
+from veltrix.domain.state import RequiredKeys
 from veltrix.ports.ledger import Ledger
 
 
@@ -33,7 +33,9 @@ async def abandoned_keys(ledger: Ledger, partition: int, unaccepted: Sequence[De
     """Return the ids of the keys that these unaccepted commands name and that no stored registration uses."""
     # A decision's `subject` is the id of the object that its command concerned.
     registration_ids = {decision.subject for decision in unaccepted if is_id(REGISTRATION, decision.subject)}
-    stored = (await ledger.load(partition, Needs(registrations=registration_ids))).registrations.values()
+    stored = (
+        await ledger.load(partition, RequiredKeys(registrations=registration_ids))
+    ).registrations.values()
     in_use = {
         payload.key_id for registration in stored if registration for payload, _ in payloads_of(registration)
     }

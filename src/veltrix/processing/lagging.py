@@ -63,7 +63,7 @@ class LagWatch:
     async def run(self) -> None:
         """Report until cancelled."""
         while True:
-            await asyncio.sleep(limits.LAG_LOOK_S)
+            await asyncio.sleep(limits.LAG_POLL_S)
             for partition in list(self._owned):
                 await self._report_lag(partition)
 
@@ -79,7 +79,9 @@ class LagWatch:
         if partition not in self._owned or progress.next_offset < 0 or progress.end_offset < 0:
             return
         # `Lag` estimates the age of the oldest undecided command from these samples.
-        oldest_s = progress.lag.seen(self.clock.monotonic_s(), progress.next_offset, progress.end_offset)
+        oldest_s = progress.lag.add_sample(
+            self.clock.monotonic_s(), progress.next_offset, progress.end_offset
+        )
         self.metrics.progress(partition, progress.next_offset, progress.end_offset)
         self.metrics.oldest_undecided(partition, oldest_s)
         if processor is not None:

@@ -10,8 +10,8 @@ from collections.abc import Collection, Sequence
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, RecordPayment
-from veltrix.domain.rules.transferred_payments import passed_on_from
-from veltrix.domain.state import Needs, PartitionState
+from veltrix.domain.rules.transferred_payments import transfer_recipients
+from veltrix.domain.state import PartitionState, RequiredKeys
 from veltrix.ports.ledger import Ledger
 from veltrix.processing.batch import Entry, merge, needs_of
 
@@ -37,18 +37,18 @@ async def load_state(
         merge(state, entries, await ledger.load(state.partition, needs))
 
 
-def _needs_of_transfers(state: PartitionState, payments: Sequence[Envelope]) -> Needs:
+def _needs_of_transfers(state: PartitionState, payments: Sequence[Envelope]) -> RequiredKeys:
     """Return the registrations and people that received transferred tickets and are not loaded yet."""
-    needs = Needs()
+    needs = RequiredKeys()
     for envelope in payments:
         event = state.events.get(envelope.event)
         registration = None if event is None else event.registrations.get(envelope.body.registration)  # type: ignore[union-attr] # it is a payment
         if event is None or registration is None:
             continue
-        for registration_id, recipient in passed_on_from(event, registration):
+        for registration_id, recipient in transfer_recipients(event, registration):
             if recipient is None:
                 needs.registrations.add(registration_id)
             # `whole` means that all of the event's data is already in memory.
-            elif not event.whole and recipient.person not in event.people:
+            elif not event.is_fully_loaded and recipient.person not in event.people:
                 needs.people.add((envelope.event, recipient.person))
     return needs

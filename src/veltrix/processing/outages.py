@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from veltrix.domain import limits
 from veltrix.ports.errors import PortError
-from veltrix.ports.ledger import Due
+from veltrix.ports.ledger import DueItem
 from veltrix.ports.system import Clock
 
 
@@ -41,7 +41,7 @@ class LastOutage:
             if has_failed or duration_ms >= limits.OUTAGE_MIN_MS:
                 self._record(duration_ms)
 
-    def affects(self, due: Due) -> bool:
+    def affects(self, due: DueItem) -> bool:
         """Return whether `due` is a hold that expired during or close to the outage and has not been
         extended yet.
         """

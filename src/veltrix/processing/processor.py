@@ -25,9 +25,9 @@ from veltrix.observability.tracing import OFF, Tracer, trace_id_of
 from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import LogBehind, Mismatch, OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.feed import Replies
-from veltrix.ports.ledger import MOVING, Head, Ledger, Term
+from veltrix.ports.ledger import MOVING_TOPIC_PREFIX, Ledger, PartitionHead, Term
 from veltrix.ports.log import Log, LogRecord, Record
-from veltrix.ports.simulated import LATE_S, buggify, sometimes
+from veltrix.ports.simulated import INJECTED_DELAY_S, buggify, sometimes
 from veltrix.ports.system import Clock
 from veltrix.processing.batch import (
     Continuation,
@@ -86,20 +86,20 @@ class Processor:
     tracer: Tracer = OFF
     state: PartitionState | None = None
     stopping: bool = False
-    announced: dict[tuple[int, str], tuple[Term, int]] = field(default_factory=dict)
+    last_logged: dict[tuple[int, str], tuple[Term, int]] = field(default_factory=dict)
     """The term and offset at which each (partition, message) was last logged, to avoid repeats."""
     turns: Turns = field(default_factory=Turns)
     """The lock with which the partitions of this process take turns on small batches."""
-    _reading: asyncio.Task[None] | None = None
-    _unknown_at: int = -1
+    _read_task: asyncio.Task[None] | None = None
+    _unknown_commit_offset: int = -1
     """The offset of the last commit whose outcome was unknown, or -1."""
 
     def stop(self) -> None:
         """Let `run` end after the current batch."""
         self.stopping = True
-        if self._reading is not None:
-            self._reading.cancel()
-            self._reading = None
+        if self._read_task is not None:
+            self._read_task.cancel()
+            self._read_task = None
 
     async def run(self) -> None:
         """Take the partition over, and decide until `stopping` is set or the grant is lost."""
@@ -120,7 +120,7 @@ class Processor:
         # `buggify` injects rare behaviour in simulations, and is false in production.
         max_records = 1 if buggify("processor.short_batch") else self.batch_max
         offset = self._state().next_offset
-        self._reading = task = asyncio.current_task()
+        self._read_task = task = asyncio.current_task()
         try:
             return await self.log.read(self.partition, offset, max_records, limits.READ_WAIT_S)
         except asyncio.CancelledError:
@@ -128,7 +128,7 @@ class Processor:
                 return ()  # cancelled by `stop`, not by a caller
             raise
         finally:
-            self._reading = None
+            self._read_task = None
 
     async def _take_over(self) -> None:
         """Fence older owners, check that log and ledger belong together, start from the ledger's offset."""
@@ -169,11 +169,11 @@ class Processor:
                 next_offset=head.next_offset,
             )
 
-    def _check_identity(self, head: Head) -> None:
+    def _check_identity(self, head: PartitionHead) -> None:
         """Raise `Mismatch` with recovery instructions if the ledger is being moved or belongs to another
         log.
         """
-        if head.topic_id.startswith(MOVING):
+        if head.topic_id.startswith(MOVING_TOPIC_PREFIX):
             raise Mismatch(
                 "a deployment is on its way into this cluster and not whole yet. Let `veltrix move` end, or "
                 "run it again"
@@ -185,7 +185,7 @@ class Processor:
                 "veltrix restore --new-log"
             )
 
-    async def _check_published(self, head: Head, published_seq: int) -> None:
+    async def _check_published(self, head: PartitionHead, published_seq: int) -> None:
         """Raise `Mismatch` if the ledger lacks published facts, which means that it was restored from a
         backup.
 
@@ -200,7 +200,7 @@ class Processor:
                 "veltrix restore"
             )
 
-    async def _check_log(self, head: Head) -> None:
+    async def _check_log(self, head: PartitionHead) -> None:
         low, high = await self.log.bounds(self.partition)
         if not low <= head.next_offset <= high:
             # `sometimes` marks a branch that simulations should reach.
@@ -241,9 +241,11 @@ class Processor:
             offset = entries[0].record.offset
             if self._should_log("commit_unknown", offset):
                 _log.warning("commit_unknown", partition=self.partition, offset=offset)
-            if self._unknown_at == offset:  # twice for the same record: pause, and count as a failure
+            if (
+                self._unknown_commit_offset == offset
+            ):  # twice for the same record: pause, and count as a failure
                 raise Unavailable(f"the commit of record {offset} fails: {unknown}") from unknown
-            self._unknown_at = offset
+            self._unknown_commit_offset = offset
             await self._take_over()
         except Poisoned as poisoned:
             self.metrics.commit_failed(self.partition, "raised")
@@ -277,8 +279,8 @@ class Processor:
         A record may fail several times a second.
         """
         key, position = (self.partition, message), (self.grant.term, offset)
-        is_new = self.announced.get(key) != position
-        self.announced[key] = position
+        is_new = self.last_logged.get(key) != position
+        self.last_logged[key] = position
         return is_new
 
     async def _isolate(self, entries: Sequence[Entry], index: int) -> None:
@@ -321,7 +323,7 @@ class Processor:
         for continuation in outcome.continuations:
             await self._append_continuation(continuation)
         if buggify("processor.late_commit"):
-            await asyncio.sleep(LATE_S)
+            await asyncio.sleep(INJECTED_DELAY_S)
         commit_started_s = self.clock.monotonic_s()
         await self.ledger.commit(outcome.changes)
         committed_s = self.clock.monotonic_s()
@@ -348,7 +350,7 @@ class Processor:
         for decision in changes.decisions:
             self.metrics.decided(decision.kind, decision.outcome, decision.refusal or "", decision.event)
             if decision.refusal is Refusal.VERSION_CONFLICT:
-                self.relay.outdated(decision)
+                self.relay.schedule_key_destruction(decision)
 
     def _log_refusals(self, entries: Sequence[Entry], outcome: Outcome) -> None:
         for entry, decision in zip(entries, outcome.changes.decisions, strict=True):

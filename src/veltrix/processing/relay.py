@@ -24,7 +24,7 @@ from veltrix.observability.tracing import OFF, Tracer
 from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import Fenced, PortError
 from veltrix.ports.feed import Feed
-from veltrix.ports.ledger import Head, Ledger
+from veltrix.ports.ledger import Ledger, PartitionHead
 from veltrix.ports.simulated import buggify, sometimes
 from veltrix.ports.spans import SpanKind
 from veltrix.ports.system import Clock
@@ -67,26 +67,26 @@ class Relay:
     metrics: RelayMetrics
     tracer: Tracer = OFF
     _published_seq: int = 0
-    _marked_seq: int = 0
+    _saved_seq: int = 0
     """The last published sequence number that was saved in the ledger."""
-    _marked_s: float = 0.0
+    _saved_at_s: float = 0.0
     _committed_seq: int = 0
     _next_offset: int = 0
     _published_offset: int = 0
     _buffer: deque[NumberedFact] = field(default_factory=deque)
     _appended_ms: list[int] = field(default_factory=list)
     """When the unpublished commands were appended to the log, for the latency metric."""
-    _times: list[tuple[int, int]] = field(default_factory=list)
+    _publish_times: list[tuple[int, int]] = field(default_factory=list)
     """The (sequence number, publication time in ms) pairs that are not saved yet."""
-    _outdated: list[Decision] = field(default_factory=list)
+    _version_conflicts: list[Decision] = field(default_factory=list)
     """The decisions refused with a version conflict whose keys are yet to be destroyed."""
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
 
-    def resume(self, head: Head) -> None:
+    def resume(self, head: PartitionHead) -> None:
         """Start from the ledger's position. Facts that were published after it are published again."""
         self._buffer.clear()
-        self._published_seq = self._marked_seq = head.relayed_seq
+        self._published_seq = self._saved_seq = head.relayed_seq
         self._committed_seq = head.next_seq - 1
         self._next_offset = head.next_offset
         self._wake.set()
@@ -108,14 +108,14 @@ class Relay:
         self._appended_ms.extend(appended_ms[: limits.RELAY_BUFFER_MAX - len(self._appended_ms)])
         self._wake.set()
 
-    def outdated(self, decision: Decision) -> None:
+    def schedule_key_destruction(self, decision: Decision) -> None:
         """Schedule the destruction of the keys of a change that was refused with a version conflict.
 
         The change may contain data that was erased since. After a crash, the ticker's sweep of refused
         requests destroys the keys.
         """
         if decision.key_id:
-            self._outdated.append(decision)
+            self._version_conflicts.append(decision)
             self._wake.set()
 
     @property
@@ -138,7 +138,7 @@ class Relay:
 
         Raises `Stuck` if nothing could be published for too long, because another process may be able to.
         """
-        failure_log = _log.trouble("relay_failed", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
+        failure_log = _log.backoff("relay_failed", limits.BACKOFF_MIN_S, limits.BACKOFF_MAX_S)
         failing_since_s: float | None = None
         while True:
             try:
@@ -162,7 +162,7 @@ class Relay:
                 await asyncio.sleep(delay_s)
 
     async def _wait(self) -> None:
-        if self._marked_seq == self._published_seq:
+        if self._saved_seq == self._published_seq:
             await self._wake.wait()
         else:
             save_timer = asyncio.get_running_loop().call_later(limits.RELAY_MARK_S, self._wake.set)
@@ -174,9 +174,9 @@ class Relay:
 
     async def _publish_all(self) -> None:
         while True:
-            if outdated := self._outdated.copy():
+            if outdated := self._version_conflicts.copy():
                 await self.vault.destroy(await abandoned_keys(self.ledger, self.partition, outdated))
-                del self._outdated[: len(outdated)]
+                del self._version_conflicts[: len(outdated)]
             facts = await self._next_facts()
             appended_ms, self._appended_ms = self._appended_ms, []
             next_offset = self._next_offset
@@ -186,7 +186,7 @@ class Relay:
                 if numbered.fact.kind is FactKind.PERSON_ERASED:
                     await self._erase(numbered)
                 elif numbered.fact.kind is FactKind.REGISTRATION_CHANGED:
-                    await self._erase_late(numbered)
+                    await self._erase_raced_change(numbered)
             began_s, began_ms = self.clock.monotonic_s(), self.clock.now_ms()
             await self.feed.publish(self.partition, facts, next_offset)
             self._published_offset = next_offset
@@ -203,11 +203,11 @@ class Relay:
 
     def _record_publish_time(self, seq: int, at_ms: int) -> None:
         """Remember when facts were published, until the next position is recorded. The first time counts."""
-        if self._times and self._times[-1][0] >= seq:
+        if self._publish_times and self._publish_times[-1][0] >= seq:
             return
-        if len(self._times) == limits.RELAY_TIMES_MAX:
-            self._times.pop()  # the new entry covers its facts
-        self._times.append((seq, at_ms))
+        if len(self._publish_times) == limits.RELAY_TIMES_MAX:
+            self._publish_times.pop()  # the new entry covers its facts
+        self._publish_times.append((seq, at_ms))
 
     def _trace(self, facts: Sequence[NumberedFact], began_s: float, ended_s: float) -> None:
         for numbered in facts:
@@ -240,7 +240,7 @@ class Relay:
         self.metrics.erased()
         _log.info("person_erased", partition=self.partition, offset=numbered.offset, keys=len(keys))
 
-    async def _erase_late(self, numbered: NumberedFact) -> None:
+    async def _erase_raced_change(self, numbered: NumberedFact) -> None:
         """Destroy the new key of a change that raced with an erasure, and so re-encrypted the erased
         person's data.
         """
@@ -267,14 +267,16 @@ class Relay:
     async def _save_position(self, *, force: bool) -> None:
         """Store the published position periodically. After a crash, later facts are published again."""
         now_s = self.clock.monotonic_s()
-        if self._marked_seq == self._published_seq:
+        if self._saved_seq == self._published_seq:
             return
-        if not force and (now_s - self._marked_s < limits.RELAY_MARK_S or buggify("relay.mark_late")):
+        if not force and (now_s - self._saved_at_s < limits.RELAY_MARK_S or buggify("relay.mark_late")):
             return
-        await self.ledger.relayed(self.partition, self.grant.term, self._published_seq, tuple(self._times))
-        self._times.clear()
-        self._marked_seq = self._published_seq
-        self._marked_s = now_s
+        await self.ledger.relayed(
+            self.partition, self.grant.term, self._published_seq, tuple(self._publish_times)
+        )
+        self._publish_times.clear()
+        self._saved_seq = self._published_seq
+        self._saved_at_s = now_s
 
 
 def _former_holders_data(fact: Fact) -> list[tuple[str, str]]:

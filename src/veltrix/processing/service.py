@@ -83,21 +83,21 @@ class ProcessingService:
     _tasks: list[asyncio.Task[None]] = field(default_factory=list)
     _processors: dict[int, Processor] = field(default_factory=dict)
     _turns: Turns = field(default_factory=Turns)
-    _ticking: asyncio.Task[None] | None = None
+    _ticker_task: asyncio.Task[None] | None = None
     _ticker: Ticker | None = None
-    _watch: LagWatch | None = None
-    _watching: list[asyncio.Task[None]] = field(default_factory=list)
+    _lag_watch: LagWatch | None = None
+    _watch_tasks: list[asyncio.Task[None]] = field(default_factory=list)
     _standstill: StandstillWatch = field(init=False)
     _stopping: asyncio.Event = field(default_factory=asyncio.Event)
-    _unable: set[int] = field(default_factory=set)
+    _unavailable: set[int] = field(default_factory=set)
     """The partitions whose last attempt failed because of an external system."""
     _interrupted: set[int] = field(default_factory=set)
     """The partitions for which an interruption has been logged as a warning."""
-    _announced: dict[tuple[int, str], tuple[Term, int]] = field(default_factory=dict)
+    _last_logged: dict[tuple[int, str], tuple[Term, int]] = field(default_factory=dict)
     """The state of `Processor.last_logged`, which suppresses repeated log lines across restarts."""
-    _problems: dict[int, str] = field(default_factory=dict)
+    _interruption_errors: dict[int, str] = field(default_factory=dict)
     """The error message of each partition's latest interruption."""
-    _reported: dict[int, type[Exception]] = field(default_factory=dict)
+    _logged_error_types: dict[int, type[Exception]] = field(default_factory=dict)
     """The type of the error that was last logged for each failed partition."""
 
     def __post_init__(self) -> None:
@@ -105,9 +105,9 @@ class ProcessingService:
 
     async def start(self) -> None:
         """Start to compete for every partition, and for the ticker."""
-        self._watch = LagWatch(self.log, self.clock, self.metrics, self._processors)
-        self._watching = [
-            asyncio.create_task(self._watch.run(), name="processing/lag"),
+        self._lag_watch = LagWatch(self.log, self.clock, self.metrics, self._processors)
+        self._watch_tasks = [
+            asyncio.create_task(self._lag_watch.run(), name="processing/lag"),
             asyncio.create_task(self._standstill.run(), name="processing/standstill"),
         ]
         for partition in range(self.log.identity.partitions):
@@ -126,7 +126,7 @@ class ProcessingService:
             self.tick_interval_s,
             rules_version=self.rules_version,
         )
-        self._ticking = asyncio.create_task(self._ticker.run(), name="ticker")
+        self._ticker_task = asyncio.create_task(self._ticker.run(), name="ticker")
 
     def reconfigure(self, batch_max: int, tick_interval_s: float) -> None:
         """Change settings while it runs; they apply from the next batch and tick on."""
@@ -151,7 +151,7 @@ class ProcessingService:
         yield from by_partition("partitions_sound", self.stuck | self.failed, "nothing is decided")
         interrupted = {
             partition: problem
-            for partition, problem in self._problems.items()
+            for partition, problem in self._interruption_errors.items()
             if partition not in self.failed | self.stuck and not self._has_taken(partition)
         }
         yield from by_partition("deciding", interrupted, "nothing is decided", _INTERRUPTED_REMEDY)
@@ -181,12 +181,12 @@ class ProcessingService:
         self._stopping.set()
         for processor in self._processors.values():
             processor.stop()
-        if self._ticking is not None:
-            self._ticking.cancel()
-            await asyncio.gather(self._ticking, return_exceptions=True)
-        for task in self._watching:
+        if self._ticker_task is not None:
+            self._ticker_task.cancel()
+            await asyncio.gather(self._ticker_task, return_exceptions=True)
+        for task in self._watch_tasks:
             task.cancel()
-        await asyncio.gather(*self._watching, return_exceptions=True)
+        await asyncio.gather(*self._watch_tasks, return_exceptions=True)
         waiting = [task for task in self._tasks if not task.done()]
         if waiting:
             _, late = await asyncio.wait(waiting, timeout=limits.DRAIN_MAX_S)
@@ -221,7 +221,7 @@ class ProcessingService:
                 # `sometimes` marks a branch that simulations should reach.
                 sometimes("processing.fenced")
                 self.metrics.fenced(partition)
-                self._problems.pop(partition, None)
+                self._interruption_errors.pop(partition, None)
                 _log.warning("fenced", partition=partition, error=str(error))
             except (Mismatch, RulesUnknown) as error:
                 self._mark_failed(partition, error)
@@ -230,7 +230,7 @@ class ProcessingService:
                 if not isinstance(error, (TermsBehind, LogBehind)):
                     return
             except PortError as error:
-                self._unable.add(partition)
+                self._unavailable.add(partition)
                 deciding = partition in self._processors
                 self._log_interruption(
                     partition, error, deciding and self._standstill.record_failure(partition, error)
@@ -245,8 +245,8 @@ class ProcessingService:
                     )
                     _log.info("partition_given_up", partition=partition, reason=reason)
                 self._processors.pop(partition, None)
-                if self._watch is not None:
-                    self._watch.drop(partition)
+                if self._lag_watch is not None:
+                    self._lag_watch.drop(partition)
                 self.metrics.owned(partition, owned=False)
                 self._report_failed_count()
                 if grant is not None:
@@ -255,7 +255,7 @@ class ProcessingService:
             if self.clock.monotonic_s() - started_s > limits.BACKOFF_MAX_S:
                 delay_s = limits.BACKOFF_MIN_S
             await self._unless_stopping(asyncio.sleep(delay_s))
-            max_delay_s = limits.BACKOFF_OWNED_S if partition in self._unable else limits.BACKOFF_MAX_S
+            max_delay_s = limits.BACKOFF_OWNED_S if partition in self._unavailable else limits.BACKOFF_MAX_S
             delay_s = min(delay_s * 2, max_delay_s)
 
     async def _campaign(self, partition: int) -> Grant:
@@ -264,9 +264,9 @@ class ProcessingService:
         After a failure, first check that the ledger and the log work again. Otherwise a disconnected process
         would keep winning the partition and block it for `limits.KEEP_GRANT_S` each time.
         """
-        if partition in self._unable or partition in self.failed:
+        if partition in self._unavailable or partition in self.failed:
             await self._check_recovered(partition)
-        self._problems.pop(partition, None)  # another process may own it by now
+        self._interruption_errors.pop(partition, None)  # another process may own it by now
         return await self.coordinator.acquire(f"partition/{partition}")
 
     async def _check_recovered(self, partition: int) -> None:
@@ -280,22 +280,22 @@ class ProcessingService:
             await self.coordinator.verify(head.term)
             if head.next_offset > end_offset:
                 raise LogBehind(self.failed[partition])
-        self._unable.discard(partition)
+        self._unavailable.discard(partition)
         self._clear_failure(partition)
 
     def _mark_failed(self, partition: int, error: Exception) -> None:
         """Record that the partition needs an operator, and log that once across retries."""
         self.failed[partition] = str(error)
-        if self._reported.get(partition) is type(error):
+        if self._logged_error_types.get(partition) is type(error):
             return
-        self._reported[partition] = type(error)
+        self._logged_error_types[partition] = type(error)
         if isinstance(error, TermsBehind):
             _log.error("terms_behind", partition=partition, error=str(error))
         else:
             _log.error("partition_stopped", partition=partition, error=str(error))
 
     def _clear_failure(self, partition: int) -> None:
-        self._reported.pop(partition, None)
+        self._logged_error_types.pop(partition, None)
         if self.failed.pop(partition, None) is not None:
             self._report_failed_count()
 
@@ -311,8 +311,8 @@ class ProcessingService:
         delay_s = limits.BACKOFF_MIN_S
         interrupted_s: float | None = None
         granted_s = self.clock.monotonic_s()
-        if self._watch is not None:
-            self._watch.take(partition)
+        if self._lag_watch is not None:
+            self._lag_watch.take(partition)
         while not self._stopping.is_set() and not grant.lost.is_set():
             started_s = self.clock.monotonic_s()
             try:
@@ -338,10 +338,10 @@ class ProcessingService:
         """Log a warning only for the first failure since the last progress; there are several attempts a
         second.
         """
-        self._problems[partition] = str(error)
+        self._interruption_errors[partition] = str(error)
         if is_first_failure or partition not in self._interrupted:
             self._interrupted.add(partition)
-            self._announced.pop((partition, "partition_taken"), None)  # log the next takeover
+            self._last_logged.pop((partition, "partition_taken"), None)  # log the next takeover
             _log.warning("partition_interrupted", partition=partition, error=str(error))
         else:
             _log.debug("partition_interrupted", partition=partition, error=str(error))
@@ -393,7 +393,7 @@ class ProcessingService:
             self.batch_max,
             granted_s,
             self.tracer,
-            announced=self._announced,
+            last_logged=self._last_logged,
             turns=self._turns,
         )
         self._processors[partition] = processor

@@ -40,7 +40,7 @@ class StandstillWatch:
     log: Log
     ledger: Ledger
     clock: Clock
-    changed: Callable[[], None]
+    on_change: Callable[[], None]
     """The callback that runs whenever `stuck` changes."""
     stuck: dict[int, str] = field(default_factory=dict)
     _failing: dict[int, _FailureState] = field(default_factory=dict)
@@ -58,7 +58,7 @@ class StandstillWatch:
     async def run(self) -> None:
         """Check every second until cancelled."""
         while True:
-            await asyncio.sleep(limits.LAG_LOOK_S)
+            await asyncio.sleep(limits.LAG_POLL_S)
             await self.check()
 
     async def check(self) -> None:
@@ -75,7 +75,7 @@ class StandstillWatch:
                 del self._failing[partition]
                 if self.stuck.pop(partition, None) is not None:
                     _log.info("partition_moves_again", partition=partition, next_offset=offset)
-                    self.changed()
+                    self.on_change()
             elif failing.next_offset < 0:
                 failing.next_offset, failing.since_s = offset, self.clock.monotonic_s()
                 failing.failed_again = False
@@ -90,4 +90,4 @@ class StandstillWatch:
             f"the record itself is the cause, run: veltrix record skip {partition} {failing.next_offset}"
         )
         _log.error("partition_stuck", partition=partition, error=self.stuck[partition])
-        self.changed()
+        self.on_change()

@@ -33,7 +33,7 @@ from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
 from veltrix.ports.coordinator import Coordinator, Grant
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected
-from veltrix.ports.ledger import Due, Head, Ledger
+from veltrix.ports.ledger import DueItem, Ledger, PartitionHead
 from veltrix.ports.log import Log, Record
 from veltrix.ports.simulated import buggify
 from veltrix.ports.system import Clock
@@ -72,23 +72,23 @@ class Ticker:
     interval_s: float = limits.TICK_INTERVAL_S
     refused_keys_days: int = limits.REFUSED_KEYS_DAYS
     rules_version: int = NEWEST_RULES
-    _time: TimeCorrection = field(init=False)
+    _time_correction: TimeCorrection = field(init=False)
     _outage: LastOutage = field(init=False)
     _swept_day: int = -1
-    _swept: dict[int, int] = field(default_factory=dict)
+    _swept_offsets: dict[int, int] = field(default_factory=dict)
     """The offset up to which the keys of refused commands were destroyed, by partition."""
     _rules: dict[int, int] = field(default_factory=dict)
     """The last known rules version of each partition."""
-    _adopting: dict[int, int] = field(default_factory=dict)
+    _requested_rules: dict[int, int] = field(default_factory=dict)
     """The rules version that was last requested for each partition."""
 
     def __post_init__(self) -> None:
-        self._time = TimeCorrection(self.log, self.ledger, self.clock, self.metrics)
+        self._time_correction = TimeCorrection(self.log, self.ledger, self.clock, self.metrics)
         self._outage = LastOutage(self.clock)
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Yield diagnoses of recent clock errors."""
-        yield from self._time.diagnose()
+        yield from self._time_correction.diagnose()
 
     async def run(self) -> None:
         """Wait for the grant and tick; start again when it is lost. Runs until cancelled."""
@@ -124,7 +124,7 @@ class Ticker:
 
     async def _tick_while(self, grant: Grant) -> None:
         """Tick until the grant is lost, or until nothing has worked for so long that others should try."""
-        failure_log = _log.trouble("tick_failed", self.interval_s, self.interval_s)
+        failure_log = _log.backoff("tick_failed", self.interval_s, self.interval_s)
         failing_since_s: float | None = None
         while not grant.lost.is_set():
             try:
@@ -148,13 +148,13 @@ class Ticker:
         """Check every partition once, and return the number of commands appended."""
         appended, first_error = 0, None
         began_s, now_ms = self.clock.monotonic_s(), self.clock.now_ms()
-        self._time.detect_clock_jump()
+        self._time_correction.detect_clock_jump()
         newest_rules = min(self.rules_version, await self.coordinator.rules_known())
         for partition in range(self.log.identity.partitions):
             try:
                 with self._outage.watching():
                     await self._request_rules_upgrade(partition, newest_rules, now_ms)
-                    appended += await self._time.check(partition)
+                    appended += await self._time_correction.check(partition)
                     due_items = await self._find_due(partition, now_ms)
                 if due_items:
                     with self._outage.watching():
@@ -169,7 +169,7 @@ class Ticker:
             self._swept_day = now_ms // limits.DAY_MS
         return appended
 
-    async def _find_due(self, partition: int, now_ms: int) -> list[Due]:
+    async def _find_due(self, partition: int, now_ms: int) -> list[DueItem]:
         rules = self._rules.get(partition, 0)
         # Ask only for the kinds of work that the partition's rules version supports.
         due_items = await self.ledger.due(
@@ -182,9 +182,9 @@ class Ticker:
         if not due_items:  # avoids reading the log when nothing is due
             return []
         head = await self.ledger.head(partition)
-        return [] if head is None or await self._lags(head) else due_items
+        return [] if head is None or await self._is_lagging(head) else due_items
 
-    async def _append(self, partition: int, due_items: list[Due], now_ms: int) -> int:
+    async def _append(self, partition: int, due_items: list[DueItem], now_ms: int) -> int:
         extended = {due.registration for due in due_items if self._outage.affects(due)}
         commands = [_build_command(due, now_ms, extend=due.registration in extended) for due in due_items]
         records = [Record(encode_command(command)) for command in commands]
@@ -197,21 +197,21 @@ class Ticker:
         """Append a command that upgrades a partition to these rules, unless it already uses them."""
         # If `newest` has dropped, an older process may have quarantined the last upgrade command. Forget that
         # request, so that it is sent again later.
-        self._adopting[partition] = min(self._adopting.get(partition, 1), newest)
+        self._requested_rules[partition] = min(self._requested_rules.get(partition, 1), newest)
         if self._rules.get(partition, 0) >= newest:
             return
         head = await self.ledger.head(partition)
         self._rules[partition] = rules = 0 if head is None else head.rules_version
-        if rules >= newest or self._adopting[partition] >= newest:
+        if rules >= newest or self._requested_rules[partition] >= newest:
             return
         name = f"{partition}/{newest}/{now_ms // 1000}"
         # The command concerns the whole partition, so its organizer and event are empty.
         identity = command_id(["", "adopt", "", "system", name])
         envelope = Envelope(identity, "", "", AdoptRules(newest), Actor.SYSTEM, now_ms, "")
         await self.log.append(partition, Record(encode_command(envelope)))
-        self._adopting[partition] = newest
+        self._requested_rules[partition] = newest
 
-    async def _lags(self, head: Head) -> bool:
+    async def _is_lagging(self, head: PartitionHead) -> bool:
         """Return whether many commands are undecided. One of them may confirm a hold before it expires."""
         _, end_offset = await self.log.bounds(head.partition)
         return end_offset - head.next_offset > limits.TICK_LAG_MAX
@@ -220,12 +220,12 @@ class Ticker:
         """Destroy the keys of refused requests, once the refusals are old enough."""
         before_ms = now_ms - self.refused_keys_days * limits.DAY_MS
         for partition in range(self.log.identity.partitions):
-            offset = self._swept.get(partition, -1)
+            offset = self._swept_offsets.get(partition, -1)
             while page := await self.ledger.unaccepted_with_keys(
                 partition, offset, before_ms, limits.DUE_PER_TICK
             ):
                 await self.vault.destroy(await abandoned_keys(self.ledger, partition, page))
-                offset = self._swept[partition] = page[-1].offset
+                offset = self._swept_offsets[partition] = page[-1].offset
 
 
 def _failure_label(error: PortError) -> str:
@@ -234,7 +234,7 @@ def _failure_label(error: PortError) -> str:
     return "rejected" if isinstance(error, Rejected) else "unavailable"
 
 
-def _build_command(due: Due, now_ms: int, *, extend: bool) -> Envelope:
+def _build_command(due: DueItem, now_ms: int, *, extend: bool) -> Envelope:
     body: Command
     if due.remind:
         body, route, name = Remind(), "remind", str(due.due_ms)

@@ -19,7 +19,7 @@ from veltrix.domain.rules_versions import Since
 from veltrix.encoding.wire import WireError, decode_command, encode_command
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
-from veltrix.ports.ledger import Head, Ledger
+from veltrix.ports.ledger import Ledger, PartitionHead
 from veltrix.ports.log import Appended, Log, Record
 from veltrix.ports.system import Clock
 
@@ -37,19 +37,19 @@ class TimeMetrics(Protocol):
 class _CorrectionState:
     """The correction state of one partition. A hold is a seat reservation with a deadline in log time."""
 
-    next_s: float = 0.0
+    next_check_s: float = 0.0
     """The monotonic time of the next check."""
     next_offset: int = -1
     """The partition's next undecided offset at the last check, or -1."""
-    asked_offset: int = -1
+    correction_offset: int = -1
     """The offset of the last appended correction command, or -1."""
-    asked_ms: int | None = None
+    requested_time_ms: int | None = None
     """The time that the pending correction requests."""
     ahead_ms: int | None = 0
     """How far log time was ahead when holds were created: 0 if unknown, as at startup, and None if no
     holds need correcting.
     """
-    log_behind: bool = False
+    is_log_clock_slow: bool = False
     """Whether the log's clock is slow, so that log time does not advance by itself."""
 
 
@@ -64,9 +64,9 @@ class TimeCorrection:
     _partitions: dict[int, _CorrectionState] = field(default_factory=dict)
     _offset_ms: int | None = None
     """The wall clock minus the monotonic clock, at the last check."""
-    _set_back: tuple[float, int] = (0.0, 0)
+    _last_backward_jump: tuple[float, int] = (0.0, 0)
     """The last backward clock jump: the monotonic time until which it applies, and its size in ms."""
-    _last: tuple[float, int] | None = None  # (monotonic time, ms that log time was ahead)
+    _last_correction: tuple[float, int] | None = None  # (monotonic time, ms that log time was ahead)
 
     def detect_clock_jump(self) -> None:
         """Detect that the wall clock was set back.
@@ -76,14 +76,18 @@ class TimeCorrection:
         now_s = self.clock.monotonic_s()
         offset_ms = self.clock.now_ms() - round(now_s * 1000)
         if self._offset_ms is not None and self._offset_ms - offset_ms > limits.TIME_BACK_MIN_MS:
-            self._set_back = now_s + limits.CLOCK_RETRY_S, self._offset_ms - offset_ms
+            self._last_backward_jump = now_s + limits.CLOCK_RETRY_S, self._offset_ms - offset_ms
         self._offset_ms = offset_ms
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Yield a diagnosis if log time was corrected within the last hour."""
-        if self._last is None or self.clock.monotonic_s() - self._last[0] > limits.CLOCK_TOLD_S:
+        if (
+            self._last_correction is None
+            or self.clock.monotonic_s() - self._last_correction[0] > limits.CLOCK_JUMP_REPORTED_S
+        ):
             return
-        deviation = f"{abs(self._last[1]) // 1000:,} s {'ahead' if self._last[1] > 0 else 'behind'}"
+        _, deviation_ms = self._last_correction
+        deviation = f"{abs(deviation_ms) // 1000:,} s {'ahead' if deviation_ms > 0 else 'behind'}"
         yield Diagnosis(
             "clock",
             f"log time was {deviation}, because a clock was wrong, and is right again",
@@ -93,17 +97,17 @@ class TimeCorrection:
     async def check(self, partition: int) -> int:
         """Correct a partition's log time and holds if they are wrong; returns how many commands that took."""
         state, now_s = self._partitions.setdefault(partition, _CorrectionState()), self.clock.monotonic_s()
-        if now_s < state.next_s:
+        if now_s < state.next_check_s:
             return 0
-        state.next_s = now_s + limits.CLOCK_CHECK_S
+        state.next_check_s = now_s + limits.CLOCK_CHECK_S
         head = await self.ledger.head(partition)
         if head is None or head.rules_version < Since.TIME_CORRECTION:
             return 0
-        if head.next_offset <= state.asked_offset:  # wait for that decision
-            state.next_s = now_s
+        if head.next_offset <= state.correction_offset:  # wait for that decision
+            state.next_check_s = now_s
             return 0
         if self._was_overruled(state, head):
-            state.next_s = now_s + limits.CLOCK_RETRY_S
+            state.next_check_s = now_s + limits.CLOCK_RETRY_S
             return 0
         appended, ahead_ms = 0, head.log_time_ms - self.clock.now_ms()
         if ahead_ms > limits.TIME_BACK_MIN_MS or await self._is_stuck(state, head):
@@ -113,17 +117,17 @@ class TimeCorrection:
         if state.ahead_ms is not None:
             holds = await self._correct_holds(partition, state, state.ahead_ms)
             appended += holds
-            if appended and not state.log_behind:
-                state.next_s = now_s
+            if appended and not state.is_log_clock_slow:
+                state.next_check_s = now_s
             else:
                 state.ahead_ms = None
         return appended
 
-    def _was_overruled(self, state: _CorrectionState, head: Head) -> bool:
+    def _was_overruled(self, state: _CorrectionState, head: PartitionHead) -> bool:
         """Return whether the log's and the ledger's clocks outvoted the last correction, so this process's
         clock is wrong.
         """
-        requested_ms, state.asked_ms = state.asked_ms, None
+        requested_ms, state.requested_time_ms = state.requested_time_ms, None
         if requested_ms is None:
             return False
         latest_ms = self.clock.now_ms() + limits.TIME_BACK_MIN_MS
@@ -133,10 +137,10 @@ class TimeCorrection:
         _log.warning("clock_wrong", partition=head.partition, ahead_s=ahead_s)
         return True
 
-    async def _is_stuck(self, state: _CorrectionState, head: Head) -> bool:
+    async def _is_stuck(self, state: _CorrectionState, head: PartitionHead) -> bool:
         """Return whether log time stands still although commands are decided: the log's clock is behind, or
         the sender's."""
-        if state.log_behind:
+        if state.is_log_clock_slow:
             return True
         has_new_decisions = 0 <= state.next_offset < head.next_offset
         if not has_new_decisions or head.log_time_ms >= self.clock.now_ms() - limits.TIME_BACK_MIN_MS:
@@ -151,15 +155,15 @@ class TimeCorrection:
         return False
 
     async def _correct(self, partition: int, state: _CorrectionState, ahead_ms: int) -> None:
-        state.asked_ms = self.clock.now_ms()
-        appended = await self._append(partition, state.asked_ms)
-        if not state.log_behind:  # log once: corrections repeat until the log's clock is fixed
+        state.requested_time_ms = self.clock.now_ms()
+        appended = await self._append(partition, state.requested_time_ms)
+        if not state.is_log_clock_slow:  # log once: corrections repeat until the log's clock is fixed
             _log.warning("log_time_corrected", partition=partition, ahead_s=ahead_ms // 1000)
-            self._last = self.clock.monotonic_s(), ahead_ms
-        state.asked_offset = appended.offset
-        state.log_behind = appended.append_ms < self.clock.now_ms() - limits.TIME_BACK_MIN_MS
+            self._last_correction = self.clock.monotonic_s(), ahead_ms
+        state.correction_offset = appended.offset
+        state.is_log_clock_slow = appended.append_ms < self.clock.now_ms() - limits.TIME_BACK_MIN_MS
         if ahead_ms > 0:
-            until_s, set_back_ms = self._set_back
+            until_s, set_back_ms = self._last_backward_jump
             state.ahead_ms = max(ahead_ms, set_back_ms if self.clock.monotonic_s() < until_s else 0)
 
     async def _append(self, partition: int, now_ms: int) -> Appended:
@@ -191,5 +195,5 @@ class TimeCorrection:
             )
             records.append(Record(encode_command(envelope)))
         appended = await asyncio.gather(*(self.log.append(partition, record) for record in records))
-        state.asked_offset = max([state.asked_offset, *(position.offset for position in appended)])
+        state.correction_offset = max([state.correction_offset, *(position.offset for position in appended)])
         return len(records)

@@ -18,19 +18,19 @@ class Turns:
 
     def __init__(self) -> None:
         self._lock = asyncio.Lock()
-        self._partitions = 0
+        self._contenders = 0
 
     @asynccontextmanager
     async def take(self) -> AsyncIterator[bool]:
         """Wait for a turn, and yield whether another partition was ahead."""
-        must_wait, has_turn = self._partitions > 0, False
-        self._partitions += 1
+        must_wait, has_turn = self._contenders > 0, False
+        self._contenders += 1
         try:
             with suppress(TimeoutError):
                 async with asyncio.timeout(limits.TURN_WAIT_S if must_wait else None):
                     has_turn = await self._lock.acquire()
             yield must_wait
         finally:
-            self._partitions -= 1
+            self._contenders -= 1
             if has_turn:
                 self._lock.release()

@@ -181,9 +181,9 @@ class AnswerFileStore:
             return msgspec.structs.replace(stored, commands=commands, wanted_ms=self._ports.clock.now_ms())
 
         # Applying `add` to the previous record shows whether the update was accepted.
-        return add(await self.review_soon(organizer, file, add)) is not None
+        return add(await self.schedule_review(organizer, file, add)) is not None
 
-    async def review_soon(
+    async def schedule_review(
         self,
         organizer: str,
         file: str,

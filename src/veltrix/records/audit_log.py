@@ -35,7 +35,7 @@ _log = get_logger("registration")
 
 KIND: Final = "audit"
 CHECK_IN: Final = "checkIn"
-UNDO: Final = "undoCheckIn"
+UNDO_CHECK_IN: Final = "undoCheckIn"
 _BATCH_SIZE: Final = 100  # a few milliseconds of work
 _TARGET_PARAMS: Final = (
     "ref",
@@ -114,8 +114,8 @@ class AuditLog:
         self._wake = asyncio.Event()
         self._numbers = count()
         # A random suffix that keeps the record ids of different processes apart. `flush` sets it.
-        self._process = ""
-        self._lost = 0
+        self._process_suffix = ""
+        self._dropped_count = 0
 
     def wrap_operation(self, operation: Operation) -> Operation:
         """Return the operation with a handler that records its successful calls; unchanged if it needs no
@@ -142,7 +142,7 @@ class AuditLog:
         """Record a change. An empty `target` or `event` is extracted from the response `body`."""
         if len(self._pending) >= limits.AUDIT_WAITING_MAX:
             self._pending.popleft()
-            self._lost += 1
+            self._dropped_count += 1
         now_ms = self._ports.clock.now_ms()
         self._pending.append(
             _PendingChange(next(self._numbers), operation, key.organizer, key.id, now_ms, target, event, body)
@@ -172,10 +172,10 @@ class AuditLog:
 
     async def flush(self) -> None:
         """Store all buffered changes. Raises `PortError`; unstored changes then stay in the buffer."""
-        self._process = self._process or self._ports.entropy.token(8).hex()
-        if self._lost:
-            _log.error("audit_log_lost", changes=self._lost)
-            self._lost = 0
+        self._process_suffix = self._process_suffix or self._ports.entropy.token(8).hex()
+        if self._dropped_count:
+            _log.error("audit_log_lost", changes=self._dropped_count)
+            self._dropped_count = 0
         while self._pending:
             batch = [self._pending[index] for index in range(min(len(self._pending), _BATCH_SIZE))]
             names = {
@@ -200,12 +200,12 @@ class AuditLog:
             event = "" if registration is None else registration.event
         decision = _DECISION.search(change.body)
         if operation == CHECK_IN and b'"checked_in_at":null' in change.body:
-            operation = UNDO
+            operation = UNDO_CHECK_IN
         entry = AuditLogRecord(operation, change.by, name, target, pending=change.body.startswith(_UNDECIDED))
         if decision is not None:
             entry.decision = int(decision.group(1)), int(decision.group(2))
         return self.records.new(
-            change.organizer, f"{change.number:012}.{self._process}", entry, change.at_ms, event=event,
+            change.organizer, f"{change.number:012}.{self._process_suffix}", entry, change.at_ms, event=event,
             about=target if target.startswith(REGISTRATION) else "",
             expires_ms=change.at_ms + limits.AUDIT_LOG_DAYS * limits.DAY_MS,
         )  # fmt: skip

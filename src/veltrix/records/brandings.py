@@ -20,7 +20,7 @@ from veltrix.ports.system import Clock, Entropy
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import Record, RecordStore
 
-_ORGANIZER = "organizer"
+_ORGANIZER_RECORD_ID = "organizer"
 """The id of the organizer's own record. The other records have the id of their event."""
 
 
@@ -53,18 +53,20 @@ class BrandingStore:
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy, clock: Clock) -> None:
         self._clock = clock
         self._records = RecordStore(documents, signer, entropy, "branding", StoredBranding)
-        self._recent = RecordCache(self._records, clock, StoredBranding())
+        self._cache = RecordCache(self._records, clock, StoredBranding())
         self._invoice_details = RecordStore(documents, signer, entropy, INVOICE_DETAILS, dict[str, Any])
-        self._recent_details = RecordCache(self._invoice_details, clock, {})
+        self._invoice_details_cache = RecordCache(self._invoice_details, clock, {})
 
     async def find(self, organizer: str, event: str = "") -> Branding:
         """Return the effective branding of an event, or of the organizer. Cached for a few seconds."""
-        default = await self._recent.get(organizer, _ORGANIZER)
+        default = await self._cache.get(organizer, _ORGANIZER_RECORD_ID)
         if not (default.contact and default.address):
-            default = _with_seller(default, await self._recent_details.get(organizer, INVOICE_DETAILS_ID))
-        override = await self._recent.get(organizer, event) if event else StoredBranding()
+            default = _with_seller(
+                default, await self._invoice_details_cache.get(organizer, INVOICE_DETAILS_ID)
+            )
+        override = await self._cache.get(organizer, event) if event else StoredBranding()
         if override.same_as:
-            override = await self._recent.get(organizer, override.same_as)
+            override = await self._cache.get(organizer, override.same_as)
         logo = override.logo or default.logo
         width, height = image_size_from_name(logo) if logo else (0, 0)
         picture = override.picture or default.picture
@@ -88,7 +90,7 @@ class BrandingStore:
 
     async def stored(self, organizer: str, event: str = "") -> StoredBranding:
         """Load an organizer's branding or an event's overrides, bypassing the cache."""
-        record = await self._records.get(organizer, event or _ORGANIZER)
+        record = await self._records.get(organizer, event or _ORGANIZER_RECORD_ID)
         if record is not None and record.value.same_as:
             record = await self._records.get(organizer, record.value.same_as)
         branding = StoredBranding() if record is None else record.value
@@ -97,11 +99,11 @@ class BrandingStore:
 
     async def save(self, organizer: str, event: str, branding: StoredBranding) -> bool:
         """Replace the branding; False after a concurrent change."""
-        record_id = event or _ORGANIZER
+        record_id = event or _ORGANIZER_RECORD_ID
         existing: Record[StoredBranding] | None = await self._records.get(organizer, record_id)
         now_ms = self._clock.now_ms()
         saved = await self._records.put(organizer, record_id, existing, branding, now_ms, event=event)
-        self._recent.invalidate(organizer, record_id)
+        self._cache.invalidate(organizer, record_id)
         return saved
 
     async def share_contact(self, organizer: str, contact: str) -> None:
@@ -110,13 +112,15 @@ class BrandingStore:
         if details is not None and details.value.get("email") != contact:
             await self._invoice_details.change(details, details.value | {"email": contact})
 
-    async def follow_seller(self, organizer: str, before: dict[str, Any], after: dict[str, Any]) -> None:
+    async def sync_with_invoice_details(
+        self, organizer: str, before: dict[str, Any], after: dict[str, Any]
+    ) -> None:
         """Update the branding after the invoice details changed, in the fields where both had the same value.
 
         A differing name, contact or address stays, because it may be public on purpose.
         """
-        self._recent_details.invalidate(organizer, INVOICE_DETAILS_ID)
-        record = await self._records.get(organizer, _ORGANIZER)
+        self._invoice_details_cache.invalidate(organizer, INVOICE_DETAILS_ID)
+        record = await self._records.get(organizer, _ORGANIZER_RECORD_ID)
         if record is None:
             return
         old, new = (_with_seller(StoredBranding(), details) for details in (before, after))
@@ -128,7 +132,7 @@ class BrandingStore:
         )
         if branding != record.value:
             await self._records.change(record, branding)
-            self._recent.invalidate(organizer, _ORGANIZER)
+            self._cache.invalidate(organizer, _ORGANIZER_RECORD_ID)
 
     async def images(self, organizer: str) -> set[str]:
         """Return the names of the images that are in use."""

@@ -130,10 +130,10 @@ class RecordCache(Generic[T]):
     defaults to `empty`.
     """
 
-    def __init__(self, records: RecordStore[T], clock: Clock, empty: T, unread: T | None = None) -> None:
+    def __init__(self, records: RecordStore[T], clock: Clock, empty: T, on_error: T | None = None) -> None:
         self._records = records
         self._empty = empty
-        self._on_error = empty if unread is None else unread
+        self._on_error = empty if on_error is None else on_error
         self._cache = FallbackCache(self._read, clock, limits.BRANDING_FRESH_S, limits.BRANDINGS_CACHED)
 
     async def get(self, organizer: str, record_id: str) -> T:

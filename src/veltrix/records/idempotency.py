@@ -6,7 +6,7 @@ personal data. A retry then reads the result's current state instead of running 
 the key.
 
 After a crash or a 5xx response, a retry runs the handler again. Handlers must therefore derive new ids from
-the key, or with `HttpRequest.derive`.
+the key, or with `HttpRequest.derive_bytes`.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from veltrix.web.routing import InProcessRouter
 _log = get_logger("registration")
 
 KIND: Final = "idempotency-key"
-_WITHOUT_API_KEY: Final = ""
+_NO_ORGANIZER: Final = ""
 """The organizer under which requests without an API key are recorded."""
 _LEASE_MS: Final = round(limits.JOB_LEASE_S * 1000)
 _POLL_S: Final = 0.05
@@ -81,7 +81,7 @@ class IdempotencyKeys:
         self._upload_max_bytes = upload_max_bytes
 
     def wrap_operation(self, operation: Operation) -> Operation:
-        if not operation.keyed or operation.idempotency is not Idempotency.RECORD:
+        if not operation.accepts_idempotency_key or operation.idempotency is not Idempotency.RECORD:
             return operation
 
         @wraps(operation.handler)
@@ -166,7 +166,7 @@ class IdempotencyKeys:
         now_ms = self._clock.now_ms()
         # The time is the version, so the holder of an earlier, deleted record cannot change this one.
         return self._records.new(
-            api_key.organizer if api_key else _WITHOUT_API_KEY,
+            api_key.organizer if api_key else _NO_ORGANIZER,
             record_id,
             KeyUse(fingerprint, self._entropy.token(_SEED_BYTES), leased_until_ms=now_ms + _LEASE_MS),
             now_ms,

@@ -146,7 +146,7 @@ class InvitationStore:
             invitation.number = number
         if (first - 1) % _BLOCK_SIZE:
             await self.update(
-                event.organizer, event.id, first, lambda block: _fill(block, invitations, message)
+                event.organizer, event.id, first, lambda block: _append_to_block(block, invitations, message)
             )
             return
         records = []
@@ -185,7 +185,7 @@ def first_of_next_block(number: int) -> int:
     return number + -number % _BLOCK_SIZE + 1
 
 
-def _fill(block: Block, invitations: Sequence[Invitation], message: str) -> None:
+def _append_to_block(block: Block, invitations: Sequence[Invitation], message: str) -> None:
     if invitations and len(block.places) != (invitations[0].number - 1) % _BLOCK_SIZE:
         raise Problem("unavailable").retry_after(1)  # the lock was lost
     block.append(invitations, message)

@@ -25,8 +25,8 @@ from veltrix.records.store import Record, RecordStore
 from veltrix.schemas.registration_responses import RegistrationOut
 
 KIND: Final = "note"
-_FIRST_PAGE: Final = 10
-_LATE_MS: Final = 5_000
+_FIRST_PAGE_SIZE: Final = 10
+_WRITE_DELAY_MAX_MS: Final = 5_000
 """How long after its timestamp a change may reach the store."""
 
 
@@ -87,9 +87,9 @@ class NoteStore:
     async def changes_since(self, organizer: str, event: str, at_ms: int) -> AsyncIterator[list[NoteChange]]:
         """Yield the changes in an event from this time on, in pages, the newest first. Slightly older ones
         may be included."""
-        size, cursor = _FIRST_PAGE, None
+        size, cursor = _FIRST_PAGE_SIZE, None
         while page := await self._records.page(organizer, size, event=event, before=cursor):
-            recent = [record for record in page if record.document.created_ms >= at_ms - _LATE_MS]
+            recent = [record for record in page if record.document.created_ms >= at_ms - _WRITE_DELAY_MAX_MS]
             yield await self._decrypt(recent)
             if len(recent) < size:
                 return

@@ -183,18 +183,20 @@ class RefundAccountStore:
     async def returned(self, organizer: str, orders: Collection[str]) -> dict[str, frozenset[str]]:
         """Return the IBANs from which refunds came back, for each of these orders that has any."""
         return {
-            order: frozenset(account.iban for account in (await self.returned_of(organizer, order)).values())
+            order: frozenset(
+                account.iban for account in (await self.returned_accounts(organizer, order)).values()
+            )
             for order in [
                 record.document.about for record in await self._returned.latest(organizer, list(orders))
             ]
         }
 
     async def forget_returned(self, organizer: str, order: str, iban: str) -> None:
-        for refund, account in (await self.returned_of(organizer, order)).items():
+        for refund, account in (await self.returned_accounts(organizer, order)).items():
             if account.iban == iban:
                 await self._returned.remove(organizer, refund)
 
-    async def returned_of(self, organizer: str, order: str) -> dict[str, BankAccount]:
+    async def returned_accounts(self, organizer: str, order: str) -> dict[str, BankAccount]:
         records = await self._returned.page(organizer, limits.PAGE_MAX_ROWS, about=order)
         return await self._decrypt_records(records, BankAccount)
 
@@ -217,7 +219,7 @@ class RefundAccountStore:
             (record.document.created_ms, accounts[record.id]) for record in records if record.id in accounts
         ]
 
-    async def of_registrations(
+    async def legacy_accounts(
         self, organizer: str, holders: Sequence[tuple[Registration, int]]
     ) -> list[RegistrationAccounts]:
         """Return the legacy accounts for each (registration, holder version) pair.
@@ -241,7 +243,7 @@ class RefundAccountStore:
     async def get(self, organizer: str, registration: Registration) -> BankAccount | None:
         """Return the present holder's account in the record of a registration, preferably the one that
         paid."""
-        (accounts,) = await self.of_registrations(organizer, [(registration, registration.holder)])
+        (accounts,) = await self.legacy_accounts(organizer, [(registration, registration.holder)])
         return accounts.paid_from or accounts.entered
 
     async def save_for_registration(
@@ -283,7 +285,7 @@ class RefundAccountStore:
         self, organizer: str, original: Registration, rebooked: Registration, now_ms: int
     ) -> None:
         """Copy the record of a rebooked registration, if it has one. The other accounts need no copy."""
-        (accounts,) = await self.of_registrations(organizer, [(original, original.holder)])
+        (accounts,) = await self.legacy_accounts(organizer, [(original, original.holder)])
         for account, entered in ((accounts.paid_from, False), (accounts.entered, True)):
             if account is not None:
                 await self.save_for_registration(organizer, rebooked, account, now_ms, entered=entered)

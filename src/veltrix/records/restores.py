@@ -17,7 +17,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.ports.documents import Document, Documents, Selection
 from veltrix.ports.queries import Queries
 
-_KEY: Final = ("*", "restore", "last")  # (organizer, kind, id); no organizer is named "*"
+_LAST_RESTORE_KEY: Final = ("*", "restore", "last")  # (organizer, kind, id); no organizer is named "*"
 _STATEMENT: Final = "restore_statement"
 """The document kind that marks a bank statement as imported since the restore."""
 _ANNOUNCEMENT: Final = ("restore", "announced")
@@ -53,14 +53,14 @@ class RestoreStore:
         self._documents = documents
 
     async def last(self) -> Restore | None:
-        document = await self._documents.document(*_KEY)
+        document = await self._documents.document(*_LAST_RESTORE_KEY)
         return None if document is None else msgspec.json.decode(document.content, type=Restore)
 
     async def save(self, restore: Restore) -> None:
         """Record a restore. Not safe for concurrent use; only `veltrix restore` calls it."""
-        content, stored = msgspec.json.encode(restore), await self._documents.document(*_KEY)
+        content, stored = msgspec.json.encode(restore), await self._documents.document(*_LAST_RESTORE_KEY)
         if stored is None:
-            await self._documents.add([Document(*_KEY, content, restore.restored_ms)])
+            await self._documents.add([Document(*_LAST_RESTORE_KEY, content, restore.restored_ms)])
         else:
             await self._documents.change(replace(stored, content=content))
 

@@ -43,7 +43,7 @@ from veltrix.domain.credentials import TICKET_LINK_PREFIX, Link
 from veltrix.domain.identifiers import REGISTRATION, created_ms_of, is_id
 from veltrix.domain.languages import tag_of
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.money.refunds import may_return_moved
+from veltrix.domain.money.refunds import has_full_refund_offer
 from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.orders.holder_versions import earlier_versions
 from veltrix.domain.orders.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
@@ -94,7 +94,13 @@ from veltrix.web.authentication import require_scope
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import etag, preferred_locale
 from veltrix.web.links import Links
-from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, Idempotency, Operation
+from veltrix.web.operations import (
+    PUBLIC,
+    REGISTRATION_CHANGE_ERRORS,
+    REGISTRATION_READ_ERRORS,
+    Idempotency,
+    Operation,
+)
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpRequest, JsonResponse, json_response
 
@@ -219,7 +225,7 @@ def check_access_code(access: RegistrationAccess, category: str) -> None:
     if spec.codes_by_category:
         return  # the decider checks this case
     code = spec.access_code(access.registration.access_code)
-    if spec.access_codes and (code is None or not code.opens([category])):
+    if spec.access_codes and (code is None or not code.applies_to([category])):
         raise Problem(Refusal.ACCESS_CODE_INVALID.value)
 
 
@@ -262,12 +268,12 @@ def change_operation(
         scope=Scope.WRITE,
         open_to=open_to,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         etag=True,
         if_match=True,
         example=example,
         body_required=body_required,
-        problems=(*BY_REF_CHANGING, *problems),
+        problems=(*REGISTRATION_CHANGE_ERRORS, *problems),
         returns="The registration after the change",
     )
 
@@ -309,7 +315,7 @@ class RegistrationOperations:
         scope=Scope.READ,
         open_to=Audience.HOLDER,
         etag=True,
-        problems=BY_REF,
+        problems=REGISTRATION_READ_ERRORS,
         returns="The registration",
     )
     async def read(self, request: HttpRequest, access: RegistrationAccess) -> JsonResponse[RegistrationView]:
@@ -618,7 +624,9 @@ class RegistrationOperations:
             if registration is None:
                 raise Problem("unknown_registration")
             cached_event = await self._event_cache.find(registration.event)
-            if cached_event.event.organizer != key.organizer or not key.sees(cached_event.event.id):
+            if cached_event.event.organizer != key.organizer or not key.can_access_event(
+                cached_event.event.id
+            ):
                 raise Problem("unknown_registration")
             return RegistrationAccess(registration, cached_event)
         request.key = None
@@ -655,7 +663,9 @@ class RegistrationOperations:
             or await self._series_reader.is_sold_individually(access.cached_event.event)
         ):
             return
-        if may_return_moved(access.cached_event.event.spec, access.registration, self._ports.clock.now_ms()):
+        if has_full_refund_offer(
+            access.cached_event.event.spec, access.registration, self._ports.clock.now_ms()
+        ):
             return
         booking = await self._booked_occurrences.occurrences_of(access.registration)
         if sum(occurrence.registration.status in ACTIVE for occurrence in booking) > 1:
@@ -758,7 +768,7 @@ class RegistrationOperations:
     ) -> RequestIdentity:
         """Return the identity of a request about this registration, from which its command id is derived."""
         path = "/v1/registrations/{ref}" + (f"/{name}" if name else "")
-        return self._submitter.request(request, f"{method} {path}", access.link)
+        return self._submitter.request_identity(request, f"{method} {path}", access.link)
 
     async def submit(
         self,

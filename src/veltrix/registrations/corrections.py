@@ -65,7 +65,7 @@ from veltrix.schemas.registration_requests import (
 )
 from veltrix.schemas.registration_responses import Changed, RegistrationOut, format_timestamp
 from veltrix.web.authorization import Audience
-from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, BodySchema, Idempotency, Operation
+from veltrix.web.operations import PUBLIC, REGISTRATION_CHANGE_ERRORS, BodySchema, Idempotency, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.read_only_fields import without_read_only
 from veltrix.web.requests import HttpRequest, JsonResponse, sanitize_body
@@ -161,7 +161,7 @@ class CorrectionOperations:
         self._settings = settings
         self._submitter = submitter
         self._registrations = registrations
-        self.following = address_propagation
+        self.address_propagation = address_propagation
         self._files = files
 
     @Operation(
@@ -177,7 +177,7 @@ class CorrectionOperations:
         scope=Scope.WRITE,
         open_to=Audience.HOLDER,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         etag=True,
         if_match=True,
         body=(
@@ -187,7 +187,7 @@ class CorrectionOperations:
         accepts=RegistrationOut,
         returns="The registration after the change",
         problems=(
-            *BY_REF_CHANGING,
+            *REGISTRATION_CHANGE_ERRORS,
             "person_erased",
             Refusal.ORGANIZER_MUST_CHANGE,
             Refusal.FORM_VERSION_OUTDATED,
@@ -209,7 +209,7 @@ class CorrectionOperations:
             _differences(body, (await self._registrations.view(access)).registration) if body.id else body
         )
         command = await self.build_command(changes, access, request_identity)
-        async with self.following.propagating(request.key, access.registration, command):
+        async with self.address_propagation.propagating(request.key, access.registration, command):
             return await self._registrations.submit(request, request_identity, access, command, body)
 
     async def build_command(
@@ -221,7 +221,11 @@ class CorrectionOperations:
         if body.former_holder is not UNSET:
             return await self._build_former_holder_command(body, body.former_holder, access, request)
         (decrypted,) = await decrypt_registrations(self._vault, [access.registration])
-        if access.link is not None and access.registration.approved and _renames(body, access, decrypted):
+        if (
+            access.link is not None
+            and access.registration.approved
+            and _replaces_a_name(body, access, decrypted)
+        ):
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         body = await self._accept_answers(body, access, request, decrypted)
         if access.seat is not None:
@@ -365,7 +369,7 @@ class CorrectionOperations:
         faults += check_texts("/answers", new_person.answers)
         if body.answers or is_claiming:
             ticket_types = access.registration.ticket_types_of(ticket_number)
-            form_with_old_choices = form.with_choices(chosen_keys([old_person.answers]))
+            form_with_old_choices = form.with_former_choices(chosen_keys([old_person.answers]))
             answers = _answers_to_validate(
                 form, QuestionScope.SEAT, new_person.answers, old_person.answers, ticket_types
             )
@@ -452,7 +456,7 @@ class CorrectionOperations:
         faults += check_texts("/metadata", new_person.metadata)
         faults += _check_size(new_person)
         if version == form.version:
-            form = form.with_choices(chosen_keys([old_person.answers, *old_person.seat_answers]))
+            form = form.with_former_choices(chosen_keys([old_person.answers, *old_person.seat_answers]))
             faults += _check_form(form, registration, body, old_person, new_person.answers, ticket_answers)
         if faults:
             raise invalid_body(*faults)
@@ -518,7 +522,7 @@ def _changed_fields(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, 
     }
 
 
-def _renames(body: ChangeBody, access: RegistrationAccess, data: PersonalData) -> bool:
+def _replaces_a_name(body: ChangeBody, access: RegistrationAccess, data: PersonalData) -> bool:
     """Return whether the change replaces an existing name. Naming an unnamed companion does not count."""
     contact, tickets = data.person, access.registration.seats
     attendees = dict(

@@ -27,22 +27,22 @@ class EventTotals:
     def __init__(self) -> None:
         self._counts: dict[str, Counter[str]] = {name: Counter() for name in Totals.COUNTED}
         # The numbers of registrations and of admission tickets, by the hour of registration.
-        self._hours: Counter[int] = Counter()
-        self._tickets: Counter[int] = Counter()
+        self._registrations_by_hour: Counter[int] = Counter()
+        self._tickets_by_hour: Counter[int] = Counter()
 
     def add(self, registration: Registration, statement: Statement | None, times: int = 1) -> None:
         """Count a registration, with its statement if it has payment terms. `times=-1` subtracts it."""
         counts = self._counts
         counts["registrations"][registration.status.value] += times
         hour, seated = registration.decided_ms // HOUR_MS, registration.status in SEATED
-        self._hours[hour] += times
+        self._registrations_by_hour[hour] += times
         if registration.status in ACTIVE:
             for ticket_type in {ticket.category for ticket in registration.seats if ticket.active}:
                 counts["with_ticket"][ticket_type] += times
         for ticket in registration.seats:
             if ticket.has_place and (seated or registration.status is RegistrationStatus.WAITLISTED):
                 counts["taken" if seated else "waiting"][ticket.category] += times
-                self._tickets[hour] += times * (seated and ticket.admits)
+                self._tickets_by_hour[hour] += times * (seated and ticket.admits)
                 counts["checked_in"][ticket.category] += times * (ticket.checked_in_ms is not None)
             elif ticket.active and seated:
                 counts["waiting"][ticket.category] += times
@@ -86,7 +86,9 @@ class EventTotals:
         `complete` says whether all registrations were counted.
         """
         counted = {name: dict(+counts) for name, counts in self._counts.items()}
-        hours, tickets = (dict(sorted((+counts).items())) for counts in (self._hours, self._tickets))
+        hours, tickets = (
+            dict(sorted((+counts).items())) for counts in (self._registrations_by_hour, self._tickets_by_hour)
+        )
         return Totals(counted, hours, complete, tickets)
 
 

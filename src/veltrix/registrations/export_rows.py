@@ -37,7 +37,7 @@ class _Row(NamedTuple):
 
     registration: RegistrationOut
     tickets: Sequence[SeatRow]
-    called_off: bool
+    is_event_cancelled: bool
     """Whether the event is cancelled."""
 
     @property
@@ -159,7 +159,7 @@ class ReadableRows:
 
     def _format_status(self, row: _Row) -> str:
         """Return the status in words, with a remark if an amount is still due."""
-        if row.called_off and row.registration.status not in _ENDED_STATUSES:
+        if row.is_event_cancelled and row.registration.status not in _ENDED_STATUSES:
             return str(self._texts["export"]["called_off"])
         status = str(self._texts["person_status"][row.registration.status])
         is_unpaid = (

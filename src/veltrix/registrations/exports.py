@@ -25,7 +25,7 @@ from veltrix.ports.queries import Filter, Queries
 from veltrix.registrations.export_rows import ReadableRows, place_cell, place_columns
 from veltrix.registrations.rows import RegistrationBatches, RegistrationRows, SeatRow
 from veltrix.registrations.selections import (
-    FILTERS,
+    FILTER_PARAMS,
     parse_filter,
 )
 from veltrix.schemas.registration_responses import (
@@ -92,7 +92,7 @@ class RegistrationExports:
                 "language of `Accept-Language`; `excel` is CSV for spreadsheet programs.",
                 {"type": "string", "enum": [*_FORMATS], "default": "ndjson"},
             ),
-            *FILTERS,
+            *FILTER_PARAMS,
             QueryParam(
                 "metadata",
                 "Metadata keys that get a column, separated by commas. Default: all.",
@@ -104,7 +104,7 @@ class RegistrationExports:
                 None,
                 "application/x-ndjson",
                 "The registrations; also as `text/csv` or a workbook",
-                also=("text/csv", xlsx_export.XLSX),
+                other_media_types=("text/csv", xlsx_export.XLSX),
             )
         },
     )
@@ -133,7 +133,7 @@ class RegistrationExports:
                 lambda: xlsx_export.chunks(workbook),
                 xlsx_export.XLSX.encode(),
                 headers,
-                closed=workbook.close,
+                on_close=workbook.close,
             )
         if file_format == "ndjson":
             return StreamingResponse(

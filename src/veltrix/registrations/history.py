@@ -26,22 +26,22 @@ from veltrix.domain.facts import (
     APPLICATION_WITHDRAWN,
     APPROVED,
     CHARGEBACK,
-    CLOCK,
+    CLOCK_CORRECTED,
     DATE_CHANGED,
     DAY_REFUND,
     ENTRY_WITHDRAWN,
     ERASURE,
-    KEPT_TOGETHER,
-    MISTAKEN,
     MONEY_KEPT,
-    MONEY_RETURNS,
+    MONEY_KEPT_FOR_SEVERAL_DATES,
     PAYMENT_QUESTION,
+    PAYMENT_REVERSED,
     REFUND,
+    REFUND_DECIDED,
     REFUND_FAILED,
     REFUND_OWED,
     REFUND_PROGRESS,
     REFUNDED_ELSEWHERE,
-    SPOTS_CHANGED,
+    SEATS_CHANGED,
     TEST_PAYMENT,
     TICKET_ADDED,
     TRANSFER_OVERDUE,
@@ -68,13 +68,13 @@ from veltrix.ports.notification.notices import (
 )
 from veltrix.ports.paging import history_of
 from veltrix.ports.queries import Queries
-from veltrix.records.audit_log import CHECK_IN, UNDO, AuditLog, AuditLogRecord
+from veltrix.records.audit_log import CHECK_IN, UNDO_CHECK_IN, AuditLog, AuditLogRecord
 from veltrix.records.notes import NoteChange, NoteStore
 from veltrix.records.refund_accounts import EnteredAccount, RefundAccountStore
 from veltrix.records.store import Record
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.schemas.registration_responses import format_timestamp
-from veltrix.web.operations import BY_REF, ORGANIZER, Operation
+from veltrix.web.operations import ORGANIZER, REGISTRATION_READ_ERRORS, Operation
 
 MAIL: Final = "mail"
 NOTE: Final = "note.changed"
@@ -89,15 +89,15 @@ _AUTOMATIC_FACTS: Final = frozenset(
     }
 )
 _PAYMENT_FACTS: Final = frozenset({FactKind.REGISTRATION_PAYMENT_RECORDED, FactKind.REGISTRATION_CONFIRMED})
-_SCAN_FACTS: Final = {CHECK_IN: FactKind.SEAT_CHECKED_IN, UNDO: FactKind.SEAT_CHECK_IN_UNDONE}
+_SCAN_FACTS: Final = {CHECK_IN: FactKind.SEAT_CHECKED_IN, UNDO_CHECK_IN: FactKind.SEAT_CHECK_IN_UNDONE}
 _FACTS_WITH_TICKET_TYPE: Final = frozenset(
     {FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_SEAT_CANCELLED}
 )
-_NAMED_BY_REASON: Final = frozenset(
+_REASONS_SHOWN_AS_KIND: Final = frozenset(
     {
         ADDRESS_CORRECTED,
         TICKET_ADDED,
-        SPOTS_CHANGED,
+        SEATS_CHANGED,
         APPROVED,
         APPLICATION_WITHDRAWN,
         ENTRY_WITHDRAWN,
@@ -107,27 +107,27 @@ _NAMED_BY_REASON: Final = frozenset(
     }
 )
 """Fact reasons that are shown as the entry's kind, instead of the fact's own kind."""
-_BOOKKEEPING: Final = frozenset(
+_HIDDEN_REASONS: Final = frozenset(
     {PAYMENT_QUESTION, REFUND_PROGRESS, ACCOUNT_SETTLED, CHARGEBACK, TEST_PAYMENT}
 )
 """Fact reasons that are omitted from the history."""
 _MONEY_REASONS: Final[dict[str | None, str]] = {
     REFUND: REFUND,
     REFUND_FAILED: REFUND_FAILED,
-    MISTAKEN: MISTAKEN,
+    PAYMENT_REVERSED: PAYMENT_REVERSED,
     MONEY_KEPT: MONEY_KEPT,
-    KEPT_TOGETHER: MONEY_KEPT,
-    MONEY_RETURNS: MONEY_RETURNS,
-    REFUND_OWED: MONEY_RETURNS,
-    DAY_REFUND: MONEY_RETURNS,
+    MONEY_KEPT_FOR_SEVERAL_DATES: MONEY_KEPT,
+    REFUND_DECIDED: REFUND_DECIDED,
+    REFUND_OWED: REFUND_DECIDED,
+    DAY_REFUND: REFUND_DECIDED,
 }
 _ENTRY_REASONS: Final[dict[EntryKind, str | UnsetType]] = {
     EntryKind.PAYMENT: UNSET,
     EntryKind.REFUND: REFUND,
     EntryKind.REFUND_FAILED: REFUND_FAILED,
-    EntryKind.REVERSAL: MISTAKEN,
+    EntryKind.REVERSAL: PAYMENT_REVERSED,
 }
-_ELSEWHERE: Final = (Pot.OUTSIDE, Pot.TRANSIT)
+_EXTERNAL_POTS: Final = (Pot.OUTSIDE, Pot.TRANSIT)
 """The accounting journal's accounts ("pots") for money that is outside the registration."""
 _HOLDERS_MAX: Final = 10
 """The maximum number of current and previous holders whose commands are searched."""
@@ -203,7 +203,7 @@ class HistoryOperations:
         scope=Scope.READ,
         masks_ibans=True,
         returns="The history, newest first",
-        problems=(*BY_REF, "organizers_only"),
+        problems=(*REGISTRATION_READ_ERRORS, "organizers_only"),
     )
     async def read(self, access: RegistrationAccess) -> History:
         registration, event = access.registration, access.cached_event.event
@@ -267,9 +267,9 @@ class HistoryOperations:
             assert registration is not None, "only facts about a registration are loaded"
             _, paid_minor = recorded_amounts(registration)
             amount_minor, paid_before_minor = _amount_minor(fact, paid_minor - paid_before_minor), paid_minor
-            if fact.reason in _BOOKKEEPING:
+            if fact.reason in _HIDDEN_REASONS:
                 continue
-            kind = str(fact.reason) if fact.reason in _NAMED_BY_REASON else fact.kind.value
+            kind = str(fact.reason) if fact.reason in _REASONS_SHOWN_AS_KIND else fact.kind.value
             entry = HistoryEntry(time=format_timestamp(numbered.log_time_ms), kind=kind, by=by, name=name)
             entry.reason = _money_reason(fact)
             if fact.seat is not None:
@@ -288,7 +288,7 @@ class HistoryOperations:
         """Return the kind of actor that caused a fact, and the name of the organizer's key or member. None if
         unknown."""
         fact, position = numbered.fact, (numbered.partition, numbered.offset)
-        if fact.kind in _AUTOMATIC_FACTS or fact.reason in (CLOCK, ERASURE):
+        if fact.kind in _AUTOMATIC_FACTS or fact.reason in (CLOCK_CORRECTED, ERASURE):
             return Actor.SYSTEM.value, None
         if position in audit_entries:
             return Actor.ORGANIZER.value, audit_entries[position].name
@@ -323,11 +323,11 @@ def _amount_minor(fact: Fact, paid_change_minor: int) -> int:
     if fact.registration.account is UNSET or fact.registration.is_test_mode:
         return paid_change_minor if fact.kind in _PAYMENT_FACTS else 0
     reason = _money_reason(fact)
-    if reason in (MONEY_KEPT, MONEY_RETURNS):
+    if reason in (MONEY_KEPT, REFUND_DECIDED):
         pot = Pot.FEE if reason == MONEY_KEPT else Pot.OWED
         return sum(entry.amount_minor for entry in fact.entries if entry.to_pot is pot)
     return sum(
-        entry.amount_minor * ((entry.from_pot in _ELSEWHERE) - (entry.to_pot in _ELSEWHERE))
+        entry.amount_minor * ((entry.from_pot in _EXTERNAL_POTS) - (entry.to_pot in _EXTERNAL_POTS))
         for entry in fact.entries
     )
 

@@ -24,9 +24,9 @@ from veltrix.ports.vault import Vault
 from veltrix.registrations.attendee_lookup import email_matcher, find_registrations
 from veltrix.registrations.rows import RegistrationRows
 from veltrix.registrations.selections import (
-    FILTERS,
-    SEARCHES,
-    SELECTION,
+    FILTER_PARAMS,
+    SEARCH_PARAMS,
+    SELECTION_PARAM_NAMES,
     parse_filter,
     people_query,
 )
@@ -80,20 +80,20 @@ class RegistrationListOperations:
         ORGANIZER,
         "`email` finds contacts, and attendees with an address of their own.",
         scope=Scope.READ,
-        query=(*FILTERS, _EMAIL, *SEARCHES, CURSOR, LIMIT),
+        query=(*FILTER_PARAMS, _EMAIL, *SEARCH_PARAMS, CURSOR, LIMIT),
         returns="A page, in order of arrival",
         problems=("unknown_event", "bad_cursor"),
     )
     async def list_registrations(self, query: Query, cached_event: CachedEvent) -> RegistrationPage:
         limit = page_size(query)
-        if any(param.name in query for param in SEARCHES):
+        if any(param.name in query for param in SEARCH_PARAMS):
             return await self._search(cached_event, query, limit)
         row_filter = parse_filter(cached_event.event, query)
         email = email_spellings("query:email", query["email"])[0] if "email" in query else None
         person = "" if email is None else cached_event.hashes.person(email)
         # A cursor is valid only with the same filters. `FILTERS[0]`, the status, is added below.
         other_filters = "".join(
-            f"&{param.name}={query[param.name]}" for param in FILTERS[1:] if param.name in query
+            f"&{param.name}={query[param.name]}" for param in FILTER_PARAMS[1:] if param.name in query
         )
         cursor_scope = f"{cached_event.event.id}?{query.get('status', '')}&{person}{other_filters}"
         after_arrival = parse_cursor(query, "registrations", cursor_scope, int)
@@ -118,7 +118,7 @@ class RegistrationListOperations:
 
     async def _search(self, cached_event: CachedEvent, query: dict[str, str], limit: int) -> RegistrationPage:
         """Return the registrations that a search in personal data finds, the newest first."""
-        selection = {name: query[name] for name in SELECTION if name in query}
+        selection = {name: query[name] for name in SELECTION_PARAM_NAMES if name in query}
         cursor_scope = blake2b(
             repr((cached_event.event.id, selection, query.get("email"))).encode(), digest_size=16
         ).hexdigest()

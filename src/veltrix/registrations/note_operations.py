@@ -21,7 +21,7 @@ from veltrix.registrations.actions import RegistrationAccess, RegistrationOperat
 from veltrix.schemas.registration_requests import check_line
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.headers import etag
-from veltrix.web.operations import BY_REF, ORGANIZER, BodySchema, Operation
+from veltrix.web.operations import ORGANIZER, REGISTRATION_READ_ERRORS, BodySchema, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, JsonResponse, json_response
 
@@ -75,7 +75,7 @@ class NoteOperations:
         scope=Scope.READ,
         etag=True,
         returns="The note; empty if there is none",
-        problems=(*BY_REF, "organizers_only"),
+        problems=(*REGISTRATION_READ_ERRORS, "organizers_only"),
     )
     async def read(self, access: RegistrationAccess) -> JsonResponse[NoteOut]:
         return _note_response(await self._load_note(access))
@@ -95,7 +95,7 @@ class NoteOperations:
             BodySchema(NoteBody, "application/merge-patch+json", example=_EXAMPLE),
         ),
         returns="The note after the change",
-        problems=(*BY_REF, "organizers_only", "person_erased"),
+        problems=(*REGISTRATION_READ_ERRORS, "organizers_only", "person_erased"),
     )
     async def change(self, request: HttpRequest, key: ApiKey, body: NoteBody) -> JsonResponse[NoteOut]:
         """Change the note. Concurrent changes are preserved, unless If-Match makes the request fail."""

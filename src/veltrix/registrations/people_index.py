@@ -84,7 +84,7 @@ class _IndexEntry:
 class _IndexedNote:
     """A registration's note and tags as folded text. `tags` maps each folded tag to its original spelling."""
 
-    number: int
+    version: int
     text: str
     tags: dict[str, str]
 
@@ -93,18 +93,18 @@ class _IndexedNote:
 class _EventIndex:
     """The index of one event, and how far it has applied facts and note changes."""
 
-    seq: int
+    last_fact_seq: int
     event: Event | None = None
     notes: dict[str, _IndexedNote] = field(default_factory=dict)
-    noted_ms: int = 0
+    last_note_change_ms: int = 0
     entries: dict[str, _IndexEntry] = field(default_factory=dict)
     totals: EventTotals = field(default_factory=EventTotals)
     report: ReportTotals = field(default_factory=ReportTotals)
-    loading: asyncio.Task[None] | None = None
+    load_task: asyncio.Task[None] | None = None
     movements: list[Movement] | None = None
     """The cached payments and refunds, newest first; None after an entry has changed."""
 
-    def count(self, entry: _IndexEntry) -> None:
+    def add_to_totals(self, entry: _IndexEntry) -> None:
         """Compute the entry's amounts owed and paid, and add the entry to the totals."""
         if self.event is not None and entry.registration.payment is not UNSET:
             statement = statement_of(self.event, entry.registration)
@@ -119,9 +119,9 @@ class _EventIndex:
         orders = ((entry.registration, entry.mailbox) for entry in self.entries.values())
         return suspicious_groups(self.event.spec, orders)
 
-    def failed(self) -> bool:
+    def load_failed(self) -> bool:
         """Return whether the initial load failed and must be retried."""
-        return self.loading is not None and self.loading.done() and self.loading.exception() is not None
+        return self.load_task is not None and self.load_task.done() and self.load_task.exception() is not None
 
 
 class PeopleIndex:
@@ -155,12 +155,12 @@ class PeopleIndex:
         if query.registrations is not None:
             entries = [entry for entry in entries if entry.registration.id in query.registrations]
         if query.slot and index.event:
-            entries = _booked_into(entries, index.event, query.slot)
+            entries = _entries_in_slot(entries, index.event, query.slot)
         if query.tags:
             tags = set(map(fold_name, query.tags))
             tagged = {key for key, note in notes.items() if not tags.isdisjoint(note.tags)}
             entries = [entry for entry in entries if entry.registration.id in tagged]
-        seat_matches = _seated_at(entries, query.text)
+        seat_matches = _ids_matching_seat(entries, query.text)
         for word, phonetic in search_words(query.text):
             note_matches = {key for key, note in notes.items() if word in note.text or phonetic in note.text}
             # The newline anchors the word at the start of a code. NUL matches no code.
@@ -232,34 +232,34 @@ class PeopleIndex:
 
     async def close(self) -> None:
         for index in self._events.values():
-            if index.loading is not None:
-                index.loading.cancel()
+            if index.load_task is not None:
+                index.load_task.cancel()
         self._events.clear()
 
     async def _updated_index(self, event: str) -> tuple[_EventIndex, bool]:
         """Return the event's up-to-date index, and whether it is fully loaded. Waits briefly for a load in
         progress."""
         index = await self._get_or_start_loading(event)
-        complete = index.loading is not None and index.loading.done()
+        complete = index.load_task is not None and index.load_task.done()
         if complete:
             await self._catch_up(event, index)
-        elif index.loading is not None:
-            await asyncio.wait([index.loading], timeout=limits.SEARCH_WAIT_S)
-            complete = index.loading.done() and not index.loading.cancelled()
+        elif index.load_task is not None:
+            await asyncio.wait([index.load_task], timeout=limits.SEARCH_WAIT_S)
+            complete = index.load_task.done() and not index.load_task.cancelled()
             if complete:
-                index.loading.result()  # re-raises the load's error
+                index.load_task.result()  # re-raises the load's error
         return index, complete
 
     async def _get_or_start_loading(self, event: str) -> _EventIndex:
         index = self._events.get(event)
-        if index is None or index.failed():
+        if index is None or index.load_failed():
             head = await self._queries.head(partition_of(event))
             index = self._events[event] = _EventIndex(0 if head is None else head.next_seq - 1)
-            index.loading = asyncio.create_task(self._load(event, index), name="people/load")
+            index.load_task = asyncio.create_task(self._load(event, index), name="people/load")
             while len(self._events) > self._events_max:
                 _, oldest = self._events.popitem(last=False)
-                if oldest.loading is not None:  # requests may still be waiting for it
-                    asyncio.get_running_loop().call_later(limits.SEARCH_WAIT_S, oldest.loading.cancel)
+                if oldest.load_task is not None:  # requests may still be waiting for it
+                    asyncio.get_running_loop().call_later(limits.SEARCH_WAIT_S, oldest.load_task.cancel)
         self._events.move_to_end(event)
         return index
 
@@ -281,19 +281,19 @@ class PeopleIndex:
         """Read the notes that changed since the last search."""
         if self._notes is None or index.event is None:
             return
-        async for page in self._notes.changes_since(index.event.organizer, event, index.noted_ms):
+        async for page in self._notes.changes_since(index.event.organizer, event, index.last_note_change_ms):
             for change in page:
                 indexed = index.notes.get(change.registration)
-                if indexed is None or indexed.number < change.number:
+                if indexed is None or indexed.version < change.number:
                     note = change.note
                     text = "\n".join(_spellings((note.text, *note.tags)))
                     tags = {fold_name(tag): tag for tag in note.tags}
                     index.notes[change.registration] = _IndexedNote(change.number, text, tags)
-                index.noted_ms = max(index.noted_ms, change.at_ms)
+                index.last_note_change_ms = max(index.last_note_change_ms, change.at_ms)
 
     async def _apply_facts(self, event: str, index: _EventIndex) -> None:
         read = partial(self._queries.facts, partition_of(event))
-        async for facts in read_pages(read, index.seq, lambda fact: fact.seq, _FACTS_PER_PAGE):
+        async for facts in read_pages(read, index.last_fact_seq, lambda fact: fact.seq, _FACTS_PER_PAGE):
             for numbered in facts:
                 self._apply_event_change(event, index, numbered)
             changed = {
@@ -304,7 +304,7 @@ class PeopleIndex:
             await self._index_registrations(index, changed.values())
             for numbered in facts:
                 self._apply_erasure(event, index, numbered)
-            index.seq = facts[-1].seq
+            index.last_fact_seq = facts[-1].seq
 
     @staticmethod
     def _apply_event_change(event: str, index: _EventIndex, numbered: NumberedFact) -> None:
@@ -319,7 +319,7 @@ class PeopleIndex:
             if PaymentState.DUE in entry.payment_states:
                 # Subtract the old amounts, then count the registration again.
                 index.totals.add(entry.registration, entry.statement, times=-1)
-                index.count(entry)
+                index.add_to_totals(entry)
 
     def _apply_erasure(self, event: str, index: _EventIndex, numbered: NumberedFact) -> None:
         """If the fact is an erasure, clear the searchable data and the note of every registration that names
@@ -343,7 +343,7 @@ class PeopleIndex:
     @staticmethod
     def _clear_note(index: _EventIndex, registration_id: str) -> None:
         if registration_id in index.notes:  # keep the version, so that the erased note is not indexed again
-            index.notes[registration_id] = _IndexedNote(index.notes[registration_id].number, "", {})
+            index.notes[registration_id] = _IndexedNote(index.notes[registration_id].version, "", {})
 
     async def _index_registrations(self, index: _EventIndex, registrations: Iterable[Registration]) -> None:
         batch = list(registrations)
@@ -384,7 +384,7 @@ class PeopleIndex:
                 )
                 if data.person is not None and registration.has_price():
                     entry.mailbox = mailbox_of(data.person.email)
-                index.count(entry)
+                index.add_to_totals(entry)
 
     async def _left_the_waitlist(self, registration: Registration) -> bool:
         """Return whether the registration was cancelled before it got a seat."""
@@ -404,7 +404,7 @@ class PeopleIndex:
         return status_by_version.get(last_active_version) in ACTIVE - SEATED
 
 
-def _booked_into(entries: list[_IndexEntry], event: Event, key: str) -> list[_IndexEntry]:
+def _entries_in_slot(entries: list[_IndexEntry], event: Event, key: str) -> list[_IndexEntry]:
     """Return the active registrations in the time slot, or row of slots, with this key.
 
     If all matching slots are cancelled, cancelled tickets match too, so that the organizer can reach their
@@ -451,7 +451,7 @@ def _search_text(registration: Registration, data: PersonalData) -> str:
     return "\n".join((numbers | _spellings(parts)) - {""})
 
 
-def _seated_at(entries: Iterable[_IndexEntry], text: str) -> set[str]:
+def _ids_matching_seat(entries: Iterable[_IndexEntry], text: str) -> set[str]:
     """Return the registrations on a seat, such as `E/9` or `Stalls/E/9`, or in a row, such as `E/`."""
     if "/" not in text:
         return set()

@@ -17,7 +17,7 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.code_lookup import AccessCodeLookup, resolve_code_name
-from veltrix.commands.event_cache import REGISTER, CachedEvent, EventCache
+from veltrix.commands.event_cache import REGISTER_ROUTE, CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import OnlineSales, SeriesReader
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.intake import DemandEstimator, QueueEntry
@@ -25,7 +25,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json
 from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
 from veltrix.domain.events.event import Event, EventSpec, Form
-from veltrix.domain.money.pricing import ordered_minor
+from veltrix.domain.money.pricing import ordered_prices_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.orders.registration import Arrangement, InvoiceWish, PaymentMethod, Source
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
@@ -84,9 +84,9 @@ def validate_registration(
     private_domains: tuple[str, ...],
     *,
     incomplete: bool = False,
-    named: bool = False,
-    moved: bool = False,
-    unmailed: bool = False,
+    needs_names: bool = False,
+    is_rebooking: bool = False,
+    email_optional: bool = False,
 ) -> tuple[str, int]:
     """Validate a registration, and return the canonical e-mail address and the form version.
 
@@ -95,7 +95,7 @@ def validate_registration(
     whose data was accepted before.
     """
     email, faults = check_register(body, private_domains)
-    if unmailed and not body.contact.email:
+    if email_optional and not body.contact.email:
         faults = [fault for fault in faults if fault.field != "/contact/email"]
     version = form.version if body.form_version is None else body.form_version
     has_answers = bool(body.answers)
@@ -126,9 +126,9 @@ def validate_registration(
             for fault in faults
             if fault.code not in UNANSWERED or not fault.field.startswith(deferred_prefixes)
         ]
-    if named:
+    if needs_names:
         faults = [*faults, *_missing_attendee_faults(body, spec)]
-    if faults and not moved:
+    if faults and not is_rebooking:
         raise Problem("invalid_body", errors=faults)
     return email, version
 
@@ -153,7 +153,7 @@ def _check_requested_seats(event: Event, body: RegisterBody) -> None:
     unknown = [
         index
         for index, ticket in enumerate(body.seats)
-        if ticket.spot and not (hall and ticket.spot in hall.spots)
+        if ticket.spot and not (hall and ticket.spot in hall.seats)
     ]
     if unknown:
         raise Problem(
@@ -200,11 +200,11 @@ class RegisterHandler:
         self._event_cache = event_cache
         self._submitter = submitter
         self._demand = demand
-        self._typed_codes = access_codes
+        self._access_codes = access_codes
         self._series_reader = series_reader
         self._online_sales = online_sales
         self._invitations = invitations
-        self._wish = build_invoice_request
+        self._build_invoice_request = build_invoice_request
         self._files = files
 
     @Operation(
@@ -219,7 +219,7 @@ class RegisterHandler:
         scope=Scope.WRITE,
         open_to=Audience.EVERYBODY,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         queued=True,
         if_match=True,
         body=(BodySchema(RegisterBody, example=_EXAMPLE),),
@@ -281,19 +281,19 @@ class RegisterHandler:
         event_id = request.params["event"]
         # Under load, the request waits in a queue here.
         await self._submitter.gateway.intake.wait_for_turn(event_id, queue_entry)
-        identity = self._submitter.request(request, REGISTER)
+        identity = self._submitter.request_identity(request, REGISTER_ROUTE)
         cached_event = self._event_cache.get_cached(event_id) or await self._event_cache.find(event_id)
         if request.key is not None:  # organizers need no access code, and may register at any time
             require_scope(request.key, Scope.WRITE)
             if request.key.organizer != cached_event.event.organizer:
                 raise Problem("unknown_event")
         if body.arrangement is not UNSET or body.paid is True or body.mail is False:
-            await self._check_may_arrange(request, cached_event, body)
+            await self._check_organizer_fields(request, cached_event, body)
         self._submitter.gateway.admit(
             cached_event.partition, event_id, newcomer=True
         )  # before any expensive work
         if body.access_code is not None and request.key is None:
-            self._typed_codes.find(request, cached_event, body.access_code)  # throttles guessing of codes
+            self._access_codes.find(request, cached_event, body.access_code)  # throttles guessing of codes
         source = Source.PUBLIC if request.key is None else Source.ORGANIZER
         locale = body.contact.locale or preferred_locale(
             request.headers.get(b"accept-language"), cached_event.event.spec.title
@@ -306,7 +306,7 @@ class RegisterHandler:
             decided = await self._earlier_decision(identity, cached_event, body)
             if decided is None:
                 raise
-            return await self._submitter.decided(request, decided)
+            return await self._submitter.decided_response(request, decided)
         if b"if-match" in request.headers:
             await self._check_if_match(request, cached_event, envelope)
         await self.limit_total(cached_event, envelope, shown_total_minor)
@@ -320,7 +320,7 @@ class RegisterHandler:
             request, identity, envelope, cached_event.partition, queue_entry=queue_entry
         )
 
-    async def _check_may_arrange(
+    async def _check_organizer_fields(
         self, request: HttpRequest, cached_event: CachedEvent, body: RegisterBody
     ) -> None:
         """Raise `Problem` unless the caller may use the organizer-only fields `arrangement`, `paid` and
@@ -360,7 +360,7 @@ class RegisterHandler:
         invalid.
         """
         # Without an idempotency key from the client, the request cannot be a retry.
-        if identity.generated_key:
+        if identity.is_key_generated:
             return None
         command = self._submitter.command_id(identity, cached_event)
         fingerprint = cached_event.hashes.request(canonical_json(body))
@@ -439,8 +439,8 @@ class RegisterHandler:
         if guests is not None:
             register.guests = guests
         await self._add_choices(cached_event, body, register)
-        if body.invoice and self._wish is not None:
-            register.invoice = await self._wish(
+        if body.invoice and self._build_invoice_request is not None:
+            register.invoice = await self._build_invoice_request(
                 cached_event, command_id, body, register, locale, dates, instead_of is not None
             )
         envelope = self._submitter.envelope(request, cached_event, register, canonical_body, command_id)
@@ -453,7 +453,9 @@ class RegisterHandler:
         """Return the form that applies to `source`, and the results of `validate_registration` for it."""
         # Organizers and imported lists may use choices that are no longer offered.
         form = (
-            event.spec.form if source is Source.PUBLIC else event.spec.form.with_choices().with_files_later()
+            event.spec.form
+            if source is Source.PUBLIC
+            else event.spec.form.with_former_choices().with_deferrable_files()
         )
         needs_names = source is Source.PUBLIC and event.spec.attendee_names
         email, form_version = validate_registration(
@@ -462,9 +464,9 @@ class RegisterHandler:
             event.spec,
             self._settings.current.private_domains,
             incomplete=incomplete,
-            named=needs_names,
-            moved=is_rebooking,
-            unmailed=source is Source.ORGANIZER and body.mail is False,
+            needs_names=needs_names,
+            is_rebooking=is_rebooking,
+            email_optional=source is Source.ORGANIZER and body.mail is False,
         )
         return form, email, form_version
 
@@ -474,7 +476,7 @@ class RegisterHandler:
         terms = event.spec.payment
         if terms is None or terms.online is None or register.payment not in (UNSET, PaymentMethod.ONLINE):
             return
-        if not any(ordered_minor(event.spec, register, self._clock.now_ms())):
+        if not any(ordered_prices_minor(event.spec, register, self._clock.now_ms())):
             return
         if await self._online_sales.sells_online(event.organizer):
             return

@@ -33,7 +33,7 @@ from veltrix.encoding.file_answers import shown_answers
 from veltrix.formatting.number_parsing import answer_number
 from veltrix.ports.people_search import Answered, Counts, ReportQuery, Sales, Standing
 
-_QUARTER_S: Final = 900
+_QUARTER_HOUR_S: Final = 900
 """Days begin at full quarters of an hour in all time zones."""
 _ANY: Final = ""
 """A wildcard; real keys and answers are never empty. As a question it counts everybody, as an answer
@@ -57,9 +57,9 @@ class _AnswerGroup(NamedTuple):
     There are few distinct groups, so summing them is fast.
     """
 
-    ticket: bool
+    per_ticket: bool
     """Whether the group counts tickets rather than registrations."""
-    places: tuple[tuple[str, int], ...]
+    ticket_states: tuple[tuple[str, int], ...]
     """The (ticket type, state) pairs of the tickets and add-ons."""
     unpaid: bool
 
@@ -67,7 +67,7 @@ class _AnswerGroup(NamedTuple):
         """Return the best state (seated before waiting) of the group's tickets of this type, or None if it
         has none.
         """
-        states = [state for key, state in self.places if category in (_ANY, key)]
+        states = [state for key, state in self.ticket_states if category in (_ANY, key)]
         return min(states) if states else None
 
 
@@ -84,7 +84,7 @@ class ReportTotals:
         unpaid = (
             registration.status is RegistrationStatus.HELD or registration.payment_state() is PaymentState.DUE
         )
-        quarter = registration.decided_ms // 1000 // _QUARTER_S
+        quarter = registration.decided_ms // 1000 // _QUARTER_HOUR_S
         tickets: dict[int, list[tuple[str, int]]] = {}
         for item in registration.seats:
             state = _ticket_state(registration, item)
@@ -105,13 +105,15 @@ class ReportTotals:
             sorted({item_state for item_states in tickets.values() for item_state in item_states})
         )
         self._count(
-            _AnswerGroup(ticket=False, places=all_states, unpaid=unpaid),
+            _AnswerGroup(per_ticket=False, ticket_states=all_states, unpaid=unpaid),
             report_answers[0] if report_answers else (),
             times,
         )
         for number, item_states in enumerate(tickets.values(), start=1):
             answers = report_answers[number] if number < len(report_answers) else ()
-            self._count(_AnswerGroup(ticket=True, places=tuple(item_states), unpaid=unpaid), answers, times)
+            self._count(
+                _AnswerGroup(per_ticket=True, ticket_states=tuple(item_states), unpaid=unpaid), answers, times
+            )
 
     def _count(self, group: _AnswerGroup, answers: tuple[AnswerPair, ...], times: int) -> None:
         counts = self._answers[group]
@@ -129,7 +131,7 @@ class ReportTotals:
                 continue
             _add_sales(sales.setdefault(category, Sales()), row)
             if query.category in (_ANY, category):
-                day = datetime.fromtimestamp(quarter * _QUARTER_S, zone).date().isoformat()
+                day = datetime.fromtimestamp(quarter * _QUARTER_HOUR_S, zone).date().isoformat()
                 # In the totals of all types, add-ons contribute their amount but do not count as tickets.
                 counted = row if is_ticket or query.category else [0, 0, 0, 0, row[_AMOUNT]]
                 _add_sales(days.setdefault(day, Sales()), counted)
@@ -141,7 +143,7 @@ class ReportTotals:
                 continue
             for (question, value), count in counts.items():
                 head_count = (
-                    answers[question].setdefault(value, Standing()) if question else totals[group.ticket]
+                    answers[question].setdefault(value, Standing()) if question else totals[group.per_ticket]
                 )
                 if state == _WAITING:
                     head_count.waiting += count

@@ -15,7 +15,7 @@ from msgspec import UNSET, UnsetType
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.events.programme import seat_kind
+from veltrix.domain.events.programme import ticket_kind_key
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus, Ticket
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.encoding.encryption import Answer as FormAnswer
@@ -67,7 +67,7 @@ class SeatRow(msgspec.Struct):
 
     @property
     def kind(self) -> str:
-        return seat_kind(self.category, self.slot)
+        return ticket_kind_key(self.category, self.slot)
 
 
 def days_attended(spec: EventSpec, ticket: Ticket) -> dict[str, str]:

@@ -18,7 +18,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.payment_reference import read_payment_reference
-from veltrix.domain.orders.registration import SHOWN, UNDECIDED, PaymentState, RegistrationStatus
+from veltrix.domain.orders.registration import UNDECIDED, VISIBLE_STATUSES, PaymentState, RegistrationStatus
 from veltrix.formatting.codes import bare_codes, compact_code, find_ticket_code
 from veltrix.ports.people_search import Pending, PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter
@@ -28,7 +28,7 @@ from veltrix.web.problems import invalid_query
 
 _Value = TypeVar("_Value", bound=StrEnum)
 _RETURNED: Final = "returned"
-_NEWER_STATUSES: Final = UNDECIDED | {RegistrationStatus.DECLINED, RegistrationStatus.UNVERIFIED}
+_STATUSES_AFTER_0_7: Final = UNDECIDED | {RegistrationStatus.DECLINED, RegistrationStatus.UNVERIFIED}
 _SUSPICIOUS: Final = "^(true|(mailbox|network)-reg_[0-9a-f]{32})$"
 
 
@@ -41,8 +41,8 @@ def _enum_list_param(name: str, meaning: str, values: Collection[StrEnum]) -> Qu
     )
 
 
-FILTERS: Final = (
-    _enum_list_param("status", "Only these statuses", SHOWN),
+FILTER_PARAMS: Final = (
+    _enum_list_param("status", "Only these statuses", VISIBLE_STATUSES),
     _enum_list_param("payment", "Only these states of payment", tuple(PaymentState)),
     QueryParam(
         "category", "Only registrations with a ticket or add-on of this category.", {"type": "string"}
@@ -57,7 +57,7 @@ FILTERS: Final = (
     ),
 )
 """The parameters that need no personal data."""
-SEARCHES: Final = (
+SEARCH_PARAMS: Final = (
     QueryParam(
         "tag",
         "Only people with one of these tags, separated by commas.",
@@ -84,7 +84,7 @@ SEARCHES: Final = (
     ),
     QueryParam(
         "registrations",
-        f"Only these registrations: up to {limits.CHOSEN_MAX} ids, separated by commas.",
+        f"Only these registrations: up to {limits.SELECTED_REGISTRATIONS_MAX} ids, separated by commas.",
         {"type": "string", "pattern": f"^{REGISTRATION}[0-9a-f]{{32}}(,{REGISTRATION}[0-9a-f]{{32}})*$"},
     ),
     QueryParam(
@@ -113,7 +113,7 @@ SEARCHES: Final = (
     ),
 )
 """The parameters that search in personal data, notes, tags and mails, or name registrations."""
-SELECTION: Final = tuple(param.name for param in (*FILTERS, *SEARCHES))
+SELECTION_PARAM_NAMES: Final = tuple(param.name for param in (*FILTER_PARAMS, *SEARCH_PARAMS))
 """The names of all parameters of a selection."""
 
 
@@ -135,7 +135,7 @@ async def select_registration_ids(
 
 def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) -> PeopleQuery:
     """Return the search index query for a selection. Raises `Problem` for an invalid parameter."""
-    unknown = next((name for name in parameters if name not in SELECTION), None)
+    unknown = next((name for name in parameters if name not in SELECTION_PARAM_NAMES), None)
     if unknown is not None:
         raise invalid_query(unknown[:64], "unknown_field")
     for name in ("q", "answer", "tag", "slot"):
@@ -171,7 +171,7 @@ def needs_journal_rules(parameters: Mapping[str, str]) -> bool:
     rules.
     """
     statuses = parameters.get("status", "").split(",")
-    return "suspicious" in parameters or not _NEWER_STATUSES.isdisjoint(statuses)
+    return "suspicious" in parameters or not _STATUSES_AFTER_0_7.isdisjoint(statuses)
 
 
 def parse_filter(event: Event, parameters: Mapping[str, str]) -> Filter:
@@ -188,7 +188,7 @@ def parse_filter(event: Event, parameters: Mapping[str, str]) -> Filter:
             raise invalid_query(name, "wrong_value", expected=", ".join(values))
     return Filter(
         event.id,
-        _parse_enum_list(parameters, "status", SHOWN),
+        _parse_enum_list(parameters, "status", VISIBLE_STATUSES),
         payments=_parse_enum_list(parameters, "payment", tuple(PaymentState)),
         category=parameters.get("category"),
         addon=parameters.get("addon"),
@@ -201,8 +201,8 @@ def _parse_registration_ids(text: str | None) -> frozenset[str] | None:
     if text is None:
         return None
     ids = frozenset(text.split(","))
-    if len(ids) > limits.CHOSEN_MAX:
-        raise invalid_query("registrations", "too_many", most=limits.CHOSEN_MAX)
+    if len(ids) > limits.SELECTED_REGISTRATIONS_MAX:
+        raise invalid_query("registrations", "too_many", most=limits.SELECTED_REGISTRATIONS_MAX)
     if not all(is_id(REGISTRATION, registration_id) for registration_id in ids):
         raise invalid_query("registrations", "wrong_value", expected=f"{REGISTRATION}…,{REGISTRATION}…")
     return ids

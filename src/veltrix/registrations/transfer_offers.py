@@ -38,7 +38,7 @@ from veltrix.schemas.registration_responses import Changed, Price, format_timest
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import REPLAYED
 from veltrix.web.links import Links
-from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, Idempotency, Operation
+from veltrix.web.operations import PUBLIC, REGISTRATION_CHANGE_ERRORS, Idempotency, Operation
 from veltrix.web.problems import DecisionRef, Problem
 from veltrix.web.requests import (
     Created,
@@ -125,7 +125,7 @@ class TransferOfferOperations:
         example={"seat": 1},
         returns="The offer",
         problems=(
-            *BY_REF_CHANGING,
+            *REGISTRATION_CHANGE_ERRORS,
             Refusal.UNKNOWN_SEAT,
             Refusal.SEAT_CHECKED_IN,
             Refusal.ORGANIZER_MUST_CHANGE,
@@ -159,7 +159,7 @@ class TransferOfferOperations:
         "Read a ticket offer",
         PUBLIC,
         "Returns the ticket, the event, and the current holder.",
-        open_to=Audience.RECEIVER,
+        open_to=Audience.OFFER_LINK,
         returns="The offer",
         problems=("offer_over",),
     )
@@ -174,9 +174,9 @@ class TransferOfferOperations:
         PUBLIC,
         "The new holder gets a registration of their own, with a link by mail. The ticket is removed from "
         "the previous holder's registration. After 202, repeat the request with its Idempotency-Key.",
-        open_to=Audience.RECEIVER,
+        open_to=Audience.OFFER_LINK,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         example={"contact": {"name": "Mary Somerville", "email": "mary@example.org"}},
         returns="Accepted",
         problems=(
@@ -253,14 +253,16 @@ class TransferOfferOperations:
     async def _resolve_for_retry(self, request: HttpRequest) -> tuple[RegistrationAccess, Ticket]:
         """Resolve an already accepted offer for a retry of the accepting request, which must get the same
         response. Raises `Problem` offer_over for any other request."""
-        access, ticket = await self.resolve_offer(request.params["offer"], taken=True)
+        access, ticket = await self.resolve_offer(request.params["offer"], allow_accepted=True)
         request_identity = self._registrations.build_request(request, "POST", "transfer", access)
         command_id = self._submitter.command_id(request_identity, access.cached_event)
         if await self._queries.decision(command_id) is None:
             raise Problem("offer_over")
         return access, ticket
 
-    async def resolve_offer(self, token: str, *, taken: bool = False) -> tuple[RegistrationAccess, Ticket]:
+    async def resolve_offer(
+        self, token: str, *, allow_accepted: bool = False
+    ) -> tuple[RegistrationAccess, Ticket]:
         """Return the registration and ticket of an offer, with the access rights of the holder who made it.
 
         Raises `Problem("offer_over")` for an invalid, expired or accepted offer. With `allow_accepted`, an
@@ -277,11 +279,11 @@ class TransferOfferOperations:
         )
         if registration is None or ticket is None:
             raise Problem("offer_over")
-        if taken and ticket.active:  # not split off: the ticket stayed and has its next holder
+        if allow_accepted and ticket.active:  # not split off: the ticket stayed and has its next holder
             ticket = replace(ticket, holder=version_before(ticket.holder, ticket.holder_skips))
         if not self._links.signer.verify_offer(offer, (registration.holder, ticket.holder)):
             raise Problem("offer_over")
-        if not taken and (not ticket.active or registration.status not in ACTIVE):
+        if not allow_accepted and (not ticket.active or registration.status not in ACTIVE):
             raise Problem("offer_over")
         link = self._links.signer.link(registration.id, registration.holder)
         cached_event = await self._event_cache.find(registration.event)

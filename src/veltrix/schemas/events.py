@@ -565,7 +565,7 @@ def _text_out(text: Text) -> TextOut:
 def event_out(
     event: Event,
     url: str,
-    codes: dict[str, int] | None = None,
+    code_uses: dict[str, int] | None = None,
     *,
     full: bool = False,
     hashes: KeyedHashes | None = None,
@@ -620,7 +620,7 @@ def event_out(
     body.quantity_discounts = discounts_out(spec, {ticket_type.key for ticket_type in body.categories})
     if full and event.changes:
         body.changes = [_change_out(change) for change in event.changes]
-    return _with_private_fields(body, spec, codes, hashes) if full else body
+    return _with_private_fields(body, spec, code_uses, hashes) if full else body
 
 
 def hidden_pools(spec: EventSpec) -> set[str]:

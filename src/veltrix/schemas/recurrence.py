@@ -21,38 +21,38 @@ from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.web.problems import FieldFault
 
 LOCAL_TIME_FORMAT: Final = "%Y-%m-%dT%H:%M"
-DAYS: Final = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
-ENDS: Final = ("COUNT", "UNTIL")
+WEEKDAY_CODES: Final = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
+END_PARTS: Final = ("COUNT", "UNTIL")
 SHORTEST_MONTH_DAYS: Final = 28
 
 
-def _list_of(item: str, max_items: int) -> str:
+def _list_pattern(item: str, max_items: int) -> str:
     return rf"(?:{item})(?:,(?:{item})){{0,{max_items - 1}}}"
 
 
-_DAY: Final = rf"(?:{'|'.join(DAYS)})"
-_DAYS: Final = _list_of(_DAY, 7)
+_WEEKDAY: Final = rf"(?:{'|'.join(WEEKDAY_CODES)})"
+_WEEKDAY_LIST: Final = _list_pattern(_WEEKDAY, 7)
 _POSITION: Final = r"-?[1-5]"
 _COMMON_PARTS: Final[Mapping[str, str]] = {
     "FREQ": r"DAILY|WEEKLY|MONTHLY|YEARLY",
     "INTERVAL": r"[1-9]\d{0,2}",
     "COUNT": r"[1-9]\d{0,3}",
     "UNTIL": r"[1-9]\d{7}(?:T\d{6}Z?)?",
-    "WKST": _DAY,
+    "WKST": _WEEKDAY,
 }
 _PARTS_IN_MONTH: Final[Mapping[str, str]] = {
-    "BYDAY": rf"{_DAYS}|{_list_of(_POSITION + _DAY, 49)}",
-    "BYMONTHDAY": _list_of(r"[12]?[1-9]|[123]0|31|-1", 32),
-    "BYSETPOS": _list_of(_POSITION, 10),
+    "BYDAY": rf"{_WEEKDAY_LIST}|{_list_pattern(_POSITION + _WEEKDAY, 49)}",
+    "BYMONTHDAY": _list_pattern(r"[12]?[1-9]|[123]0|31|-1", 32),
+    "BYSETPOS": _list_pattern(_POSITION, 10),
 }
 _PARTS_BY_FREQUENCY: Final[Mapping[str, Mapping[str, str]]] = {
-    "DAILY": {"BYDAY": _DAYS},
-    "WEEKLY": {"BYDAY": _DAYS},
+    "DAILY": {"BYDAY": _WEEKDAY_LIST},
+    "WEEKLY": {"BYDAY": _WEEKDAY_LIST},
     "MONTHLY": _PARTS_IN_MONTH,
-    "YEARLY": {**_PARTS_IN_MONTH, "BYMONTH": _list_of(r"[1-9]|1[0-2]", 12)},
+    "YEARLY": {**_PARTS_IN_MONTH, "BYMONTH": _list_pattern(r"[1-9]|1[0-2]", 12)},
 }
 _DAY_OR_LAST: Final = r"28,29(?:,30(?:,31)?)?"  # with BYSETPOS=-1: that day, or the last of a shorter month
-_OLD_MONTHS_MAX: Final = 11
+_MONTHLY_INTERVAL_MAX_IN_0_7: Final = 11
 """The largest INTERVAL of a monthly rule that release 0.7.0 supports."""
 _CALENDAR_CYCLE_YEARS: Final = 400
 _PROBE_YEAR: Final = 9200  # leaves a full calendar cycle before dateutil stops at the year 9999
@@ -80,7 +80,7 @@ class ParsedRule(NamedTuple):
     dates: rrule
 
     @property
-    def ends(self) -> bool:
+    def has_end(self) -> bool:
         """Whether the rule has a last occurrence."""
         return "COUNT" in self.parts or "UNTIL" in self.parts
 
@@ -117,7 +117,7 @@ def parse_rule(text: str, starts: datetime, zone: str) -> ParsedRule | None:
         until = {"UNTIL": f"{local_until(parts['UNTIL'], zone):%Y%m%dT%H%M%S}"} if "UNTIL" in parts else {}
     except (ValueError, OverflowError):
         return None
-    endless = join_rule({name: value for name, value in parts.items() if name not in ENDS})
+    endless = join_rule({name: value for name, value in parts.items() if name not in END_PARTS})
     if not _ever_applies(endless, starts):
         return None
     return ParsedRule(parts, rrulestr(join_rule(parts | until), dtstart=starts))
@@ -125,7 +125,7 @@ def parse_rule(text: str, starts: datetime, zone: str) -> ParsedRule | None:
 
 def _is_supported(parts: Mapping[str, str]) -> bool:
     patterns = {**_COMMON_PARTS, **_PARTS_BY_FREQUENCY.get(parts.get("FREQ", ""), {})}
-    if "FREQ" not in parts or parts.keys() >= set(ENDS):
+    if "FREQ" not in parts or parts.keys() >= set(END_PARTS):
         return False
     if not all(
         name in patterns and re.fullmatch(patterns[name], value, re.ASCII) for name, value in parts.items()
@@ -142,12 +142,12 @@ def _are_positions_supported(parts: Mapping[str, str]) -> bool:
     if "," in parts.get("BYMONTH", ""):  # positions would count within the year, not the month
         return False
     if "BYMONTHDAY" not in parts:
-        return bool(re.fullmatch(_DAYS, parts.get("BYDAY", "")))
+        return bool(re.fullmatch(_WEEKDAY_LIST, parts.get("BYDAY", "")))
     is_last = parts["BYSETPOS"] == "-1" and "BYDAY" not in parts
     return is_last and bool(re.fullmatch(_DAY_OR_LAST, parts["BYMONTHDAY"]))
 
 
-def is_known_to_old_releases(rule: str) -> bool:
+def is_supported_by_0_7(rule: str) -> bool:
     """Return whether release 0.7.0 can expand a valid rule.
 
     That release treats unsupported rules as absent.
@@ -162,7 +162,7 @@ def is_known_to_old_releases(rule: str) -> bool:
         "BYSETPOS": 1,
     }
     return (
-        int(parts.get("INTERVAL", "1")) <= _OLD_MONTHS_MAX
+        int(parts.get("INTERVAL", "1")) <= _MONTHLY_INTERVAL_MAX_IN_0_7
         and not selectors.keys() >= {"BYMONTHDAY", "BYSETPOS"}
         and all(value.count(",") < max_values[name] for name, value in selectors.items())
     )
@@ -186,7 +186,9 @@ def pattern_of(parts: Mapping[str, str], starts: datetime) -> Pattern:
         for name in ("BYMONTHDAY", "BYSETPOS", "BYMONTH")
     )
     weekdays = {
-        (int(day[:-2] or 0), DAYS.index(day[-2:])) for day in parts.get("BYDAY", "").split(",") if day
+        (int(day[:-2] or 0), WEEKDAY_CODES.index(day[-2:]))
+        for day in parts.get("BYDAY", "").split(",")
+        if day
     }
     frequency = "WEEKLY" if parts["FREQ"] == "DAILY" and weekdays else parts["FREQ"]
     if positions and len(weekdays) == 1:
@@ -229,7 +231,7 @@ def validate_recurrence(recurrence: Recurrence, zone: str) -> Iterator[FieldFaul
         for index, text in enumerate(times):
             if parse_local_time(text) is None and (name == "dates" or parse_day(text) is None):
                 yield FieldFault(f"/{name}/{index}", "no_local_time", {"given": text})
-    if rule is not None and rule.ends:
+    if rule is not None and rule.has_end:
         yield from _validate_length(rule, len(recurrence.further))
 
 
@@ -254,7 +256,7 @@ def expand_recurrence(recurrence: Recurrence, zone: str, after: datetime, ahead_
     rule = parse_rule(recurrence.rule, starts, zone) if recurrence.rule else None
     times = {starts, *(start for text in recurrence.further if (start := parse_local_time(text)) is not None)}
     if rule is not None:
-        upto = None if rule.ends else after + timedelta(days=ahead_days)
+        upto = None if rule.has_end else after + timedelta(days=ahead_days)
         times.update(_between(rule.dates, after, upto))
     times = {start for start in times if start.year <= limits.SERIES_YEAR_MAX}  # stored rules may exceed it
     return sorted(start for start in times if start > after and not is_excluded(start, recurrence.without))
@@ -264,7 +266,7 @@ def is_finite(recurrence: Recurrence, zone: str) -> bool:
     """Return whether the series has a last occurrence."""
     starts = parse_local_time(recurrence.starts)
     rule = parse_rule(recurrence.rule, starts, zone) if recurrence.rule and starts else None
-    return rule is None or rule.ends
+    return rule is None or rule.has_end
 
 
 def truncate_recurrence(recurrence: Recurrence, at: str, zone: str) -> Recurrence:
@@ -272,7 +274,7 @@ def truncate_recurrence(recurrence: Recurrence, at: str, zone: str) -> Recurrenc
     last = datetime.fromisoformat(at) - timedelta(minutes=1)
     rule = parse_rule(recurrence.rule, datetime.fromisoformat(recurrence.starts), zone)
     if rule is not None and rule.dates.after(last) is not None:
-        parts = {name: value for name, value in rule.parts.items() if name not in ENDS}
+        parts = {name: value for name, value in rule.parts.items() if name not in END_PARTS}
         recurrence = recurrence._replace(rule=join_rule(parts | {"UNTIL": f"{last:%Y%m%dT%H%M%S}"}))
     return recurrence._replace(further=tuple(start for start in recurrence.further if start < at))
 

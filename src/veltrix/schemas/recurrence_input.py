@@ -19,8 +19,8 @@ from veltrix.domain import limits
 from veltrix.domain.events.local_times import existing_time
 from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.schemas.recurrence import (
-    DAYS,
     LOCAL_TIME_FORMAT,
+    WEEKDAY_CODES,
     Recurrence,
     join_rule,
     parse_day,
@@ -66,14 +66,14 @@ def read_recurrence(
         elif name != "DTSTART" or not written.starts.startswith(next(_readings(line, zone))[0] or "?"):
             rules.append("".join(line.split()).upper().removeprefix("RRULE:"))
     # The stored COUNT excludes a first occurrence that the rule does not select, hence -1.
-    rule = _recount(_tidy_rule(";".join(filter(None, rules))), written.starts, zone, -1)
+    rule = _adjust_count(_tidy_rule(";".join(filter(None, rules))), written.starts, zone, -1)
     further = (readings[0] for line in lines["RDATE"] for readings in _readings(line, zone))
     recurrence = Recurrence(written.starts, rule, tuple(dict.fromkeys(further)))
     exceptions = [readings for line in lines["EXDATE"] for readings in _readings(line, zone)]
     latest_new = max(
         (readings[0] for readings in exceptions if readings[0] not in stored_exceptions), default=""
     )
-    exceptions_by_time = _occurrence_names(recurrence, zone, moves, latest_new) if latest_new else {}
+    exceptions_by_time = _exceptions_by_time(recurrence, zone, moves, latest_new) if latest_new else {}
     without = list[str]()
     for readings in exceptions:
         matches = next(
@@ -87,10 +87,10 @@ def read_recurrence(
 
 def written_rule(recurrence: Recurrence, zone: str) -> str:
     """Return the stored rule with its COUNT as RFC 5545 defines it, reversing `read_recurrence`."""
-    return _recount(recurrence.rule, recurrence.starts, zone, 1)
+    return _adjust_count(recurrence.rule, recurrence.starts, zone, 1)
 
 
-def _recount(text: str, starts: str, zone: str, delta: int) -> str:
+def _adjust_count(text: str, starts: str, zone: str, delta: int) -> str:
     """Add `delta` to the rule's COUNT if the rule does not select the first occurrence."""
     first = parse_local_time(starts)
     rule = parse_rule(text, first, zone) if first and "COUNT" in text else None
@@ -106,7 +106,11 @@ def _tidy_rule(text: str) -> str:
     text = re.sub(r"(?<=[=,])\+?0*(?=\d)", "", ";".join(filter(None, text.split(";"))))
     text = re.sub(r"UNTIL=[^;]*", lambda until: re.sub("[-:]", "", until[0]), text)
     parts = split_rule(text)
-    if join_rule(parts) != text or parts.get("BYDAY") not in DAYS or "," not in parts.get("BYSETPOS", ""):
+    if (
+        join_rule(parts) != text
+        or parts.get("BYDAY") not in WEEKDAY_CODES
+        or "," not in parts.get("BYSETPOS", "")
+    ):
         return text
     if "BYMONTHDAY" in parts or "," in parts.get("BYMONTH", ""):
         return text
@@ -159,7 +163,7 @@ def _zones() -> Mapping[str, str]:
     return {name.lower(): zone for name, zone in names.items() if zone in known}
 
 
-def _occurrence_names(
+def _exceptions_by_time(
     recurrence: Recurrence, zone: str, moves: Moves, latest: str
 ) -> dict[str, Sequence[str]]:
     """Map each time or day that can identify an occurrence, up to about `latest`, to the exceptions to store.

@@ -166,10 +166,10 @@ class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     while_closed: bool | UnsetType = UNSET
 
 
-def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[str, list[FieldFault]]:
+def check_register(body: RegisterBody, private_domains: Collection[str] = ()) -> tuple[str, list[FieldFault]]:
     """Return the contact's canonical e-mail address, and all faults that can be found without the event.
 
-    `private` lists the non-public e-mail domains that the deployment accepts.
+    `private_domains` lists the non-public e-mail domains that the deployment accepts.
     """
     contact = body.contact
     faults: list[FieldFault] = []
@@ -177,14 +177,14 @@ def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[s
         faults.extend(check_line("/contact/name", contact.name))
     email = ""
     try:
-        email = accepted_email(contact.email, private)
+        email = accepted_email(contact.email, private_domains)
     except InvalidAddress as invalid:
         faults.append(email_fault("/contact/email", invalid))
     if contact.locale is not None and tag_of(contact.locale) is None:
         faults.append(FieldFault("/contact/locale", "no_locale"))
     for index, ticket in enumerate(body.seats):
         if ticket.attendee is not None:
-            faults.extend(check_attendee(f"/seats/{index}/attendee", ticket.attendee, private))
+            faults.extend(check_attendee(f"/seats/{index}/attendee", ticket.attendee, private_domains))
         if ticket.answers:
             faults.extend(check_texts(f"/seats/{index}/answers", ticket.answers))
     if body.answers:
@@ -198,14 +198,16 @@ def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[s
     return email, faults
 
 
-def check_contact(pointer: str, contact: Contact, private: Collection[str] = ()) -> Iterator[FieldFault]:
-    yield from check_email(f"{pointer}/email", contact.email, private)
+def check_contact(
+    pointer: str, contact: Contact, private_domains: Collection[str] = ()
+) -> Iterator[FieldFault]:
+    yield from check_email(f"{pointer}/email", contact.email, private_domains)
     yield from check_name_and_locale(pointer, contact)
 
 
-def check_email(pointer: str, text: str, private: Collection[str] = ()) -> Iterator[FieldFault]:
+def check_email(pointer: str, text: str, private_domains: Collection[str] = ()) -> Iterator[FieldFault]:
     try:
-        accepted_email(text, private)
+        accepted_email(text, private_domains)
     except InvalidAddress as invalid:
         yield email_fault(pointer, invalid)
 
@@ -272,10 +274,12 @@ def check_line(pointer: str, text: str) -> Iterator[FieldFault]:
         yield FieldFault(pointer, "blank")
 
 
-def check_attendee(pointer: str, attendee: AttendeeIn, private: Collection[str] = ()) -> Iterator[FieldFault]:
+def check_attendee(
+    pointer: str, attendee: AttendeeIn, private_domains: Collection[str] = ()
+) -> Iterator[FieldFault]:
     yield from check_line(f"{pointer}/name", attendee.name)
     if attendee.email is not None:
-        yield from check_email(f"{pointer}/email", attendee.email, private)
+        yield from check_email(f"{pointer}/email", attendee.email, private_domains)
 
 
 def check_texts(pointer: str, texts: Mapping[str, Answer]) -> Iterator[FieldFault]:
@@ -305,7 +309,7 @@ def check_answers(
     form: Form,
     answers: Mapping[str, Answer],
     answers_by_ticket: Sequence[Mapping[str, Answer]],
-    categories: Sequence[Collection[str]] = (),
+    ticket_types: Sequence[Collection[str]] = (),
 ) -> list[FieldFault]:
     """Validate the answers of the registration and of each ticket against the form.
 
@@ -316,8 +320,8 @@ def check_answers(
     questions = [question for question in form.questions if question.scope is QuestionScope.SEAT]
     for index, ticket_answers in enumerate(answers_by_ticket):
         ticket_questions = questions
-        if index < len(categories):
-            ticket_questions = [question for question in questions if is_asked(question, categories[index])]
+        if index < len(ticket_types):
+            ticket_questions = [question for question in questions if is_asked(question, ticket_types[index])]
         faults.extend(_check_scope(f"/seats/{index}/answers", ticket_questions, ticket_answers))
     return faults
 
@@ -326,11 +330,11 @@ def check_limits(
     form: Form,
     starts_local: str,
     answers: Mapping[str, Answer | None],
-    seats: Iterable[Mapping[str, Answer | None]] = (),
+    answers_by_ticket: Iterable[Mapping[str, Answer | None]] = (),
 ) -> Iterator[FieldFault]:
     """Check numbers and ages. Unlike the other checks, limits apply whichever form version is answered."""
     by_pointer = {"": answers} | {
-        f"/seats/{index}": scope_answers for index, scope_answers in enumerate(seats)
+        f"/seats/{index}": scope_answers for index, scope_answers in enumerate(answers_by_ticket)
     }
     for question in form.questions:
         is_age = question.kind is QuestionKind.DATE

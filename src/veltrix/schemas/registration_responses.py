@@ -34,7 +34,7 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.passes import pass_terms_of, valid_until_ms, visits_left, visits_of
+from veltrix.domain.passes import pass_terms_of, total_visits, valid_until_ms, visits_left
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.statement import (
     PaymentLine,
@@ -559,7 +559,7 @@ def add_details(
         body.hold_deadline = format_timestamp(min(registration.hold_deadline_ms, spec.ends_ms()))
     if spec is not None and pass_terms_of(spec, registration):
         until = format_timestamp(valid_until_ms(spec, registration))
-        body.card = CardLeft(visits_of(spec, registration), visits_left(spec, registration), until)
+        body.card = CardLeft(total_visits(spec, registration), visits_left(spec, registration), until)
     if spec is not None and (hall := hall_of(spec)):
         body.seated_apart = len(hall.groups(registration.reserved_seats().values())) > 1
     if registration.visit is not UNSET:

@@ -35,7 +35,7 @@ _NATIONAL_NUMBERS: Final = {
     "PL": ("regon",),
 }  # fmt: skip
 """The `stdnum` modules that validate each country's national tax or company numbers."""
-_ALSO_LABELS: Final = frozenset({"BN", "CF", "ID", "NR", "ST"})
+_LABEL_LIKE_COUNTRY_CODES: Final = frozenset({"BN", "CF", "ID", "NR", "ST"})
 """Country codes that are also the last word of labels."""
 _ATTACHED_LABEL: Final = re.compile(
     r"^(?:VAT|TVA|BTW|UID|USTID(?:NR)?|P?IVA|NI[PF]|CIF|CVR|ABN)", re.IGNORECASE
@@ -148,7 +148,7 @@ def _is_label(word: str, number: str, country: str) -> bool:
     if word == "NO":
         is_local = country != "NO" and _format_if_valid(_prefix_of(country) + number, number)
         return bool(is_local or not _format_if_valid(word + number, number))
-    return not word.isupper() or word in _ALSO_LABELS or number[:2] in _VALIDATED_COUNTRIES
+    return not word.isupper() or word in _LABEL_LIKE_COUNTRY_CODES or number[:2] in _VALIDATED_COUNTRIES
 
 
 def _with_fewer_words(candidates: list[str]) -> Iterator[str]:

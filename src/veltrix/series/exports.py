@@ -51,7 +51,7 @@ class SeriesExportOperations:
         "A workbook with a row for each registration or ticket, the earliest dates first. Headings and "
         "answers are human-readable, in the language of `Accept-Language`.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(
             QueryParam(
                 "by",
@@ -73,7 +73,7 @@ class SeriesExportOperations:
         loaded = [
             await self._queries.event(occurrence.event)
             for occurrence in sorted(series.dates, key=lambda occurrence: occurrence.starts)
-            if occurrence.event and key.sees(occurrence.event)
+            if occurrence.event and key.can_access_event(occurrence.event)
         ]
         views = [view for view in loaded if view is not None]
         if not views:
@@ -90,7 +90,7 @@ class SeriesExportOperations:
             lambda: xlsx_export.chunks(workbook),
             xlsx_export.XLSX.encode(),
             [(b"content-disposition", disposition.encode())],
-            closed=workbook.close,
+            on_close=workbook.close,
         )
 
     async def _rows(

@@ -16,7 +16,7 @@ from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.ports.queries import EventView
 from veltrix.series.records import Series
 
-PUBLISHED: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
+PUBLISHED_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
 
 
 class Occupancy(NamedTuple):
@@ -76,7 +76,7 @@ def is_underbooked(series: Series, view: EventView, now_ms: int) -> bool:
     """Whether an upcoming occurrence is within the series' warning period and has fewer attendees than the
     minimum."""
     warn, spec = series.warn, view.event.spec
-    if warn is None or view.event.status not in PUBLISHED or spec.starts_ms() <= now_ms:
+    if warn is None or view.event.status not in PUBLISHED_STATUSES or spec.starts_ms() <= now_ms:
         return False
     in_warning_period = now_ms >= spec.starts_ms() - warn.days * limits.DAY_MS
     return in_warning_period and occupancy_of(view).taken < warn.people

@@ -2,8 +2,8 @@
 
 `Series.calendar` is the recurrence rule, and `Series.dates` lists the planned occurrences. An occurrence is
 first stored with a unique number. Its event is then created from the series' template by an internal API
-request whose idempotency key (`once`) contains that number, so a retry after a crash yields the same event.
-Every process of the registration service polls for series that are due to be reconciled.
+request whose idempotency key (`dedup_key`) contains that number, so a retry after a crash yields the same
+event. Every process of the registration service polls for series that are due to be reconciled.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event, EventStatus, OfSeries, Text
+from veltrix.domain.events.event import Event, EventStatus, SeriesMembership, Text
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind
 from veltrix.events.copies import copy_scheduled_messages, instant_shifter, shift_event
@@ -155,7 +155,7 @@ class OccurrenceGenerator:
 
     async def run(self) -> None:
         """Poll for due series until cancelled."""
-        await self.work.run(poll_s=limits.SERIES_LOOK_S)
+        await self.work.run(poll_s=limits.SERIES_POLL_S)
 
     async def reconcile(self, record: Record[Series], *, prune: bool = False) -> None:
         """Bring a series up to date: queue its pending webhooks, and plan its occurrences.
@@ -183,7 +183,7 @@ class OccurrenceGenerator:
         awaits_events = any(not occurrence.problem for occurrence in pending)
         if not awaits_events:  # wait until all events exist, so that one mail covers them
             series = await self._warn_of_low_occupancy(organizer, record.id, series, now_ms)
-        due_ms = now_ms + limits.SERIES_AGAIN_MS if awaits_events else self._next_due_ms(series, now_ms)
+        due_ms = now_ms + limits.SERIES_RECHECK_MS if awaits_events else self._next_due_ms(series, now_ms)
         needs_job = bool(pending) or prune
         # If a job is needed, first make the series due again soon, in case this process dies before it has
         # started the job.
@@ -195,7 +195,7 @@ class OccurrenceGenerator:
             params = GenerationParams(record.id, prune=prune)
             dedup_key = f"{record.id} {saved.document.version}"
             await self._jobs.start(
-                series_api_key(organizer, record.id), self.job_kind, params, once=dedup_key
+                series_api_key(organizer, record.id), self.job_kind, params, dedup_key=dedup_key
             )
             saved = await self._store.records.change(saved, series, due_ms=due_ms) or saved
         if saved is not None:
@@ -232,7 +232,7 @@ class OccurrenceGenerator:
             series, warned=[*series.warned, *underbooked][-limits.SERIES_DATES_MAX :]
         )
 
-    async def date_changed(self, event: Event) -> None:
+    async def on_occurrence_changed(self, event: Event) -> None:
         """Store an occurrence's new start or its cancellation in the series. Then sync the pass sale, which
         is also needed after the occurrence was opened."""
         series = event.spec.series
@@ -278,7 +278,7 @@ class OccurrenceGenerator:
         ]
         job.total = job.done + len(pending)
         # Pause this background job while the system is busy.
-        await context.give_way()
+        await context.throttle()
         batch = pending[: min(limits.SERIES_CHUNK, self._jobs.max_concurrent_requests)]
         created = await asyncio.gather(
             *(self._materialize(context, series_id, series, occurrence) for occurrence in batch)
@@ -302,7 +302,7 @@ class OccurrenceGenerator:
         unscheduled = {occurrence.number for occurrence in unscheduled_occurrences(series, now_ms)}
         for occurrence in upcoming_occurrences(series, now_ms):
             if occurrence.number in unscheduled:
-                await context.give_way()
+                await context.throttle()
                 if not occurrence.event or await self._delete_if_unused(context, occurrence.event):
                     deleted.add(occurrence.number)
                 else:
@@ -408,8 +408,10 @@ class OccurrenceGenerator:
 
     async def _adopt_event(self, context: _Context, series_id: str, occurrence: Occurrence) -> None:
         """Attach an existing event to the series."""
-        path, once = f"/v1/events/{occurrence.event}", f"{series_id}-{occurrence.number}-join"
-        await self._requests.send(context, "PATCH", path, {}, once=once, series=OfSeries(series_id))
+        path, dedup_key = f"/v1/events/{occurrence.event}", f"{series_id}-{occurrence.number}-join"
+        await self._requests.send(
+            context, "PATCH", path, {}, dedup_key=dedup_key, series=SeriesMembership(series_id)
+        )
 
     async def _create_event(
         self, context: _Context, series_id: str, series: Series, occurrence: Occurrence
@@ -422,9 +424,13 @@ class OccurrenceGenerator:
             candidate = slug if not attempt else f"{slug}-{attempt + 1}"
             try:
                 response = await self._requests.send(
-                    context, "POST", "/v1/events", body | {"slug": candidate}, once=f"{key_prefix}-{attempt}",
-                    series=OfSeries(series_id),
-                )  # fmt: skip
+                    context,
+                    "POST",
+                    "/v1/events",
+                    body | {"slug": candidate},
+                    dedup_key=f"{key_prefix}-{attempt}",
+                    series=SeriesMembership(series_id),
+                )
                 event: str = response["id"]
             except Problem as problem:
                 if problem.code not in _SLUG_CONFLICTS:
@@ -438,7 +444,7 @@ class OccurrenceGenerator:
             await self._copy_messages(context, series, occurrence, event)
             if series.open:
                 await self._requests.send(
-                    context, "POST", f"/v1/events/{event}/open", once=f"{key_prefix}-open"
+                    context, "POST", f"/v1/events/{event}/open", dedup_key=f"{key_prefix}-open"
                 )
             return event
         raise Problem("slug_taken")
@@ -456,8 +462,8 @@ class OccurrenceGenerator:
             series.zone, datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(previous.at)
         )
         for number, message in enumerate(copy_scheduled_messages(response["items"], shift_time)):
-            path, once = f"/v1/events/{event}/messages", f"{event}-message-{number}"
-            await self._requests.send(context, "POST", path, message, once=once)
+            path, dedup_key = f"/v1/events/{event}/messages", f"{event}-message-{number}"
+            await self._requests.send(context, "POST", path, message, dedup_key=dedup_key)
 
     async def _find_unsaved_event(
         self, organizer: str, slug: str, series_id: str, series: Series
@@ -480,7 +486,7 @@ class OccurrenceGenerator:
         )
         if is_over:
             return 0
-        regular_ms = now_ms + limits.SERIES_TEND_MS
+        regular_ms = now_ms + limits.SERIES_CHECK_MS
         next_unwarned = next(
             (
                 occurrence
@@ -492,7 +498,7 @@ class OccurrenceGenerator:
         if series.warn is None or next_unwarned is None:
             return regular_ms
         warn_ms = instant_ms(next_unwarned.starts, series.zone) - series.warn.days * limits.DAY_MS
-        return min(regular_ms, warn_ms) if warn_ms > now_ms else now_ms + limits.SERIES_AGAIN_MS
+        return min(regular_ms, warn_ms) if warn_ms > now_ms else now_ms + limits.SERIES_RECHECK_MS
 
 
 _DAY: Final = timedelta(days=1)

@@ -31,7 +31,7 @@ from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
 from veltrix.schemas.events import event_out
-from veltrix.schemas.recurrence import Recurrence, is_finite, is_known_to_old_releases, validate_recurrence
+from veltrix.schemas.recurrence import Recurrence, is_finite, is_supported_by_0_7, validate_recurrence
 from veltrix.series.occurrence_generator import OccurrenceGenerator, unscheduled_occurrences
 from veltrix.series.records import Occurrence, Series
 from veltrix.series.schemas import (
@@ -119,7 +119,7 @@ class SeriesOperations:
     async def create(self, request: HttpRequest, organizer: str, body: SeriesIn) -> Created[SeriesOut]:
         """Store a series. Its id is derived from the request, so that a repeated request finds the same
         one."""
-        request_identity = self._submitter.request(request, "POST /v1/series")
+        request_identity = self._submitter.request_identity(request, "POST /v1/series")
         parts = (organizer, request_identity.route, "", request_identity.credential, request_identity.key)
         series_id = SERIES + command_id(parts).partition("_")[2]
         if await self._store.records.get(organizer, series_id) is None:
@@ -171,7 +171,7 @@ class SeriesOperations:
 
     async def _require_recurrence_support(self, calendar: Recurrence) -> None:
         """Raise `Problem` if release 0.7.0 cannot read the rule and the upgrade from it is not complete."""
-        if not is_known_to_old_releases(calendar.rule):
+        if not is_supported_by_0_7(calendar.rule):
             # A series belongs to no partition, so partition 0 stands for the deployment's rules version.
             await self._submitter.gateway.require_rules(0, Since.EXTENDED_RECURRENCE)
 
@@ -188,11 +188,13 @@ class SeriesOperations:
         "List your series",
         EVENTS,
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         returns="All series",
     )
     async def list_series(self, key: ApiKey) -> SeriesPage:
-        records = [record for record in await self._store.list_all(key.organizer) if key.sees(record.id)]
+        records = [
+            record for record in await self._store.list_all(key.organizer) if key.can_access_event(record.id)
+        ]
         return SeriesPage([self._to_response(record) for record in records])
 
     @Operation(
@@ -202,7 +204,7 @@ class SeriesOperations:
         "Read a series",
         EVENTS,
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         returns="The series",
         problems=("unknown_series",),
     )
@@ -218,7 +220,7 @@ class SeriesOperations:
         "Send the changes as a merge patch (RFC 7396). New dates are created. Dates removed from the "
         "schedule are deleted, unless they have registrations; those are marked `extra`.",
         scope=Scope.WRITE,
-        by_event=True,
+        filters_by_event=True,
         body=(
             BodySchema(dict[str, Any], "application/merge-patch+json", "The changes", SeriesSettings, _PATCH),
             BodySchema(dict[str, Any], "application/json", "The changes", SeriesSettings, _PATCH),
@@ -273,7 +275,7 @@ class SeriesOperations:
         EVENTS,
         "Its events remain as standalone events. Its passes are no longer sold.",
         scope=Scope.WRITE,
-        by_event=True,
+        filters_by_event=True,
         problems=("unknown_series",),
     )
     async def delete(self, organizer: str, series_id: str) -> None:
@@ -284,7 +286,7 @@ class SeriesOperations:
             await self._members.grant_occurrence_access(
                 organizer, series_id, [event for event in events if event]
             )
-        dissolved = partial(_with_change, kind=ChangeKind.SERIES_DELETED, once="")
+        dissolved = partial(_with_change, kind=ChangeKind.SERIES_DELETED, dedup_key="")
         await self._generator.reconcile(
             await self._store.update(organizer, series_id, dissolved, self._lease_end_ms())
         )
@@ -312,7 +314,7 @@ class SeriesOperations:
         EVENTS,
         "Includes seat availability. Sorted by start time.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(_FROM, _TO, CURSOR, LIMIT),
         returns="A page",
         problems=("unknown_series", "bad_cursor"),
@@ -355,10 +357,10 @@ class SeriesOperations:
         return series_out(record, self._settings.current.base_url, self._clock.now_ms())
 
 
-def _with_change(series: Series, kind: ChangeKind, once: str) -> Series:
+def _with_change(series: Series, kind: ChangeKind, dedup_key: str) -> Series:
     """Return the series with a pending webhook for a change, replacing any of the same kind."""
     other_changes = [change for change in series.unannounced if change[0] is not kind]
-    return msgspec.structs.replace(series, unannounced=[*other_changes, (kind, once)])
+    return msgspec.structs.replace(series, unannounced=[*other_changes, (kind, dedup_key)])
 
 
 def _is_day(text: str) -> bool:

@@ -154,7 +154,7 @@ class Series(msgspec.Struct):
 
 _NO_SERIES: Final = Series({"time_zone": "UTC"}, "", Recurrence(""))
 """The cache's sentinel for a series that does not exist, recognizable by its empty `model`."""
-_UNREAD: Final = Series({"time_zone": "UTC"}, "", Recurrence(""))
+_READ_FAILED: Final = Series({"time_zone": "UTC"}, "", Recurrence(""))
 """The cache's sentinel for a failed read."""
 
 
@@ -167,7 +167,7 @@ def spec_fingerprint(spec: EventSpec) -> str:
 class SeriesStore:
     def __init__(self, ports: Ports, signer: Signer) -> None:
         self.records: RecordStore[Series] = RecordStore(ports.documents, signer, ports.entropy, KIND, Series)
-        self._cache = RecordCache(self.records, ports.clock, _NO_SERIES, unread=_UNREAD)
+        self._cache = RecordCache(self.records, ports.clock, _NO_SERIES, on_error=_READ_FAILED)
         self._ports = ports
         self.slugs = SeriesSlugs(ports, signer)
 
@@ -185,7 +185,7 @@ class SeriesStore:
         events.
         """
         cached = await self._cache.get(organizer, series_id)
-        if cached is _UNREAD:
+        if cached is _READ_FAILED:
             raise Unavailable("the series cannot be read")
         if cached.only_together and cached.lacks_events:
             # Another process may have completed the course, and each booking must include all its events.
@@ -216,11 +216,11 @@ class SeriesStore:
         }
         return series_ids | {record.value.card: record.id for record in records if record.value.card}
 
-    async def course_events(self, event: Event, *, most: int = 0) -> Mapping[str, Event]:
+    async def course_events(self, event: Event, *, limit: int = 0) -> Mapping[str, Event]:
         """The events of the course that this event belongs to, by id; empty if the event is sold on its own.
 
         Upcoming drafts are included, so that nobody books half a course. An upcoming occurrence without an
-        event is represented by `event` under the empty id. `most` limits the result to the earliest ones.
+        event is represented by `event` under the empty id. `limit` limits the result to the earliest ones.
         """
         of_series = event.spec.series
         series = None if of_series is None else await self.get_cached(event.organizer, of_series.id)
@@ -228,7 +228,7 @@ class SeriesStore:
             return {}
         now_ms, events = self._ports.clock.now_ms(), dict[str, Event]()
         for occurrence in sorted(series.dates, key=lambda occurrence: occurrence.starts):
-            if most and len(events) == most:
+            if limit and len(events) == limit:
                 break
             if occurrence.left_out:
                 continue
@@ -247,7 +247,7 @@ class SeriesStore:
         """The first occurrence of a course that is sold only as a whole; None if this event is sold alone."""
         if event.spec.series is None:
             return None
-        earliest = await self.course_events(event, most=2)
+        earliest = await self.course_events(event, limit=2)
         if not earliest.keys() - {event.id}:
             return None
         return min(earliest.values(), key=lambda occurrence: occurrence.spec.starts_ms())

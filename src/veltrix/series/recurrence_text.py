@@ -12,8 +12,8 @@ from typing import Any, Final
 from veltrix.formatting.formats import list_separator
 from veltrix.formatting.locales import format_date, format_month, weekday_names
 from veltrix.schemas.recurrence import (
-    DAYS,
     SHORTEST_MONTH_DAYS,
+    WEEKDAY_CODES,
     Pattern,
     Recurrence,
     join_rule,
@@ -23,7 +23,7 @@ from veltrix.schemas.recurrence import (
 )
 from veltrix.texts import texts
 
-_KINDS_OF_DAYS: Final[Mapping[tuple[int, ...], str]] = {
+_NAMED_DAY_SETS: Final[Mapping[tuple[int, ...], str]] = {
     (0, 1, 2, 3, 4): "workday",
     (5, 6): "weekend_day",
     (0, 1, 2, 3, 4, 5, 6): "day",
@@ -44,7 +44,7 @@ def describe_recurrence(calendar: Recurrence, language: str) -> str:
     if pattern.frequency == "DAILY":
         return wording.text("days", count=interval)
     if pattern.frequency == "WEEKLY":
-        return wording.weekly(pattern, interval, DAYS.index(parts.get("WKST", "MO")))
+        return wording.weekly(pattern, interval, WEEKDAY_CODES.index(parts.get("WKST", "MO")))
     text = (wording.monthly if pattern.frequency == "MONTHLY" else wording.yearly)(pattern, interval)
     return text[0].upper() + text[1:]
 
@@ -67,12 +67,12 @@ class _Wording:
     def weekly(self, pattern: Pattern, interval: int, week_start: int = 0) -> str:
         days = _weekdays(pattern)
         if interval > 1:  # their order tells which days are in the same week
-            names = self._names(sorted(days, key=lambda day: (day - week_start) % len(DAYS)))
+            names = self._names(sorted(days, key=lambda day: (day - week_start) % len(WEEKDAY_CODES)))
             listed = self._join([self.text("weekday", day=name) for name in names])
             return self.text("weeks", count=interval, days=listed)
-        if _KINDS_OF_DAYS.get(days) == "day":
+        if _NAMED_DAY_SETS.get(days) == "day":
             return self.text("days", count=1)
-        if _KINDS_OF_DAYS.get(days) == "workday":
+        if _NAMED_DAY_SETS.get(days) == "workday":
             return self.text("workdays")
         return self.text("weekly", days=self._join(self._names(days)))
 
@@ -83,7 +83,7 @@ class _Wording:
         if interval == 1 and not pattern.month_days:
             if not _has_positions(pattern):
                 return self.weekly(pattern, 1)
-            is_named_set = pattern.positions and _weekdays(pattern) in _KINDS_OF_DAYS
+            is_named_set = pattern.positions and _weekdays(pattern) in _NAMED_DAY_SETS
             return self.text(
                 "monthly_day" if is_named_set else "monthly_weekday", days=self._nth_days(pattern)
             )
@@ -130,7 +130,7 @@ class _Wording:
         """Return a phrase such as “first and third Tuesday” or “last working day”."""
         days = _weekdays(pattern)
         if pattern.positions:
-            kind = _KINDS_OF_DAYS.get(days)
+            kind = _NAMED_DAY_SETS.get(days)
             return self._nth(
                 pattern.positions, self.text(kind) if kind else self._join(self._names(days), "or")
             )
@@ -182,7 +182,12 @@ def shift_recurrence(calendar: Recurrence, occurrences: Iterable[tuple[str, str]
     if "MONTH" in calendar.rule:
         return Recurrence(starts)
     rule = join_rule({"WKST": "MO"} | split_rule(calendar.rule))
-    weekday = rf"\b(?:{'|'.join(DAYS)})\b"
+    weekday = rf"\b(?:{'|'.join(WEEKDAY_CODES)})\b"
     return Recurrence(
-        starts, re.sub(weekday, lambda day: DAYS[(DAYS.index(day[0]) + days) % len(DAYS)], rule)
+        starts,
+        re.sub(
+            weekday,
+            lambda day: WEEKDAY_CODES[(WEEKDAY_CODES.index(day[0]) + days) % len(WEEKDAY_CODES)],
+            rule,
+        ),
     )

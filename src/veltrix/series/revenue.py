@@ -49,7 +49,7 @@ class SeriesRevenueOperations:
         EVENTS,
         "Covers all dates, excluding passes and test tickets. Reads every registration.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         returns="The sums, by currency",
         problems=("unknown_series",),
     )

@@ -94,7 +94,7 @@ class SeriesCancelledMail(DirectMail):
 class SeriesUpdateMails:
     def __init__(self, clock: Clock, deliverability: DeliverabilityChecker, mailer: DirectMailer) -> None:
         self._clock = clock
-        self._mail_reach = deliverability
+        self._deliverability = deliverability
         self._mailer = mailer
 
     async def notify(
@@ -105,10 +105,10 @@ class SeriesUpdateMails:
         locale: str,
         action: What,
         occurrences: Sequence[AttendeeOccurrence],
-        once: str,
+        dedup_key: str,
     ) -> None:
         """Send the mail, unless the address has bounced or is suppressed."""
-        if await self._mail_reach.delivery_problem(organizer, email) in (
+        if await self._deliverability.delivery_problem(organizer, email) in (
             DeliveryProblem.RETURNED,
             DeliveryProblem.OFF,
         ):
@@ -132,13 +132,13 @@ class SeriesUpdateMails:
                 language,
                 title,
                 changed,
-                occurrences[0].only_link and bool(spec.join_url),
+                occurrences[0].only_join_url_changed and bool(spec.join_url),
                 _shared_change(occurrences, fmt),
             )
         entries = [occurrence.calendar_entry for occurrence in occurrences if occurrence.calendar_entry]
         mail = replace(mail, calendar=entries, event=occurrences[0].view.event.id)
         order = order_of(occurrences[0].registration)
-        await self._mailer.send(organizer, email, name, mail, once=f"{once} series", order=order)
+        await self._mailer.send(organizer, email, name, mail, dedup_key=f"{dedup_key} series", order=order)
 
 
 def _shared_change(occurrences: Sequence[AttendeeOccurrence], fmt: Formatter) -> ChangeText:
@@ -159,7 +159,7 @@ def _moved_slots(occurrence: AttendeeOccurrence) -> Sequence[ScheduleMove]:
 def _format_cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> CancelledOccurrence:
     return CancelledOccurrence(
         occurrence.link,
-        fmt.when(occurrence.before, occurrence.view.event.spec.time_zone),
+        fmt.when(occurrence.previous_start, occurrence.view.event.spec.time_zone),
         occurrence.holds_pass,
         occurrence.transferred,
         occurrence.registration.has_paid_elsewhere(),
@@ -176,10 +176,10 @@ def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOc
     statement = statement_of(occurrence.view.event, occurrence.registration)
     if offer is not None and payment is not UNSET and statement.total_minor:
         full_refund_until = event_deadline(offer.until_ms, spec, fmt)
-        paid_by_other = occurrence.guest or any(
+        paid_by_other = occurrence.is_guest or any(
             line.by_previous_holder and line.held_minor for line in statement.payments
         )
-    previous_start = occurrence.before
+    previous_start = occurrence.previous_start
     if moves := _moved_slots(occurrence):
         spec, previous_start = spec.on_day(moves[0].new), moves[0].old.starts_local
     card = event_card(spec, fmt.language, fmt)

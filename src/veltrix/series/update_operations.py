@@ -97,7 +97,7 @@ class SeriesUpdateOperations:
         "Change one date first, like any event. The preview lists the later dates to which the change can "
         "be applied.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(_EVENT, _WHAT),
         returns="The fields and the dates",
         problems=("unknown_series", "invalid_body"),
@@ -113,7 +113,7 @@ class SeriesUpdateOperations:
         )
         series = (await self._store.find(key.organizer, series_id)).value
         occurrences = [
-            (item.by_hand, occurrence_out(series, item.date, item.view, now_ms, extra=False))
+            (item.manually_edited, occurrence_out(series, item.occurrence, item.view, now_ms, extra=False))
             for item in affected
         ]
         cancels = action is What.CANCEL
@@ -133,7 +133,7 @@ class SeriesUpdateOperations:
         EVENTS,
         "New dates follow the change too. Each person gets one mail about all their dates.",
         scope=Scope.WRITE,
-        by_event=True,
+        filters_by_event=True,
         example={"event": "evt_" + "0" * 32},
         returns="The background job",
         problems=("unknown_series",),

@@ -29,7 +29,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
-from veltrix.domain.events.event import Event, EventSpec, EventStatus, OfSeries, SeriesAnnouncement
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, SeriesAnnouncement, SeriesMembership
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.notices import paying_previous_holders
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
@@ -139,9 +139,9 @@ _Context = JobContext[SeriesUpdateParams, SeriesUpdateProgress]
 class AffectedOccurrence(NamedTuple):
     """An occurrence within the range of an update."""
 
-    date: Occurrence
+    occurrence: Occurrence
     view: EventView
-    by_hand: bool
+    manually_edited: bool
     """Whether the occurrence was edited manually, and is therefore skipped by default."""
 
 
@@ -149,9 +149,9 @@ class FirstOccurrenceUpdate(NamedTuple):
     """The result of editing the occurrence with which an update starts."""
 
     fields: frozenset[str]
-    began: str
+    previous_start: str
     """The local start time before the edit."""
-    refunds: bool
+    offers_full_refund: bool
     """Whether attendees who can no longer come are offered a full refund."""
     announcement: dict[str, Any]
 
@@ -161,10 +161,10 @@ class AttendeeOccurrence(NamedTuple):
 
     view: EventView
     link: str
-    before: str
+    previous_start: str
     """The local start time before the update."""
     registration: Registration
-    guest: bool = False
+    is_guest: bool = False
     """Whether the attendee's ticket is part of another person's registration."""
     refunds: bool = False
     """Whether the payment is being refunded."""
@@ -174,7 +174,7 @@ class AttendeeOccurrence(NamedTuple):
     """Whether the recipient paid for the ticket but gave it away. `link` then leads to their order."""
     calendar_entry: CalendarEntry | None = None
     """The calendar entry, which only holders of confirmed tickets get."""
-    only_link: bool = False
+    only_join_url_changed: bool = False
     """Whether the online join link is the only change to report."""
 
 
@@ -189,9 +189,10 @@ class SeriesChangeNotifier(Protocol):
         locale: str,
         action: What,
         dates: Sequence[AttendeeOccurrence],
-        once: str,
+        dedup_key: str,
     ) -> None:
-        """Mail a person what happened to their occurrences. Nobody gets two mails with the same `once`."""
+        """Mail a person what happened to their occurrences. Nobody gets two mails with the same
+        `dedup_key`."""
 
 
 def _with_code_texts(event: Event, series: Series, hashes: KeyedHashes) -> Event:
@@ -310,7 +311,7 @@ class SeriesUpdates:
         return job if await self._jobs.records.get(organizer, job) is not None else ""
 
     async def update_first(
-        self, key: ApiKey, series_id: str, event: str, patch: dict[str, Any], once: str, language: str
+        self, key: ApiKey, series_id: str, event: str, patch: dict[str, Any], dedup_key: str, language: str
     ) -> FirstOccurrenceUpdate:
         """Patch one occurrence through the event API, without notifying attendees yet. Raises `Problem`."""
         series = (await self._store.find(key.organizer, series_id)).value
@@ -321,11 +322,13 @@ class SeriesUpdates:
         job = Job(
             self.job_kind.name, {}, key.id, sorted(key.scopes), key.label, language, events=sorted(key.events)
         )
-        context = JobContext(key.organizer, once, event, job, None, None, self._jobs.create_throttle())
-        of_series = OfSeries(series_id, SeriesAnnouncement.CHANGE)
-        await self._requests.send(context, "PATCH", f"/v1/events/{event}", patch, once=once, series=of_series)
+        context = JobContext(key.organizer, dedup_key, event, job, None, None, self._jobs.create_throttle())
+        of_series = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
+        await self._requests.send(
+            context, "PATCH", f"/v1/events/{event}", patch, dedup_key=dedup_key, series=of_series
+        )
         updated_event = (await self._event_cache.latest(event)).event
-        await self._generator.date_changed(updated_event)
+        await self._generator.on_occurrence_changed(updated_event)
         old_body, new_body = editable_fields(view.event), editable_fields(updated_event)
         changed_names = frozenset(
             name for name in new_body | old_body if new_body.get(name) != old_body.get(name)
@@ -344,7 +347,7 @@ class SeriesUpdates:
         event: str,
         action: What,
         included_events: Sequence[str],
-        once: str,
+        dedup_key: str,
         *,
         refund: bool,
         first: FirstOccurrenceUpdate | None = None,
@@ -365,10 +368,10 @@ class SeriesUpdates:
         if pending:
             params.queued = inclusion
         if first is not None:
-            params.previous_starts = {event: first.began}
+            params.previous_starts = {event: first.previous_start}
             params.notify = bool(NOTIFIED_FIELDS & first.fields)
             params.by_hand = bool(other_fields)
-            params.full_refund = first.refunds
+            params.full_refund = first.offers_full_refund
             params.announcement = first.announcement or UNSET
         if action is What.CHANGE and NOTIFIED_FIELDS.intersection(first.fields if first else old_values) == {
             "join_url"
@@ -376,7 +379,7 @@ class SeriesUpdates:
             params.only_link = True
         key = series_api_key(organizer, series_id)
         job = await self._jobs.start(
-            key, self.job_kind, params, about=series_id, total=len(params.occurrences), once=once
+            key, self.job_kind, params, about=series_id, total=len(params.occurrences), dedup_key=dedup_key
         )
         return job.id
 
@@ -410,9 +413,9 @@ class SeriesUpdates:
                 )
             )
         return [
-            item.date.number
+            item.occurrence.number
             for item in affected
-            if params.what is What.CANCEL or not item.by_hand or item.date.event in included
+            if params.what is What.CANCEL or not item.manually_edited or item.occurrence.event in included
         ]
 
     async def _events_edited_in_other_fields(
@@ -421,10 +424,10 @@ class SeriesUpdates:
         """The events of the occurrences that were edited manually, but not in these fields."""
         series, events = (await self._store.find(organizer, series_id)).value, []
         for item in affected:
-            if item.by_hand:
-                hashes = (await self._event_cache.latest(item.date.event)).hashes
-                if names.isdisjoint(changed_fields(series, item.date, item.view, hashes)):
-                    events.append(item.date.event)
+            if item.manually_edited:
+                hashes = (await self._event_cache.latest(item.occurrence.event)).hashes
+                if names.isdisjoint(changed_fields(series, item.occurrence, item.view, hashes)):
+                    events.append(item.occurrence.event)
         return events
 
     async def step(self, context: _Context) -> int | None:
@@ -451,7 +454,7 @@ class SeriesUpdates:
         remaining = numbers[job.done :]
         for number in remaining[: limits.SERIES_CHUNK]:
             # Pause while live requests are waiting.
-            await context.give_way()
+            await context.throttle()
             occurrence = next((candidate for candidate in series.dates if candidate.number == number), None)
             # The result "changed" means that the occurrence could no longer be updated.
             context.count(
@@ -510,7 +513,7 @@ class SeriesUpdates:
             return False
         progress.previous_starts = progress.previous_starts or {}
         progress.previous_starts.setdefault(occurrence.event, view.event.spec.starts_local)
-        of_series = OfSeries(
+        of_series = SeriesMembership(
             params.series, _cancellation_kind(params) if cancels else SeriesAnnouncement.CHANGE
         )
         offset = datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(progress.source_at)
@@ -572,7 +575,7 @@ class SeriesUpdates:
         """Suppress the individual mails about online refunds for this event: the combined mail announces
         them."""
         async for page in registration_pages(self._queries, Filter(event, ACTIVE)):
-            await context.give_way()
+            await context.throttle()
             for registration in page:
                 # `told` marks the recipient as already informed.
                 await self._submitter.announcer.announce(
@@ -591,7 +594,7 @@ class SeriesUpdates:
             if view is None:
                 continue
             async for page in registration_pages(self._queries, Filter(occurrence.event, ACTIVE)):
-                await context.give_way()
+                await context.throttle()
                 sequence = await latest_sequence(
                     self._queries, await self._event_cache.find(occurrence.event)
                 )
@@ -606,7 +609,7 @@ class SeriesUpdates:
                         old_starts[occurrence.event],
                         registration,
                         refunds=refunds,
-                        only_link=only_link,
+                        only_join_url_changed=only_link,
                     )
                     people = await self._holders(booked, decrypted, sequence)
                     if action is What.CANCEL:
@@ -618,7 +621,7 @@ class SeriesUpdates:
                             )
                             recipient[2].append(attendee_occurrence)
         for email, (name, locale, occurrences) in recipients.items():
-            await context.give_way()
+            await context.throttle()
             await self._mails.notify(context.organizer, email, name, locale, action, occurrences, context.id)
 
     async def _holders(
@@ -652,7 +655,7 @@ class SeriesUpdates:
                     (
                         guest,
                         booked._replace(
-                            link=link, guest=True, refunds=False, calendar_entry=entry(ticket.number)
+                            link=link, is_guest=True, refunds=False, calendar_entry=entry(ticket.number)
                         ),
                     )
                 )

@@ -23,13 +23,13 @@ from veltrix.records.locks import Locks
 from veltrix.schemas.iban_masking import with_masked_ibans
 from veltrix.web.cursors import paginate
 from veltrix.web.headers import etag, parse_if_match
-from veltrix.web.operations import CURSOR, STRONG, Idempotency, Operation, limit_param
+from veltrix.web.operations import CONSISTENCY_PARAM, CURSOR, Idempotency, Operation, limit_param
 from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
 from veltrix.web.requests import HttpRequest, HttpResponse, Sendable
 from veltrix.web.url_repair import API
 
-_EDITS: Final = ("PUT", "PATCH")
-_REGISTRATION: Final = "/v1/registrations/{ref}"
+_EDIT_METHODS: Final = ("PUT", "PATCH")
+_REGISTRATION_PATH: Final = "/v1/registrations/{ref}"
 _ETAG_VALUES: Final = 10**9  # `If-Match` takes nine digits
 _DRY_RUN: Final = re.compile(rb'(?i)(?:^|[&"])(dry[-_]?run)\b(?!"?\s*[=:]\s*"?(?:false|0|no|null)\b)')
 """Finds the request for a dry run in a query or a body."""
@@ -45,17 +45,17 @@ def apply_api_rules(
         else operation
         for operation in operations
     }
-    read_registration = by_route["GET", _REGISTRATION]
+    read_registration = by_route["GET", _REGISTRATION_PATH]
     for (method, path), operation in by_route.items():
         if method != "GET" or not path.startswith(API):
             continue
         read = operation
         writes = [
             by_route[write_method, path]
-            for write_method in (*_EDITS, "DELETE")
+            for write_method in (*_EDIT_METHODS, "DELETE")
             if (write_method, path) in by_route
         ]
-        edit = next((write for write in writes if write.method in _EDITS), None)
+        edit = next((write for write in writes if write.method in _EDIT_METHODS), None)
         # An editable resource gets an ETag, and the operations that change it get If-Match.
         if edit is not None and (edit.if_match or not edit.open_to):
             if not read.etag:
@@ -68,14 +68,18 @@ def apply_api_rules(
         by_route[method, path] = _with_consistency(read, queries)
     for (method, path), operation in by_route.items():
         # Actions on a registration compare If-Match with the registration's own ETag.
-        if path.startswith(f"{_REGISTRATION}/") and operation.keyed and not operation.if_match:
+        if (
+            path.startswith(f"{_REGISTRATION_PATH}/")
+            and operation.accepts_idempotency_key
+            and not operation.if_match
+        ):
             by_route[method, path] = _with_if_match(operation, read_registration, locks)
     return [_with_dry_run_check(operation, body_max_bytes) for operation in by_route.values()]
 
 
 def _with_dry_run_check(operation: Operation, body_max_bytes: int) -> Operation:
     """Refuse a dry run that the operation would ignore. Declared bodies refuse unknown fields themselves."""
-    is_change = operation.keyed or operation.idempotency is Idempotency.SCAN
+    is_change = operation.accepts_idempotency_key or operation.idempotency is Idempotency.SCAN
     if not is_change or any(param.name == "dry_run" for param in operation.query):
         return operation
 
@@ -106,11 +110,11 @@ def _with_consistency(operation: Operation, queries: Queries) -> Operation:
         if consistency is not None:
             if consistency != "strong":
                 raise invalid_query("consistency", "wrong_value", expected="strong")
-            request.strong = True
-            await queries.barrier()
+            request.needs_strong_read = True
+            await queries.sync_reads()
         return await operation.handler(request)
 
-    return msgspec.structs.replace(operation, handler=handler, query=(*operation.query, STRONG))
+    return msgspec.structs.replace(operation, handler=handler, query=(*operation.query, CONSISTENCY_PARAM))
 
 
 def _with_paging(operation: Operation) -> Operation:

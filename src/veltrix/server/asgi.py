@@ -28,7 +28,7 @@ from veltrix.server.middleware import Middleware
 from veltrix.web.event_streams import EventStreamResponse
 from veltrix.web.meters import Meters
 from veltrix.web.operations import Operation
-from veltrix.web.patience import WAITING_HEADER
+from veltrix.web.outage_retries import WAITING_HEADER
 from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
 from veltrix.web.public_path import PublicPath
@@ -63,7 +63,7 @@ class App:
         """Create the application. `render_error_page` serves page routes, and browsers outside the API."""
         self._middleware = middleware
         self._intake = intake
-        self._page = render_error_page
+        self._render_error_page = render_error_page
         self._clock = clock
         self._random_bytes = random_bytes
         self._state = state
@@ -99,7 +99,7 @@ class App:
                 if operation is None:
                     operation = endpoint.implicit_operation(request.method)
                 request.operation = operation
-                if not operation.always:
+                if not operation.always_served:
                     middleware.admit(request)
                     if operation.scope is not None and (
                         operation.open_to is None
@@ -161,7 +161,7 @@ class App:
         Return its trace id, or b"" if the request needs full handling.
         """
         is_traced = self._tracer.enabled or b"traceparent" in headers
-        if is_traced or not (operation.always or self._middleware.try_admit(scope, headers)):
+        if is_traced or not (operation.always_served or self._middleware.try_admit(scope, headers)):
             return b""
         self._meters.answered(operation.path, "GET", status, 0.0)
         return self._random_bytes.token(16).hex().encode()
@@ -196,7 +196,7 @@ class App:
             request.trace_id = caller.trace_id
         # Sampled by the span id: the caller chooses the trace id.
         requested = caller is not None and caller.sampled
-        recorded = self._tracer.samples(bytes.fromhex(span_id[:8]), requested)
+        recorded = self._tracer.should_sample(bytes.fromhex(span_id[:8]), requested)
         request.trace = f"00-{request.trace_id}-{span_id}-{'01' if recorded else '00'}"
 
     async def _error_response(
@@ -213,11 +213,15 @@ class App:
             _log.exception("request_failed", route=path)
             problem = Problem("internal")
         if operation is not None and operation.page:
-            return await self._page(problem, request)
+            return await self._render_error_page(problem, request)
         wants_html = b"text/html" in request.headers.get(b"accept", b"") and not request.scope[
             "path"
         ].startswith(API)
-        return await self._page(problem, request) if wants_html else problem_response(problem, request)
+        return (
+            await self._render_error_page(problem, request)
+            if wants_html
+            else problem_response(problem, request)
+        )
 
     def _record_span(
         self, request: HttpRequest, name: str, status: int, began_s: float, ended_s: float

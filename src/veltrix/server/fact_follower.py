@@ -14,8 +14,8 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.facts import NumberedFact
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
-from veltrix.ports.feed import Feed, Published
-from veltrix.ports.ledger import Head
+from veltrix.ports.feed import FactBatch, Feed
+from veltrix.ports.ledger import PartitionHead
 
 _log = get_logger("registration")
 
@@ -41,10 +41,10 @@ class FactFollower:
         self._on_loss = on_loss
         self._next_expected: dict[int, int] = {}
         """The number of the next expected fact, by partition."""
-        self._missing: dict[int, int] = {}
+        self._awaited_seq: dict[int, int] = {}
         """The last fact that was published but had not arrived at the previous poll, by partition."""
 
-    async def run(self, subscription: AsyncIterator[Published]) -> None:
+    async def run(self, subscription: AsyncIterator[FactBatch]) -> None:
         """Dispatch facts until cancelled, resubscribing after errors.
 
         Listeners reload lost state from the ledger.
@@ -54,15 +54,15 @@ class FactFollower:
                 async for batch in subscription:
                     self._apply(batch)
                     # Tell the gateway how far the log is decided, for the requests that await a decision.
-                    self._gateway.advanced(batch.partition, batch.next_offset)
+                    self._gateway.record_progress(batch.partition, batch.next_offset)
             except PortError as error:
                 _log.warning("feed_interrupted", error=str(error))
             await asyncio.sleep(_RESUBSCRIBE_S)
             subscription = self._feed.subscribe()
             for partition in range(len(self._gateway.progress)):
-                self._forget(partition)
+                self._report_loss(partition)
 
-    def _apply(self, batch: Published) -> None:
+    def _apply(self, batch: FactBatch) -> None:
         """Dispatch a batch, skipping the duplicates that arrive after another process takes over a
         partition.
         """
@@ -70,32 +70,32 @@ class FactFollower:
             return
         expected = self._next_expected.get(batch.partition, 0)
         if expected and batch.facts[0].seq > expected:
-            self._forget(batch.partition)
+            self._report_loss(batch.partition)
         self._next_expected[batch.partition] = max(expected, batch.facts[-1].seq + 1)
         for fact in batch.facts:
             if fact.seq >= expected:
                 for apply in self._on_fact:
                     apply(fact)
 
-    def check_position(self, head: Head) -> None:
+    def check_position(self, head: PartitionHead) -> None:
         """Compare a partition with its position in the ledger, polled now and then.
 
         Facts that were published before the last poll and have not arrived are lost. Without a later fact,
         nothing else would show the gap.
         """
-        self._gateway.advanced(head.partition, head.next_offset)
+        self._gateway.record_progress(head.partition, head.next_offset)
         self._gateway.progress[head.partition].record_rules_version(
             head.rules_version
         )  # orders need it during an outage
-        awaited_seq = self._missing.get(head.partition, 0)
+        awaited_seq = self._awaited_seq.get(head.partition, 0)
         if awaited_seq and self._next_expected.get(head.partition, 0) <= awaited_seq:
-            self._forget(head.partition)
+            self._report_loss(head.partition)
             self._next_expected[head.partition] = awaited_seq + 1
         # `relayed_seq` is the number of the last fact that was published to the feed.
         is_behind = head.relayed_seq >= self._next_expected.get(head.partition, 0)
-        self._missing[head.partition] = head.relayed_seq if is_behind else 0
+        self._awaited_seq[head.partition] = head.relayed_seq if is_behind else 0
 
-    def _forget(self, partition: int) -> None:
+    def _report_loss(self, partition: int) -> None:
         self._next_expected.pop(partition, None)
         for listener in self._on_loss:
             listener(partition)

@@ -13,13 +13,13 @@ from veltrix.commands.service_state import ServiceState
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.observability.diagnosis import (
-    EXPLAINED,
+    CHECK_EXPLANATIONS,
     Diagnosis,
     by_partition,
     collect_diagnoses,
+    diagnosis_from_error,
+    format_partitions,
     is_ready,
-    of_error,
-    partitions_of,
 )
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import PROBES, BodySchema, Operation
@@ -56,7 +56,7 @@ class ProbeOperations:
         PROBES,
         "A liveness probe. No rate limit.",
         open_to=Audience.EVERYBODY,
-        always=True,
+        always_served=True,
         returns="The process is alive",
     )
     async def live(self) -> Health:
@@ -71,7 +71,7 @@ class ProbeOperations:
         "A readiness probe. No rate limit. `partitions_sound` is also false while a partition decides "
         "nothing. Requests are accepted meanwhile, so that alone gives no 503.",
         open_to=Audience.EVERYBODY,
-        always=True,
+        always_served=True,
         answers={
             200: BodySchema(Health, meaning="The process is ready"),
             503: BodySchema(Health, meaning="The process is not ready"),
@@ -93,28 +93,30 @@ class ProbeOperations:
             "keys_reserved": self._submitter.reserve.ready,
             "partitions_sound": not self._settings.current.halted
             and not any(progress.stuck for progress in self._submitter.gateway.progress),
-            "commands_accepted": self._submitter.gateway.appends.can_append,
+            "commands_accepted": self._submitter.gateway.append_health.can_append,
         } | {name: check() for name, check in self._settings.current.ready_checks.items()}
 
     def problems(self) -> Iterator[Diagnosis]:
-        settings, appends = self._settings.current, self._submitter.gateway.appends
+        settings, appends = self._settings.current, self._submitter.gateway.append_health
         yield from settings.diagnose()
         yield from by_partition("partitions_sound", settings.halted, "no commands are accepted")
         if stuck := [progress.partition for progress in self._submitter.gateway.progress if progress.stuck]:
-            yield Diagnosis("partitions_sound", f"{partitions_of(stuck)}: {_STUCK_PROBLEM}", _STUCK_REMEDY)
+            yield Diagnosis(
+                "partitions_sound", f"{format_partitions(stuck)}: {_STUCK_PROBLEM}", _STUCK_REMEDY
+            )
         if failed := ", ".join(self._state.failed_tasks):
             remedy = "restart the process, and report background_task_failed from its log"
             yield Diagnosis("background_tasks", f"background work has stopped: {failed}", remedy)
         if not appends.can_append:
-            problem, remedy = EXPLAINED["commands_accepted"]
-            yield of_error("commands_accepted", problem, appends.error, remedy)
+            problem, remedy = CHECK_EXPLANATIONS["commands_accepted"]
+            yield diagnosis_from_error("commands_accepted", problem, appends.error, remedy)
 
     @Operation(
         "GET",
         "/hot-events",
         "hotEvents",
         "The most requested events",
-        always=True,
+        always_served=True,
         documented=False,
         open_to=Audience.EVERYBODY,
     )
@@ -130,7 +132,7 @@ class ProbeOperations:
         "/metrics",
         "metrics",
         "Metrics for Prometheus",
-        always=True,
+        always_served=True,
         documented=False,
         open_to=Audience.EVERYBODY,
     )

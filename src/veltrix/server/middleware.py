@@ -19,7 +19,7 @@ from veltrix.ports.access import Access
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
 from veltrix.web.authentication import Authenticator, require_access
-from veltrix.web.event_streams import EventStreamResponse, StreamClient, StreamSource, event_of
+from veltrix.web.event_streams import EventStreamResponse, StreamClient, StreamSource, encode_sse_event
 from veltrix.web.meters import Meters
 from veltrix.web.operations import Operation
 from veltrix.web.problem_responses import problem_response
@@ -49,7 +49,7 @@ class Middleware:
             current.rate_per_address_per_s,
             current.rate_burst_per_address,
             current.trusted_proxies,
-            current.rate_times,
+            current.rate_buckets,
         )
         self.active = 0
         """Requests in progress. While the service stops, each calls `request_ended` when it ends."""
@@ -84,13 +84,13 @@ class Middleware:
         if self._state.stopping:
             raise Problem("stopping", headers=[(b"connection", b"close")]).retry_after(_RETRY_AFTER_STOP_S)
         if state := request.scope.get("state"):  # the server set it: there are too many connections
-            self._meters.turned_away(state["refused"])
+            self._meters.request_rejected(state["refused"])
             raise Problem(state["refused"], headers=[(b"connection", b"close")]).retry_after(
                 _RETRY_AFTER_FULL_S
             )
         wait_s = self.rates.take(self.rates.address(request.scope, request.headers))
         if wait_s:
-            self._meters.turned_away("too_many_requests")
+            self._meters.request_rejected("too_many_requests")
             _log.debug("turned_away", reason="too_many_requests")
             raise Problem("too_many_requests").retry_after(wait_s)
 
@@ -105,7 +105,7 @@ class Middleware:
         Streams opened with a link check that themselves. Requests other than GET always run to completion.
         """
         # `still` is an optional callback that checks whether the caller is still authorized.
-        reauthorize = request.still
+        reauthorize = request.recheck_access
         if reauthorize is None and request.key is not None:
             reauthorize = partial(self.identify, request, operation)
         if reauthorize is None or request.method != "GET":
@@ -113,7 +113,7 @@ class Middleware:
         if isinstance(response, EventStreamResponse):
             response.source = ReauthorizingSource(response.source, reauthorize, request)
         elif isinstance(response, StreamingResponse):
-            response.still = reauthorize
+            response.recheck_access = reauthorize
 
 
 class ReauthorizingSource:
@@ -135,7 +135,7 @@ class ReauthorizingSource:
     def leave(self, client: StreamClient) -> None:
         self._source.leave(client)
 
-    async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
+    async def next_event(self, seen: str) -> tuple[bytes, str, bool] | None:
         """Return the source's next event after the id `seen`, or a final `gone` event if access was revoked.
 
         The result is (encoded event, event id, whether the stream ends), or None if there is nothing to send.
@@ -144,8 +144,8 @@ class ReauthorizingSource:
             await self._reauthorize()
         except Problem as problem:
             # Without an id: a client that reconnects with another key resumes where this stream ended.
-            return event_of("gone", problem_response(problem, self._request).body), seen, True
+            return encode_sse_event("gone", problem_response(problem, self._request).body), seen, True
         except PortError as error:  # the next heartbeat retries
             _log.warning("key_not_read", error=str(error))
             return None
-        return await self._source.news(seen)
+        return await self._source.next_event(seen)

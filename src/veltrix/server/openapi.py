@@ -28,9 +28,9 @@ from veltrix.web.problem_codes import STATUS, problem_text
 from veltrix.web.problems import TYPE_PREFIX, ProblemBody
 
 _PROBLEM_MEDIA_TYPE: Final = "application/problem+json"
-_TEXT: Final = {"type": "string"}
-_KEY: Final = {"type": "string", "minLength": 1, "maxLength": 64}
-_BINARY: Final = {"type": "string", "format": "binary"}
+_STRING_SCHEMA: Final = {"type": "string"}
+_KEY_SCHEMA: Final = {"type": "string", "minLength": 1, "maxLength": 64}
+_BINARY_SCHEMA: Final = {"type": "string", "format": "binary"}
 _UNDECIDED: Final = BodySchema(Undecided, meaning="The request is recorded, but not decided yet")
 
 _INTRODUCTION: Final = (
@@ -64,10 +64,10 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
         "description": "The payment's id.",
         "schema": {"type": "string", "pattern": "^pay_[0-9a-f]{32}$"},
     },
-    "refund": {"description": "The refund's id.", "schema": _KEY},
-    "category": {"description": "The key of the ticket type.", "schema": _KEY},
-    "code": {"description": "The access code's `id`, not its text.", "schema": _KEY},
-    "question": {"description": "The key of the question.", "schema": _KEY},
+    "refund": {"description": "The refund's id.", "schema": _KEY_SCHEMA},
+    "category": {"description": "The key of the ticket type.", "schema": _KEY_SCHEMA},
+    "code": {"description": "The access code's `id`, not its text.", "schema": _KEY_SCHEMA},
+    "question": {"description": "The key of the question.", "schema": _KEY_SCHEMA},
     "file": {
         "description": "The id of a file with refunds.",
         "schema": {"type": "string", "pattern": "^refund-[0-9a-f]{16}$"},
@@ -106,11 +106,11 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
     },
     "day": {
         "description": "The key of one of the event's days.",
-        "schema": _KEY,
+        "schema": _KEY_SCHEMA,
     },
     "batch": {
         "description": "The key of the batch.",
-        "schema": _KEY,
+        "schema": _KEY_SCHEMA,
     },
     "invitation": {
         "description": "The last part of an invitation's link.",
@@ -311,7 +311,11 @@ class OpenApiBuilder:
 
     def _request_content(self, body: BodySchema) -> dict[str, Any]:
         if body.type is None:
-            return {"schema": _BINARY} if body.example is None else {"schema": _TEXT, "example": body.example}
+            return (
+                {"schema": _BINARY_SCHEMA}
+                if body.example is None
+                else {"schema": _STRING_SCHEMA, "example": body.example}
+            )
         if body.patch_of is not None:
             schema = merge_patch_schema(body.patch_of.__name__, self._components)
         else:
@@ -330,12 +334,12 @@ class OpenApiBuilder:
                 "schema": dict(param.schema),
             } | ({"required": True} if param.required else {})
         header_applies = {
-            "Idempotency-Key": operation.keyed,
-            "Prefer": operation.waits,
+            "Idempotency-Key": operation.accepts_idempotency_key,
+            "Prefer": operation.awaits_decision,
             "If-Match": operation.if_match,
             "Last-Event-ID": operation.streams,
-            "Accept-Language": not operation.always,
-            "traceparent": not operation.always,
+            "Accept-Language": not operation.always_served,
+            "traceparent": not operation.always_served,
         }
         for name, applies in header_applies.items():
             if applies:
@@ -346,17 +350,21 @@ class OpenApiBuilder:
 
     def _responses(self, operation: Operation) -> dict[str, Any]:
         responses: dict[str, Any] = {}
-        shapes = {**operation.answers, 202: _UNDECIDED} if operation.waits else operation.answers
+        shapes = {**operation.answers, 202: _UNDECIDED} if operation.awaits_decision else operation.answers
         for status, body in shapes.items():
             header_names = ["X-Trace-Id"]
             header_names += ["Location"] if status in (201, 202) else []
             header_names += ["Retry-After"] if status == 202 else []
             header_names += ["ETag"] if operation.etag and status in (200, 201) else []
-            header_names += ["Idempotent-Replayed"] if operation.keyed and status != 202 else []
             header_names += (
-                ["Idempotency-Key"] if operation.keyed and not operation.returns_key_in_body else []
+                ["Idempotent-Replayed"] if operation.accepts_idempotency_key and status != 202 else []
             )
-            header_names += ["Preference-Applied"] if operation.waits else []
+            header_names += (
+                ["Idempotency-Key"]
+                if operation.accepts_idempotency_key and not operation.returns_key_in_body
+                else []
+            )
+            header_names += ["Preference-Applied"] if operation.awaits_decision else []
             response: dict[str, Any] = {
                 "description": (body.meaning if body is not None else "") or "No content",
                 "headers": _headers(
@@ -364,12 +372,12 @@ class OpenApiBuilder:
                 ),
             }
             if body is not None:
-                response["content"] = self._response_content(body) | _file_contents(body.also)
+                response["content"] = self._response_content(body) | _file_contents(body.other_media_types)
             responses[str(status)] = response
-        if operation.always:
+        if operation.always_served:
             responses["400"] = {
                 "description": "Not a valid HTTP request",
-                "content": {"text/plain": {"schema": _TEXT}},
+                "content": {"text/plain": {"schema": _STRING_SCHEMA}},
             }
         by_status: dict[int, list[str]] = defaultdict(list)
         for code in problem_codes(operation):
@@ -382,7 +390,7 @@ class OpenApiBuilder:
 
     def _response_content(self, body: BodySchema) -> dict[str, Any]:
         if body.type is None or body.media_type in ("text/event-stream", "application/x-ndjson"):
-            schema: dict[str, Any] = dict(_TEXT)
+            schema: dict[str, Any] = dict(_STRING_SCHEMA)
             if body.type is not None:  # the type of each line, or of each event's data
                 schema["contentMediaType"] = "application/json"
                 schema["contentSchema"] = self._schemas[repr(body.type)]
@@ -424,7 +432,7 @@ class OpenApiBuilder:
 
 def _file_contents(media_types: Iterable[str]) -> dict[str, Any]:
     return {
-        media_type: {"schema": _TEXT if media_type.startswith("text/") else _BINARY}
+        media_type: {"schema": _STRING_SCHEMA if media_type.startswith("text/") else _BINARY_SCHEMA}
         | file_example(media_type)
         for media_type in media_types
     }
@@ -450,16 +458,16 @@ def _access_sentence(operation: Operation) -> str:
 def problem_codes(operation: Operation) -> list[str]:
     """The codes of all problems that an operation may return."""
     codes = [str(code) for code in operation.problems]
-    if operation.always:
+    if operation.always_served:
         return codes
     codes += ["too_many_requests", "internal", "stopping", "unavailable", "invalid_query"]
-    if operation.keyed or operation.if_match:
+    if operation.accepts_idempotency_key or operation.if_match:
         codes.append("invalid_header")
-    if operation.keyed:
+    if operation.accepts_idempotency_key:
         codes += ["key_reused", "outcome_unknown", "overloaded"]
     elif operation.body:
         codes += ["outcome_unknown", "overloaded"]
-    if operation.keyed and not operation.needs_key:
+    if operation.accepts_idempotency_key and not operation.needs_key:
         codes.append("weak_key")
     if operation.if_match:
         codes += ["precondition_failed", Refusal.VERSION_CONFLICT.value]
@@ -503,6 +511,10 @@ def _problem_example(code: str, status: int) -> Mapping[str, Any]:
 
 def _headers(names: Iterable[str], required: Iterable[str] = ()) -> dict[str, Any]:
     return {
-        name: {"description": _RESPONSE_HEADERS[name], "required": name in set(required), "schema": _TEXT}
+        name: {
+            "description": _RESPONSE_HEADERS[name],
+            "required": name in set(required),
+            "schema": _STRING_SCHEMA,
+        }
         for name in names
     }

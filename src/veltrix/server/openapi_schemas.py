@@ -20,9 +20,9 @@ import msgspec
 
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.orders.registration import SHOWN, RegistrationStatus, Source
+from veltrix.domain.orders.registration import VISIBLE_STATUSES, RegistrationStatus, Source
 from veltrix.domain.outcomes import Outcome
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.notification.settings import OnUnknown, Reason, Scheme
 
@@ -97,13 +97,13 @@ _CONDITIONS: Final[dict[str, Schema]] = {
 
 _TICKET_STATUSES: Final = ("active", "held", "waiting", "cancelled")
 FIELD_ENUMS: Final[dict[tuple[str, str], Iterable[str]]] = {
-    ("AttemptOut", "outcome"): Sent,
+    ("AttemptOut", "outcome"): SendOutcome,
     ("ContactState", "state"): TargetState,
     ("EndpointOut", "on_unknown"): OnUnknown,
     ("EventOut", "status"): [status for status in EventStatus if status is not EventStatus.DELETED],
     ("Health", "status"): ("live", "ready", "not_ready"),
     ("JobOut", "status"): ("preview", "waiting", "running", "done", "stopped", "failed"),
-    ("KeptAttempt", "outcome"): Sent,
+    ("KeptAttempt", "outcome"): SendOutcome,
     ("KeptChoice", "reason"): Reason,
     ("KeptDecision", "outcome"): Outcome,
     ("KeptNotice", "status"): NoticeStatus,
@@ -114,9 +114,9 @@ FIELD_ENUMS: Final[dict[tuple[str, str], Iterable[str]]] = {
     ("PublicRegistration", "status"): RegistrationStatus,
     ("PublicSeat", "status"): _TICKET_STATUSES,
     ("RegistrationOut", "source"): Source,
-    ("RegistrationOut", "status"): SHOWN,
+    ("RegistrationOut", "status"): VISIBLE_STATUSES,
     ("RowReport", "result"): ("accepted", "refused", "undecided", "invalid", "failed"),
-    ("RowReport", "status"): SHOWN,
+    ("RowReport", "status"): VISIBLE_STATUSES,
     ("SeatOut", "status"): _TICKET_STATUSES,
     ("SecretOut", "scheme"): Scheme,
     ("Undecided", "status"): ("undecided",),

@@ -43,7 +43,7 @@ class RegistrationService:
     """Takes registrations over HTTP. `app` is the ASGI application; serve it between `start` and `stop`."""
 
     def __init__(self, externals: Externals, settings: Settings) -> None:
-        self.base = base = Foundation(externals, settings)
+        self.foundation = base = Foundation(externals, settings)
         self.features = features = Features(base)
         self.jobs = features.jobs.runner
         self.jobs.register(*features.job_kinds())
@@ -84,7 +84,7 @@ class RegistrationService:
             base.ports.queries,
             base.ports.clock,
             base.submitter.gateway.progress,
-            lambda: base.submitter.gateway.waiting,
+            lambda: base.submitter.gateway.has_watchers,
             self._facts.check_position,
         )
         self.monitor = WorkMonitor(
@@ -99,7 +99,7 @@ class RegistrationService:
 
     async def start(self) -> None:
         """Reserve encryption keys, read the log partitions' positions, and start the background tasks."""
-        base, features = self.base, self.features
+        base, features = self.foundation, self.features
         subscription = base.ports.feed.subscribe()
         await base.submitter.reserve.start()
         await base.submitter.gateway.start()
@@ -107,7 +107,7 @@ class RegistrationService:
             "facts": self._facts.run(subscription),
             "sweep": base.submitter.gateway.sweep(),
             "heads": self._offset_polling.run(),
-            "heartbeat": base.hub.beat(),
+            "heartbeat": base.stream_hub.send_heartbeats(),
             "jobs": self.jobs.run(),
             "journal": base.journal.run(self.jobs.create_throttle),
             "payments": features.online_payments.run(),
@@ -148,16 +148,16 @@ class RegistrationService:
                 task.result()
         except Exception:
             _log.exception("background_task_failed", kind=task.get_name())
-            self.base.state.failed_tasks += (task.get_name(),)
+            self.foundation.state.failed_tasks += (task.get_name(),)
 
     async def stop(self) -> None:
         """Refuse new requests, answer waiting ones, and end streams. Bounded in time; safe to call twice."""
-        base = self.base
+        base = self.foundation
         base.state.stopping = True
         await self.jobs.close()
         # End the server-sent event streams, and the watchers that feed them.
-        await base.hub.stop()
-        await base.lines.stop()
+        await base.stream_hub.stop()
+        await base.queue_watchers.stop()
         if not await self._middleware.wait_until_idle(self.settings.stop_timeout_s):
             base.submitter.gateway.release_waiters()
             await self._middleware.wait_until_idle(_FINAL_RESPONSE_TIMEOUT_S)
@@ -173,7 +173,7 @@ class RegistrationService:
     @property
     def settings(self) -> Settings:
         """The settings in force."""
-        return self.base.settings.current
+        return self.foundation.settings.current
 
     @property
     def description(self) -> dict[str, Any]:
@@ -183,7 +183,7 @@ class RegistrationService:
     @property
     def held(self) -> int:
         """How many requests wait for a decision."""
-        return self.base.submitter.gateway.held
+        return self.foundation.submitter.gateway.waiting_requests
 
     def diagnose(self) -> list[Diagnosis]:
         """The problems that `/readyz` explains."""
@@ -195,17 +195,20 @@ class RegistrationService:
 
     def bounded(self) -> dict[str, tuple[Callable[[], float], Callable[[], float]]]:
         """The bounded resources of this process, by name: functions for current use and limit."""
-        base = self.base
+        base = self.foundation
         return {
             "held_requests": (
-                lambda: base.submitter.gateway.held,
+                lambda: base.submitter.gateway.waiting_requests,
                 lambda: base.settings.current.held_requests_max,
             ),
             "undecided_commands": (
                 lambda: max(progress.undecided for progress in base.submitter.gateway.progress),
                 lambda: base.settings.current.undecided_max,
             ),
-            "stream_clients": (lambda: base.hub.count, lambda: base.settings.current.stream_clients_max),
+            "stream_clients": (
+                lambda: base.stream_hub.count,
+                lambda: base.settings.current.stream_clients_max,
+            ),
             "client_addresses": (lambda: len(self._middleware.rates), lambda: limits.RATE_ADDRESSES_MAX),
         }
 
@@ -214,5 +217,5 @@ class RegistrationService:
 
         Other settings (addresses, body sizes, streams, keys) apply only at start.
         """
-        self.base.settings.current = settings
+        self.foundation.settings.current = settings
         self._middleware.rates.set_limits(settings.rate_per_address_per_s, settings.rate_burst_per_address)

@@ -164,7 +164,7 @@ class AnswerColumn:
             return None
         value = number.readings.get(self._decimal_separator)
         if value is None:
-            if not number.sure:
+            if not number.is_unambiguous:
                 raise AmbiguousCell("ambiguous_number")
             value = next(iter(number.readings.values()))
         return plain_text(text) if text.isdigit() else f"{value.normalize():f}"

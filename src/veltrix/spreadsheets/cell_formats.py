@@ -19,7 +19,7 @@ DisplayedCells = Mapping[tuple[int, int], str]
 """Displayed texts by zero-based row and column."""
 _LITERAL: Final = re.compile(r'"[^"]*"|\\.|\[[^\]]*\]|[_*].')
 """The parts of a number format that are not digits: quoted or escaped text, brackets and padding."""
-_CODE_FORMAT: Final = re.compile(r"[^0#?.,%/EeGgyYmMdDhHsSaAbB;@]*(?:0[-0 ()/\x01]*){2,}|\+[0#]+")
+_PADDING_FORMAT: Final = re.compile(r"[^0#?.,%/EeGgyYmMdDhHsSaAbB;@]*(?:0[-0 ()/\x01]*){2,}|\+[0#]+")
 """A format such as `00000` or `+0`, after each literal was replaced by the character U+0001."""
 _READ_BYTES: Final = 256 * 1024
 
@@ -32,7 +32,7 @@ def padded_cells(raw: bytes, file_format: str, sheet: str) -> DisplayedCells:
             return _ods_cells(archive, sheet)
         if file_format != "xlsx" or "xl/styles.xml" not in names:
             return {}
-        formats = _code_formats(archive)
+        formats = _padding_formats(archive)
         path = _sheet_path(archive, sheet) if formats else ""
         return _xlsx_cells(archive, path, formats) if path in names else {}
 
@@ -41,7 +41,7 @@ def _local_name(name: str) -> str:
     return name.rpartition("}")[2].rpartition(":")[2]
 
 
-def _code_formats(archive: zipfile.ZipFile) -> dict[str, str]:
+def _padding_formats(archive: zipfile.ZipFile) -> dict[str, str]:
     """Return the number formats that add leading zeros or a plus sign, by style index."""
     formats_by_id: dict[str, str] = {}
     formats_by_style: dict[str, str] = {}
@@ -54,7 +54,7 @@ def _code_formats(archive: zipfile.ZipFile) -> dict[str, str]:
         elif _local_name(part.tag) == "cellXfs":
             for number, style in enumerate(part):
                 pattern = formats_by_id.get(style.get("numFmtId", ""), "").split(";")[0]
-                if _CODE_FORMAT.fullmatch(_LITERAL.sub("\x01", pattern)):
+                if _PADDING_FORMAT.fullmatch(_LITERAL.sub("\x01", pattern)):
                     formats_by_style[str(number)] = pattern
     return formats_by_style
 

@@ -15,26 +15,26 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.spreadsheets import exported_columns
+from veltrix.spreadsheets.attendance import is_status_value
 from veltrix.spreadsheets.column_topics import (
-    COUNTED,
+    HEADCOUNT_TOPICS,
     Topic,
     are_counts,
+    are_mostly_distinct,
     field_by_stem,
-    is_varied,
-    mostly,
+    most_match,
     topic_of,
 )
 from veltrix.spreadsheets.form_columns import field_by_cells
 from veltrix.spreadsheets.layouts import layout_key, ordinary_layout, recognize_layout, status_meaning
 from veltrix.spreadsheets.reader_protocol import PLACE_FIELDS, ReaderFault, ReadOptions, UnreadableFile
-from veltrix.spreadsheets.standing import is_entry
 
 REQUIRED_COLUMNS: Final = ("name", "email", "categories")
 API_COLUMNS: Final = (*REQUIRED_COLUMNS, "locale", "form_version")
 """The column names of the API's own CSV format."""
 NAME_FIELDS: Final = frozenset({"name", "first", "last", "buyer_name", "buyer_first", "buyer_last"})
 EMAIL_FIELDS: Final = frozenset({"email", "buyer_email"})
-_OWN_NAME_FIELDS: Final = frozenset({"name", "first", "last"})
+_ATTENDEE_NAME_FIELDS: Final = frozenset({"name", "first", "last"})
 _FIELD_PREFIXES: Final = ("answers.", "metadata.")
 
 # Headings in lower case, without spaces and punctuation, as used by Excel, Outlook, Google Forms and
@@ -84,13 +84,14 @@ _HEADINGS_BY_FIELD: Final[dict[str, tuple[str, ...]]] = {
 _FIELD_BY_HEADING: Final = {
     layout_key(heading): target for target, headings in _HEADINGS_BY_FIELD.items() for heading in headings
 }
-_ATTENDEE_NAMES: Final = (
+_ATTENDEE_HEADINGS: Final = (
     *("attendeename", "participantname", "teilnehmername", "teilnehmendename", "nameteilnehmerin"),
     *("nomduparticipant", "attendee", "participant", "participante", "teilnehmer", "teilnehmerin"),
     *("contactname", "displayname"),
 )
-_VAGUE_NAMES: Final = [
-    layout_key(heading) for heading in (*_ATTENDEE_NAMES, "guestname", "gastname", "guest", "gast", "gäste")
+_FALLBACK_NAME_HEADINGS: Final = [
+    layout_key(heading)
+    for heading in (*_ATTENDEE_HEADINGS, "guestname", "gastname", "guest", "gast", "gäste")
 ]
 """Fallback headings for the name column, in order of preference."""
 
@@ -139,19 +140,21 @@ class HeadingMatcher:
     """Recognizes the headings of lists for one event, with the questions of its form."""
 
     def __init__(self, options: ReadOptions) -> None:
-        self._tickets = {
+        self._ticket_type_names = {
             normalize_heading(text) for key, texts in options.categories.items() for text in (key, *texts)
         }
         self._place_fields = options.place_fields
         self._meanings = ordinary_layout().meanings()
-        self._questions: dict[str, str | None] = {}
+        self._question_by_label: dict[str, str | None] = {}
         questions = options.questions
         for question in questions:
             for name in {normalize_heading(label) for label in question.labels} - {""}:
                 # If two questions have the same label, it names neither.
-                self._questions[name] = None if name in self._questions else question.key
-        self._questions.update({normalize_heading(question.key): question.key for question in questions})
-        self._keys = {question.key.casefold(): question.key for question in questions}
+                self._question_by_label[name] = None if name in self._question_by_label else question.key
+        self._question_by_label.update(
+            {normalize_heading(question.key): question.key for question in questions}
+        )
+        self._question_keys = {question.key.casefold(): question.key for question in questions}
 
     def field(self, heading: str) -> str | None:
         """The field of a heading: a standard field, `answers.KEY` or `metadata.KEY`; None if it is
@@ -160,20 +163,22 @@ class HeadingMatcher:
         for prefix in _FIELD_PREFIXES:
             if heading[: len(prefix)].casefold() == prefix and len(heading) > len(prefix):
                 key = heading[len(prefix) :]
-                return prefix + (self._keys.get(key.casefold(), key) if prefix == "answers." else key)
+                return prefix + (
+                    self._question_keys.get(key.casefold(), key) if prefix == "answers." else key
+                )
         name = normalize_heading(heading)
         standard_field = standard_field_of(heading)
-        if standard_field is None and (question := self._questions.get(name)) is not None:
+        if standard_field is None and (question := self._question_by_label.get(name)) is not None:
             return f"answers.{question}"
         return standard_field
 
-    def is_ticket(self, cell: str) -> bool:
-        return normalize_heading(cell) in self._tickets
+    def is_ticket_type(self, cell: str) -> bool:
+        return normalize_heading(cell) in self._ticket_type_names
 
     def is_name(self, cell: str) -> bool:
         """Whether a cell may be a person's name, unlike "2", "yes" or a ticket."""
         is_text = any(map(str.isalpha, cell)) and "@" not in cell
-        return is_text and not self.is_ticket(cell) and layout_key(cell) not in self._meanings
+        return is_text and not self.is_ticket_type(cell) and layout_key(cell) not in self._meanings
 
     def fields(self, header_row: list[str], samples: Sequence[list[str]] = ()) -> list[str | None]:
         """Return the field of each column, or None for an unrecognized column.
@@ -205,7 +210,7 @@ class HeadingMatcher:
             if name not in fields and (key := next((key for key in candidates if key in unused), None)):
                 fields[unused[key]] = name
         if (
-            _OWN_NAME_FIELDS.isdisjoint(fields)
+            _ATTENDEE_NAME_FIELDS.isdisjoint(fields)
             and (index := self._name_column(header_row, columns)) is not None
         ):
             fields[index] = "name"
@@ -226,12 +231,12 @@ class HeadingMatcher:
                 continue
             name = field_by_stem(text)
             if name in ("cancelled", "paid"):
-                fits = not cells or mostly(lambda cell: is_entry(cell, self._meanings), cells)
+                fits = not cells or most_match(lambda cell: is_status_value(cell, self._meanings), cells)
             elif name == "email":
-                fits = not row_count or mostly(lambda cell: "@" in cell, cells)
+                fits = not row_count or most_match(lambda cell: "@" in cell, cells)
             else:
                 name = "categories"
-                fits = bool(cells) and all(self.is_ticket(cell) and not cell.isdigit() for cell in cells)
+                fits = bool(cells) and all(self.is_ticket_type(cell) and not cell.isdigit() for cell in cells)
             if fits and name not in present_fields(fields):
                 fields[index] = name
 
@@ -241,7 +246,7 @@ class HeadingMatcher:
         """
         for index, (name, cells) in enumerate(zip(fields, columns, strict=True)):
             is_number = name == "categories" and all(
-                cell.isdigit() and not self.is_ticket(cell) for cell in cells
+                cell.isdigit() and not self.is_ticket_type(cell) for cell in cells
             )
             is_no_address = name == "email" and fields.count(name) > 1 and "@" not in "".join(cells)
             if cells and (is_number or is_no_address):
@@ -252,10 +257,12 @@ class HeadingMatcher:
         ranks = {}  # by column index: (is empty, preference of the heading); the lowest wins
         for index, (text, cells) in enumerate(zip(header_row, columns, strict=True)):
             key = layout_key(text)
-            if key in _VAGUE_NAMES and (not cells or mostly(self.is_name, cells)):
-                ranks[index] = (not cells, _VAGUE_NAMES.index(key))
-            elif mostly(self.is_name, cells) and self.field(text) is None and topic_of(text) is Topic.NAME:
-                ranks[index] = (False, len(_ATTENDEE_NAMES) - 1)
+            if key in _FALLBACK_NAME_HEADINGS and (not cells or most_match(self.is_name, cells)):
+                ranks[index] = (not cells, _FALLBACK_NAME_HEADINGS.index(key))
+            elif (
+                most_match(self.is_name, cells) and self.field(text) is None and topic_of(text) is Topic.NAME
+            ):
+                ranks[index] = (False, len(_ATTENDEE_HEADINGS) - 1)
         return min(ranks, key=ranks.__getitem__, default=None)
 
     def _add_by_topic(
@@ -267,9 +274,9 @@ class HeadingMatcher:
         column_by_topic: dict[Topic, int] = {}
         for index, (text, cells) in enumerate(zip(header_row, columns, strict=True)):
             topic = topic_of(text) if fields[index] is None else None
-            if topic in COUNTED and are_counts(cells):
+            if topic in HEADCOUNT_TOPICS and are_counts(cells):
                 column_by_topic.setdefault(topic, index)
-            elif topic is Topic.ATTENDING and "status" not in fields and mostly(self._is_status, cells):
+            elif topic is Topic.ATTENDING and "status" not in fields and most_match(self._is_status, cells):
                 fields[index] = "status"
         if "quantity" in fields:
             return
@@ -388,16 +395,16 @@ def guess_fields(
         index = fields.index("name")
         if is_free_form and standard_field_of(header_row[index]) is None and "first" in fields:
             fields[index] = None  # it was only a vague guess
-        elif "first" not in fields and not mostly(lambda cell: " " in cell, filled_cells(rows, index)):
+        elif "first" not in fields and not most_match(lambda cell: " " in cell, filled_cells(rows, index)):
             fields[index] = "first"
 
     def may_be_ticket(cell: str) -> bool:
-        return matcher.is_ticket(cell) or (matcher.is_name(cell) and not any(map(str.isdigit, cell)))
+        return matcher.is_ticket_type(cell) or (matcher.is_name(cell) and not any(map(str.isdigit, cell)))
 
     for index, text in enumerate(header_row[: len(fields)]):
         is_candidate = fields[index] is None and "categories" not in fields
         is_about_tickets = is_candidate and field_by_stem(text) == "categories"
-        if is_about_tickets and mostly(may_be_ticket, filled_cells(rows, index)):
+        if is_about_tickets and most_match(may_be_ticket, filled_cells(rows, index)):
             fields[index] = "categories"
 
     def is_full_name(cell: str) -> bool:
@@ -407,7 +414,7 @@ def guess_fields(
 
     cell_checks: tuple[tuple[str, Callable[[str], bool]], ...] = (
         ("email", lambda cell: "@" in cell),
-        ("categories", matcher.is_ticket),
+        ("categories", matcher.is_ticket_type),
         ("name", is_full_name),
     )
     for name, fits in cell_checks:
@@ -415,7 +422,11 @@ def guess_fields(
             continue
         for index, assigned in enumerate(fields):
             cells = filled_cells(rows, index)
-            if assigned is None and (name != "name" or is_varied(cells)) and mostly(fits, cells):
+            if (
+                assigned is None
+                and (name != "name" or are_mostly_distinct(cells))
+                and most_match(fits, cells)
+            ):
                 fields[index] = name
                 break
     return fields

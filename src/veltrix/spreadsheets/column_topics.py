@@ -16,7 +16,7 @@ from veltrix.formatting.number_parsing import whole_number
 from veltrix.spreadsheets.layouts import Meaning, layout_key, ordinary_layout
 
 _MAJORITY_SHARE: Final = 0.6
-_RUNNING_NUMBERS_MIN: Final = 3
+_ROW_NUMBERS_MIN: Final = 3
 
 
 class Topic(Enum):
@@ -32,7 +32,7 @@ class Topic(Enum):
     CANCELLATION = auto()
 
 
-COUNTED: Final = frozenset({Topic.PEOPLE, Topic.ADULTS, Topic.CHILDREN, Topic.GUESTS})
+HEADCOUNT_TOPICS: Final = frozenset({Topic.PEOPLE, Topic.ADULTS, Topic.CHILDREN, Topic.GUESTS})
 
 
 def topic_of(heading: str) -> Topic | None:
@@ -85,11 +85,11 @@ def _word_forms(name: str) -> re.Pattern[str]:
     return re.compile(rf"\b(?:{stems})(?:{endings})?s?(?:{qualifiers})?\b")
 
 
-def mostly(predicate: Callable[[str], object], cells: Sequence[str]) -> bool:
+def most_match(predicate: Callable[[str], object], cells: Sequence[str]) -> bool:
     return sum(bool(predicate(cell)) for cell in cells) > len(cells) * _MAJORITY_SHARE
 
 
-def is_varied(cells: Sequence[str]) -> bool:
+def are_mostly_distinct(cells: Sequence[str]) -> bool:
     return len(set(cells)) > len(cells) * _MAJORITY_SHARE
 
 
@@ -100,7 +100,7 @@ def is_count(cell: str) -> bool:
 def are_counts(cells: Sequence[str]) -> bool:
     """Return whether the cells are mostly small integers, and not just row numbers."""
     row_numbers = [str(number) for number in range(1, len(cells) + 1)]
-    return mostly(is_count, cells) and (len(cells) < _RUNNING_NUMBERS_MIN or list(cells) != row_numbers)
+    return most_match(is_count, cells) and (len(cells) < _ROW_NUMBERS_MIN or list(cells) != row_numbers)
 
 
 def is_noteworthy(topics: Sequence[Topic], cell: str, meaning: Meaning | None) -> bool:
@@ -113,7 +113,7 @@ def is_noteworthy(topics: Sequence[Topic], cell: str, meaning: Meaning | None) -
         return Topic.ATTENDING in topics
     if Topic.GUESTS in topics or Topic.PAYMENT in topics or Topic.CANCELLATION in topics:
         return True
-    return is_count(cell) and not COUNTED.isdisjoint(topics)
+    return is_count(cell) and not HEADCOUNT_TOPICS.isdisjoint(topics)
 
 
 def _words(heading: str) -> set[str]:

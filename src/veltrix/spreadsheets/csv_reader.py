@@ -49,7 +49,7 @@ _ALPHABETS: Final[tuple[tuple[str, tuple[str, ...]], ...]] = (
     ("mac_roman", _WESTERN),
     ("cp850", _WESTERN),
 )
-_OTHER_SCRIPTS: Final = re.compile("[\u0370-\u04ff]+")
+_GREEK_OR_CYRILLIC: Final = re.compile("[\u0370-\u04ff]+")
 """A run of Greek or Cyrillic letters."""
 _VOWELS: Final = re.compile("[аеёиоуыэюяіїєαεηιουωάέήίόύώ]", re.IGNORECASE)
 _PUNCTUATION: Final = frozenset("\u00a0’‘“”„‚«»‹›–—…•·€°§©®™´´ˈ")
@@ -126,7 +126,7 @@ def _looks_like_words(text: str) -> bool:
         for left, right in pairwise(text)
     ):
         return False
-    for word in _OTHER_SCRIPTS.finditer(text):
+    for word in _GREEK_OR_CYRILLIC.finditer(text):
         neighbours = text[max(0, word.start() - 1) : word.start()] + text[word.end() : word.end() + 1]
         if re.search("[a-z]", neighbours, re.IGNORECASE) or (
             len(word[0]) > 3 and not _VOWELS.search(word[0])
@@ -136,11 +136,11 @@ def _looks_like_words(text: str) -> bool:
 
 
 SEPARATORS: Final = (",", ";", "\t", "|")
-_EMPTY: Final[list[str]] = []
+_EMPTY_ROW: Final[list[str]] = []
 _SAMPLE_CHARS: Final = 64 * 1024
 _SEPARATOR_HINT: Final = re.compile(r'"?sep=(.)"?[ ,;\t]*(?:\r\n?|\n)', re.IGNORECASE)
 """A first line that names the separator for Excel."""
-_AFTER_QUOTE: Final = re.compile(r'(?<=")[ ]+(?=[,;\t|\r\n]|$)')
+_SPACES_AFTER_QUOTE: Final = re.compile(r'(?<=")[ ]+(?=[,;\t|\r\n]|$)')
 
 
 def read_delimited(
@@ -191,7 +191,7 @@ def _parse_leniently(text: str, separator: str, rows_max: int) -> list[list[str]
     return [
         line.rstrip(separator)[1:-1].split(quoted_separator)
         if line.startswith('"') and quoted_separator in line
-        else next(csv.reader([line], delimiter=separator), _EMPTY)
+        else next(csv.reader([line], delimiter=separator), _EMPTY_ROW)
         for line in lines
     ]
 
@@ -200,7 +200,7 @@ def _parse_rows(text: str, separator: str, rows_max: int) -> list[list[str]]:
     for is_retry in (False, True):
         # The second attempt ignores spaces between a closing quotation mark and the separator.
         reader = csv.reader(
-            io.StringIO(_AFTER_QUOTE.sub("", text) if is_retry else text, newline=""),
+            io.StringIO(_SPACES_AFTER_QUOTE.sub("", text) if is_retry else text, newline=""),
             strict=True,
             delimiter=separator,
             skipinitialspace=separator != " ",
@@ -210,7 +210,7 @@ def _parse_rows(text: str, separator: str, rows_max: int) -> list[list[str]]:
         try:
             for row in reader:
                 empty = not any(map(str.strip, row))
-                rows.append(_EMPTY if empty else row)
+                rows.append(_EMPTY_ROW if empty else row)
                 filled_rows += not empty
                 if filled_rows > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
                     raise UnreadableFile(ReaderFault("", "too_many", {"most": rows_max}))

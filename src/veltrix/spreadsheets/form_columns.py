@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from veltrix.spreadsheets.column_topics import Topic, are_counts, mostly, topics_in
+from veltrix.spreadsheets.attendance import amount_in, count_in
+from veltrix.spreadsheets.column_topics import Topic, are_counts, most_match, topics_in
 from veltrix.spreadsheets.layouts import Meaning, has_cue, ordinary_layout, status_meaning
-from veltrix.spreadsheets.standing import amount_in, count_in
 
 
 def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
@@ -20,10 +20,10 @@ def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
         return None
     words, topics = ordinary_layout().meanings(), topics_in(heading)
     meanings = {cell: status_meaning(cell, words) for cell in set(cells)}
-    are_statuses, seen_meanings = mostly(meanings.get, cells), set(meanings.values())
+    are_statuses, seen_meanings = most_match(meanings.get, cells), set(meanings.values())
     if has_cue("payment", heading):
         is_received = has_cue("received", heading) and (
-            mostly(amount_in, cells) or (are_statuses and not has_cue("deposit", heading))
+            most_match(amount_in, cells) or (are_statuses and not has_cue("deposit", heading))
         )
         return "paid" if is_received or Meaning.PAID in seen_meanings else None
     if are_counts([str(count_in(cell)) for cell in cells]):

@@ -19,8 +19,8 @@ import msgspec
 
 from veltrix.formatting.name_matching import fold_name
 
-_CUE_CHARS: Final = 200
-_ANSWER: Final = re.compile(
+_CUE_SEARCH_MAX_CHARS: Final = 200
+_YES_OR_NO_PREFIX: Final = re.compile(
     r"(?P<yes>(?:yes|ja|oui) ?[,!.–-])|(?:no|nein|non) ?[,!.–]|(?:sorry|unfortunately|leider|désolée?)\b",
     re.IGNORECASE,
 )
@@ -85,7 +85,7 @@ def layout_key(text: str) -> str:
 def status_meaning(text: str, meanings: Mapping[str, Meaning]) -> Meaning | None:
     """What a status means, also if it is an answer such as "Yes, I'll be there". None if it is unknown."""
     meaning = meanings.get(layout_key(text)) if text else Meaning.BLANK
-    if meaning is None and (answer := _ANSWER.match(text)):
+    if meaning is None and (answer := _YES_OR_NO_PREFIX.match(text)):
         return Meaning.YES if answer["yes"] else Meaning.NO
     meanings_with_cues = (Meaning.UNPAID, Meaning.UNDECIDED, Meaning.ENDED, Meaning.ATTENDING)
     return meaning or next((candidate for candidate in meanings_with_cues if has_cue(candidate, text)), None)
@@ -95,12 +95,12 @@ def has_cue(name: str, text: str) -> bool:
     """Return whether the text matches one of the keyword patterns listed under `cues.<name>` in
     `layouts.toml`.
     """
-    words = re.findall(r"[^\W_]+", fold_name(text[:_CUE_CHARS].replace("+", " plus ")))
-    return _cue(name).search(" ".join(words)) is not None
+    words = re.findall(r"[^\W_]+", fold_name(text[:_CUE_SEARCH_MAX_CHARS].replace("+", " plus ")))
+    return _cue_pattern(name).search(" ".join(words)) is not None
 
 
 @cache
-def _cue(name: str) -> re.Pattern[str]:
+def _cue_pattern(name: str) -> re.Pattern[str]:
     return re.compile(rf"\b(?:{'|'.join(ordinary_layout().cues[name])})\b")
 
 

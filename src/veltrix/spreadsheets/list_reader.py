@@ -15,6 +15,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.formatting.date_parsing import DayMonth, is_ambiguous
+from veltrix.spreadsheets.attendance import AttendanceReader
 from veltrix.spreadsheets.column_mapping import (
     API_COLUMNS,
     REQUIRED_COLUMNS,
@@ -40,7 +41,6 @@ from veltrix.spreadsheets.reader_protocol import (
     UnreadableFile,
 )
 from veltrix.spreadsheets.registration_rows import ENDED_STATUSES, RowConverter
-from veltrix.spreadsheets.standing import StandingReader
 from veltrix.spreadsheets.ticket_names import TicketNames, ticket_name
 from veltrix.spreadsheets.workbook_reader import is_workbook, read_workbook, unzip_csv
 
@@ -83,7 +83,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
         overview.file.product = layout.name
         tickets = TicketNames(options, layout)
         for index, field in enumerate(fields):
-            column = seen_column(heading, data_rows[:_SAMPLE_ROWS], index, field)
+            column = describe_column(heading, data_rows[:_SAMPLE_ROWS], index, field)
             if column.heading or column.samples:
                 column.ambiguous_dates = is_ambiguous(
                     (row[index] for row in data_rows if index < len(row)), _default_date_order(overview.file)
@@ -98,7 +98,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
     output.write(_encoder.encode(overview))
 
 
-def seen_column(heading: list[str], rows: list[list[str]], index: int, field: str | None) -> SeenColumn:
+def describe_column(heading: list[str], rows: list[list[str]], index: int, field: str | None) -> SeenColumn:
     """Describe a column with sample values, so that the organizer can choose its field."""
     cells = (row[index].strip()[:_SAMPLE_CHARS] for row in rows if index < len(row))
     samples = list(islice(filter(None, cells), _SAMPLES_PER_COLUMN))
@@ -132,7 +132,7 @@ def _suggest_statuses(
     values = dict.fromkeys(row[index].strip() if index < len(row) else "" for row in rows)
     if len(values) > limits.IMPORT_STATUSES_MAX:
         return {}
-    reader = StandingReader(layout, options, {}, values)
+    reader = AttendanceReader(layout, options, {}, values)
     return {
         text: reader.suggestion(text) for text in values if len(text) <= limits.IMPORT_TICKET_NAME_MAX_CHARS
     }
@@ -181,7 +181,7 @@ def _convert_file(raw: bytes, options: ReadOptions, report: FileReport, output: 
         [row for _, row in data_rows],
         _default_date_order(report),
         heading,
-        own=is_api_format,
+        is_api_format=is_api_format,
     )
     results = sorted(_convert_rows(data_rows, report, columns, converter), key=lambda result: result.row)
     output.writelines(_encoder.encode(result) + b"\n" for result in results)

@@ -10,8 +10,8 @@ from typing import Final
 from veltrix.formatting.date_parsing import parse_clock
 from veltrix.formatting.name_matching import fold_name
 from veltrix.formatting.pasted_text import plain_text
+from veltrix.spreadsheets.attendance import SHOWN_CHARS
 from veltrix.spreadsheets.reader_protocol import ReaderFault, ReadOptions
-from veltrix.spreadsheets.standing import SHOWN_CHARS
 
 _LABELS: Final = frozenset({"row", "seat", "reihe", "platz", "rang", "place"})
 _ISO_DAY: Final = re.compile(r"(\d{4}-\d\d-\d\d)[Tt ]")

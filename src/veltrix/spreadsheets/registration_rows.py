@@ -20,6 +20,13 @@ from veltrix.spreadsheets.answer_cells import (
     extract_email,
     unescape_cell,
 )
+from veltrix.spreadsheets.attendance import (
+    EXTRA_CANCELLATION_PREFIX,
+    SHOWN_CHARS,
+    Attendance,
+    AttendanceReader,
+    is_status_value,
+)
 from veltrix.spreadsheets.column_mapping import ColumnMapping, column_letters, filled_cells, normalize_heading
 from veltrix.spreadsheets.column_topics import (
     Topic,
@@ -32,7 +39,6 @@ from veltrix.spreadsheets.form_columns import field_by_cells
 from veltrix.spreadsheets.layouts import Meaning, recognize_layout
 from veltrix.spreadsheets.places import PlaceNames, ticket_cells
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, ParsedRow, ReaderFault, ReadOptions
-from veltrix.spreadsheets.standing import FURTHER_CANCELLED, SHOWN_CHARS, Standing, StandingReader, is_entry
 from veltrix.spreadsheets.ticket_names import TicketNames, ticket_name
 
 _LAST_FIRST: Final = re.compile(r"[^,\d]{2,40}, *[^,\d]{1,40}")
@@ -45,8 +51,8 @@ _LAST_FIRST_HEADING: Final = re.compile(
     r"(?:name|(?:nach|familien|zu)name|last(?:name)?|surname|familyname)(?:und|and)?"
     r"(?:vorname|rufname|first(?:name)?|givennames?|forename)"
 )
-_MAY_SAY_UNPAID: Final = re.compile("type|status|statut|pay|zahl|paie", re.IGNORECASE)
-_BETWEEN_ADDRESSES: Final = re.compile(r":::|[\s;,/|]")
+_PAYMENT_HEADING: Final = re.compile("type|status|statut|pay|zahl|paie", re.IGNORECASE)
+_ADDRESS_SEPARATOR: Final = re.compile(r":::|[\s;,/|]")
 _NOTE_CHARS: Final = 200
 ENDED_STATUSES: Final = frozenset({"cancelled", "expired", "refused", "declined", "unverified"})
 
@@ -56,10 +62,10 @@ class ListRow(NamedTuple):
 
     number: int
     cells: dict[str, str]
-    standing: Standing
+    attendance: Attendance
 
 
-class _UnusedColumn(NamedTuple):
+class _UnmappedColumn(NamedTuple):
     """An unmapped column.
 
     `pointer` names it in warnings; `guessed_field` is a missing field that its cells suggest.
@@ -68,8 +74,8 @@ class _UnusedColumn(NamedTuple):
     position: int
     pointer: str
     topics: list[Topic]
-    may_say_unpaid: bool
-    looks_like: str | None
+    may_concern_payment: bool
+    guessed_field: str | None
 
 
 class _Ticket(NamedTuple):
@@ -96,11 +102,11 @@ class RowConverter:
         default_date_order: DayMonth | None,
         heading: list[str],
         *,
-        own: bool,
+        is_api_format: bool,
     ) -> None:
         """Prepare the column parsers. In the API's own CSV format, "Last, First" names are not swapped."""
         self._columns, self._prices, layout = columns, options.prices, recognize_layout(heading)
-        self._addons, self._is_product = options.addons, bool(layout.name)
+        self._addons, self._is_known_product = options.addons, bool(layout.name)
         questions = {question.key: question for question in options.questions}
         self._ticket_questions = {key for key, question in questions.items() if question.of_seats}
         self._answer_columns = {
@@ -114,34 +120,38 @@ class RowConverter:
             for name, index in columns.fields.items()
             if name.startswith("answers.") and name not in options.file_fields
         }
-        self._tickets = TicketNames(options, layout)
+        self._ticket_names = TicketNames(options, layout)
         self._places = PlaceNames(options)
         self.arrangement = options.arrangement
         self._tickets_max = options.seats_max
         # Only Veltrix's own exports have a column with registration ids.
-        self._exported = not columns.fields.keys().isdisjoint(("id", "registration"))
-        statuses = () if self._exported else (self._cells(row).get("status", "") for row in rows)
-        self._standings = StandingReader(layout, options, columns.headings, statuses)
+        self._is_own_export = not columns.fields.keys().isdisjoint(("id", "registration"))
+        statuses = () if self._is_own_export else (self._cells(row).get("status", "") for row in rows)
+        self._attendance_reader = AttendanceReader(layout, options, columns.headings, statuses)
         used, meanings = set(columns.fields.values()), layout.meanings()
         has_cancelled = "cancelled" in columns.fields and not layout.name
-        self._unused: list[_UnusedColumn] = []
+        self._unmapped_columns: list[_UnmappedColumn] = []
         # The indexes of cancellation columns other than the mapped one, by field name.
-        self._further_cancelled: dict[str, int] = {}
-        for index, text in enumerate(() if self._exported else heading[: limits.SPREADSHEET_COLUMNS_MAX]):
+        self._extra_cancellation_columns: dict[str, int] = {}
+        for index, text in enumerate(
+            () if self._is_own_export else heading[: limits.SPREADSHEET_COLUMNS_MAX]
+        ):
             if index in used:
                 continue
             name = text.strip()[:SHOWN_CHARS] or column_letters(index)
             is_cancellation = has_cancelled and field_by_stem(text) == "cancelled"
-            if is_cancellation and all(is_entry(cell, meanings) for cell in set(filled_cells(rows, index))):
-                self._further_cancelled[FURTHER_CANCELLED + name] = index
+            if is_cancellation and all(
+                is_status_value(cell, meanings) for cell in set(filled_cells(rows, index))
+            ):
+                self._extra_cancellation_columns[EXTRA_CANCELLATION_PREFIX + name] = index
             else:
-                topics, payment_match = [] if layout.name else topics_in(text), _MAY_SAY_UNPAID.search(text)
+                topics, payment_match = [] if layout.name else topics_in(text), _PAYMENT_HEADING.search(text)
                 guess = field_by_cells(text, filled_cells(rows[: limits.IMPORT_GUESS_ROWS], index))
                 guess = None if layout.name or guess in columns.fields else guess
-                self._unused.append(
-                    _UnusedColumn(index, f"unused/{name}", topics, bool(payment_match), guess)
+                self._unmapped_columns.append(
+                    _UnmappedColumn(index, f"unused/{name}", topics, bool(payment_match), guess)
                 )
-        self._swap_names = not own and not self._exported and self._last_names_first(rows)
+        self._swap_names = not is_api_format and not self._is_own_export and self._last_names_first(rows)
 
     def group_orders(self, rows: Iterable[tuple[int, list[str]]]) -> list[list[ListRow]]:
         """Group the rows into registrations.
@@ -153,31 +163,36 @@ class RowConverter:
         orders: dict[object, tuple[list[ListRow], int]] = {}
         for number, row in rows:
             cells = self._cells(row)
-            type_keys, _ = self._tickets.parse(cells)
+            type_keys, _ = self._ticket_names.parse(cells)
             price = sum((self._prices.get(type_key, Decimal()) for type_key in type_keys), Decimal())
-            attendance = self._standing(row, cells, price)
-            if self._tickets.is_left_out(cells):
+            attendance = self._read_attendance(row, cells, price)
+            if self._ticket_names.is_skipped(cells):
                 params = {"given": ticket_name(cells)[:SHOWN_CHARS]}
-                attendance.left_out = ReaderFault("/categories", "ticket_left_out", params)
+                attendance.skip_reason = ReaderFault("/categories", "ticket_left_out", params)
             list_row = ListRow(number, cells, attendance)
-            if not cells.get("order") or attendance.left_out:
+            if not cells.get("order") or attendance.skip_reason:
                 groups.append([list_row])
                 continue
             key = (cells["order"], cells.get("buyer_email", "").casefold())
-            ticket_count = attendance.tickets * sum(type_key not in self._addons for type_key in type_keys)
+            ticket_count = attendance.ticket_count * sum(
+                type_key not in self._addons for type_key in type_keys
+            )
             group, group_tickets = orders.get(key, ([], 0))
             if not group or (
                 ticket_count
-                and (group_tickets + ticket_count > self._tickets_max or _owes(group[0]) != _owes(list_row))
+                and (
+                    group_tickets + ticket_count > self._tickets_max
+                    or _is_unpaid(group[0]) != _is_unpaid(list_row)
+                )
             ):
                 group, group_tickets = [], 0
                 groups.append(group)
             group.append(list_row)
             orders[key] = group, group_tickets + ticket_count
-        self._warn_of_second_answers([group[0] for group in groups if not group[0].cells.get("order")])
+        self._warn_of_conflicting_rows([group[0] for group in groups if not group[0].cells.get("order")])
         return groups
 
-    def _warn_of_second_answers(self, rows: list[ListRow]) -> None:
+    def _warn_of_conflicting_rows(self, rows: list[ListRow]) -> None:
         """Warn about people who have both an attending and a declining row, as after submitting a form
         twice.
         """
@@ -188,11 +203,13 @@ class RowConverter:
         declined = {
             identity(row): {"given": row.cells.get("status", "")[:SHOWN_CHARS]}
             for row in rows
-            if row.standing.left_out and row.standing.left_out.field == "/status" and row.cells.get("status")
+            if row.attendance.skip_reason
+            and row.attendance.skip_reason.field == "/status"
+            and row.cells.get("status")
         }
         for row in rows if declined else ():
-            if not row.standing.left_out and (params := declined.get(identity(row))):
-                row.standing.warnings.append(ReaderFault("/status", "also_declined", params))
+            if not row.attendance.skip_reason and (params := declined.get(identity(row))):
+                row.attendance.warnings.append(ReaderFault("/status", "also_declined", params))
 
     def convert_order(self, rows: Sequence[ListRow], result: ParsedRow) -> dict[str, Any]:
         """Build the request body for one group from `group_orders`, and store its errors, warnings and
@@ -200,31 +217,33 @@ class RowConverter:
         """
         attendees = [self._person(row.cells, prefix="") for row in rows]
         contact = _contact(self._person(rows[0].cells, "buyer_"), attendees)
-        if rows[0].standing.left_out and attendees[0].name:
+        if rows[0].attendance.skip_reason and attendees[0].name:
             contact = _Person(attendees[0].name, attendees[0].email or contact.email)
         tickets: list[_Ticket] = []
         answers: dict[str, Any] = {}
         for (_, cells, attendance), person in zip(rows, attendees, strict=True):
-            type_keys, unknown = self._tickets.parse(cells)
+            type_keys, unknown = self._ticket_names.parse(cells)
             result.unknown_categories += unknown
             result.faults += attendance.faults
             result.warnings += [warning for warning in attendance.warnings if warning not in result.warnings]
             row_answers, ticket_answers = self._parse_answers(cells, result)
             answers = row_answers | answers
-            for index, key in enumerate(type_keys * attendance.tickets):
+            for index, key in enumerate(type_keys * attendance.ticket_count):
                 attendee = _attendee(person, contact) if index < len(type_keys) else None
-                item_cells = ticket_cells(cells, index, len(type_keys) * attendance.tickets)
+                item_cells = ticket_cells(cells, index, len(type_keys) * attendance.ticket_count)
                 self._add_ticket(tickets, key, ticket_answers, attendee, item_cells, result)
-        amounts = [row.standing.amount for row in rows if row.standing.amount]
-        result.left_out = rows[0].standing.left_out
-        result.arrangement = Arrangement.PAID_ELSEWHERE if amounts else rows[0].standing.arrangement
-        if _owes(rows[0]):
-            result.amount_paid = sum((row.standing.part_paid for row in rows), Decimal())
-            result.arrangement = Arrangement.PAY_LATER if result.amount_paid else rows[0].standing.arrangement
-            amounts = [row.standing.amount for row in rows if row.standing.part_paid]
-        elif all(row.standing.full_amount for row in rows) and (len(rows) == 1 or self._is_product):
+        amounts = [row.attendance.amount_text for row in rows if row.attendance.amount_text]
+        result.left_out = rows[0].attendance.skip_reason
+        result.arrangement = Arrangement.PAID_ELSEWHERE if amounts else rows[0].attendance.arrangement
+        if _is_unpaid(rows[0]):
+            result.amount_paid = sum((row.attendance.partial_amount for row in rows), Decimal())
+            result.arrangement = (
+                Arrangement.PAY_LATER if result.amount_paid else rows[0].attendance.arrangement
+            )
+            amounts = [row.attendance.amount_text for row in rows if row.attendance.partial_amount]
+        elif all(row.attendance.full_amount for row in rows) and (len(rows) == 1 or self._is_known_product):
             # An ordinary list may repeat an order's total in each of its rows.
-            result.amount_paid = sum((row.standing.full_amount for row in rows), Decimal())
+            result.amount_paid = sum((row.attendance.full_amount for row in rows), Decimal())
         notes = {ORDER_KEY: rows[0].cells.get("order", ""), AMOUNT_KEY: " + ".join(amounts)}
         cells = {f"metadata.{key}": text[:_NOTE_CHARS] for key, text in notes.items()}
         for row in reversed(rows):
@@ -246,7 +265,7 @@ class RowConverter:
                 and cells.get("registration_status") not in ENDED_STATUSES
             ):
                 continue
-            type_keys, unknown = self._tickets.parse(cells)
+            type_keys, unknown = self._ticket_names.parse(cells)
             result.unknown_categories += unknown
             for key in type_keys:
                 name, email = cells.get("name", ""), cells.get("email", "")
@@ -261,13 +280,17 @@ class RowConverter:
                 )
         return self._build_body(first_cells, self._person(first_cells, "contact_"), tickets, answers)
 
-    def _standing(self, row: list[str], cells: dict[str, str], price: Decimal) -> Standing:
+    def _read_attendance(self, row: list[str], cells: dict[str, str], price: Decimal) -> Attendance:
         """Read a row's attendance and payment, and warn about relevant cells in unmapped columns."""
-        unmapped = [(column, cell) for column in self._unused if (cell := _cell(row, column.position))]
-        cancellation_cells = {name: _cell(row, index) for name, index in self._further_cancelled.items()}
-        payment_cells = {column.pointer: cell for column, cell in unmapped if column.may_say_unpaid}
-        cells = cells | ({"status": ""} if self._exported else cancellation_cells)
-        attendance = self._standings.read(cells, price, payment_cells)
+        unmapped = [
+            (column, cell) for column in self._unmapped_columns if (cell := _cell(row, column.position))
+        ]
+        cancellation_cells = {
+            name: _cell(row, index) for name, index in self._extra_cancellation_columns.items()
+        }
+        payment_cells = {column.pointer: cell for column, cell in unmapped if column.may_concern_payment}
+        cells = cells | ({"status": ""} if self._is_own_export else cancellation_cells)
+        attendance = self._attendance_reader.read(cells, price, payment_cells)
         if further_addresses := addresses_in(cells.get("email", ""))[1:]:
             params = {"given": ", ".join(further_addresses)[:SHOWN_CHARS]}
             attendance.warnings.append(ReaderFault("/email", "further_address", params))
@@ -275,23 +298,23 @@ class RowConverter:
         attendance.warnings += [
             ReaderFault(f"/{column.pointer}", "unused_column", {"given": cell[:SHOWN_CHARS]})
             for column, cell in unmapped
-            if f"/{column.pointer}" not in warned and self._is_relevant(column, cell)
+            if f"/{column.pointer}" not in warned and self._deserves_warning(column, cell)
         ]
         return attendance
 
-    def _is_relevant(self, column: _UnusedColumn, cell: str) -> bool:
+    def _deserves_warning(self, column: _UnmappedColumn, cell: str) -> bool:
         if mentions_cancellation(cell[:_NOTE_CHARS]):
             return True
-        if column.looks_like == "status":
-            return self._standings.meaning(cell) not in (Meaning.YES, Meaning.ATTENDING)
-        if column.looks_like == "quantity":
+        if column.guessed_field == "status":
+            return self._attendance_reader.meaning(cell) not in (Meaning.YES, Meaning.ATTENDING)
+        if column.guessed_field == "quantity":
             return cell != "1"
-        if column.looks_like == "guests":
-            return self._standings.meaning(cell) is not Meaning.NO
-        if not column.topics and not column.may_say_unpaid:
+        if column.guessed_field == "guests":
+            return self._attendance_reader.meaning(cell) is not Meaning.NO
+        if not column.topics and not column.may_concern_payment:
             return False
-        meaning = self._standings.meaning(cell)
-        return self._standings.says_unpaid(cell) or is_noteworthy(column.topics, cell, meaning)
+        meaning = self._attendance_reader.meaning(cell)
+        return self._attendance_reader.says_unpaid(cell) or is_noteworthy(column.topics, cell, meaning)
 
     def _last_names_first(self, rows: Sequence[list[str]]) -> bool:
         """Whether names are written "Last, First", judged by the heading or by the rows with an e-mail
@@ -311,7 +334,7 @@ class RowConverter:
         """
         texts = (unescape_cell(cells.get(prefix + key, "")) for key in ("name", "first", "last", "email"))
         name, first, last, email = (
-            "" if self._standings.meaning(text) is Meaning.BLANK else text for text in texts
+            "" if self._attendance_reader.meaning(text) is Meaning.BLANK else text for text in texts
         )
         name = full_name(name, first, last)
         if self._swap_names:
@@ -392,7 +415,7 @@ def addresses_in(cell: str) -> list[str]:
 
     Any other cell is returned unchanged as the only item.
     """
-    parts = list(filter(None, _BETWEEN_ADDRESSES.split(cell))) if cell.count("@") > 1 else []
+    parts = list(filter(None, _ADDRESS_SEPARATOR.split(cell))) if cell.count("@") > 1 else []
     return parts if parts and all("@" in part for part in parts) else [cell]
 
 
@@ -410,8 +433,8 @@ def _is_last_first(name: str) -> bool:
     return _LAST_FIRST.fullmatch(name) is not None and not _TITLES.search(name.partition(",")[2])
 
 
-def _owes(row: ListRow) -> bool:
-    return row.standing.arrangement in (None, Arrangement.PAY_LATER)
+def _is_unpaid(row: ListRow) -> bool:
+    return row.attendance.arrangement in (None, Arrangement.PAY_LATER)
 
 
 def _contact(buyer: _Person, attendees: Sequence[_Person]) -> _Person:

@@ -20,12 +20,12 @@ from veltrix.domain.seats.hall import TABLE_MARK
 from veltrix.formatting.number_parsing import parse_decimal, whole_number
 from veltrix.formatting.pasted_text import plain_text
 from veltrix.spreadsheets.answer_cells import unescape_cell
+from veltrix.spreadsheets.attendance import SHOWN_CHARS
 from veltrix.spreadsheets.column_mapping import column_letters
-from veltrix.spreadsheets.list_reader import seen_column
+from veltrix.spreadsheets.list_reader import describe_column
 from veltrix.spreadsheets.reader_protocol import ReaderFault, SeenColumn, UnreadableFile
-from veltrix.spreadsheets.seat_order import AISLE, FileSeat, are_numbered_as_neighbours, in_order
+from veltrix.spreadsheets.seat_order import AISLE, FileSeat, are_numbered_as_neighbours, sort_left_to_right
 from veltrix.spreadsheets.seat_words import TOTAL, WHEELCHAIR, fields_of, row_name, split_label, table_name
-from veltrix.spreadsheets.standing import SHOWN_CHARS
 
 _ZERO_DECIMALS: Final = re.compile(r"(?<=\d)[.,]00?$")
 _AMBIGUOUS_COLUMNS: Final = ReaderFault("", "plan_columns")
@@ -75,7 +75,7 @@ class SeatSheet:
         fields = fields_of([*heading, *[""] * width][:width])
         if column_fields:
             fields = [column_fields.get(column_letters(index), "") for index in range(width)]
-        columns = (seen_column(heading, body, index, field or None) for index, field in enumerate(fields))
+        columns = (describe_column(heading, body, index, field or None) for index, field in enumerate(fields))
         self.columns = [column for column in columns if column.heading or column.samples]
         is_list = bool({"seat", "count"} & set(fields))
         # Lines that are all much wider than the heading indicate a drawing.
@@ -194,7 +194,7 @@ class SeatSheet:
                 self._mark_unused(number)
         long_rows = [row for row in rows if len(row.seats) > 1 or len(row.seats[0].numbers) > 1] or rows
         # More than half of the rows must look like a drawing.
-        if 2 * sum(map(_looks_drawn, long_rows)) <= len(long_rows):
+        if 2 * sum(map(_looks_like_drawing, long_rows)) <= len(long_rows):
             raise UnreadableFile(_AMBIGUOUS_COLUMNS)
         self.columns = []
         return rows
@@ -208,7 +208,7 @@ def _are_consecutive(seats: list[FileSeat]) -> bool:
     return all(left.numbers[-1] + 1 == right.numbers[0] for left, right in pairwise(seats))
 
 
-def _looks_drawn(row: FileRow) -> bool:
+def _looks_like_drawing(row: FileRow) -> bool:
     """Whether a line has ranges, equal steps or mostly consecutive numbers, unlike the columns of a list."""
     seats = [seat for seat in row.seats if seat.text != AISLE]
     neighbours = sum(
@@ -249,7 +249,7 @@ def _parse_list(entries: _Entries) -> list[FileRow]:
         x, y = (float(parse_decimal(entry[axis], "en") or 0) for axis in "xy")
         sections[section][row].append(FileSeat(text, area, number, x, y))
     return [
-        FileRow(section, name, in_order(rows[name]))
+        FileRow(section, name, sort_left_to_right(rows[name]))
         for section, rows in sections.items()
         for name in _sort_row_names(list(rows))
     ]

@@ -49,7 +49,7 @@ def are_numbered_as_neighbours(left: FileSeat, right: FileSeat) -> bool:
     return abs(left.numbers[-1] - right.numbers[0]) <= 2
 
 
-def in_order(seats: list[FileSeat]) -> list[FileSeat]:
+def sort_left_to_right(seats: list[FileSeat]) -> list[FileSeat]:
     """Return a row's seats from left to right.
 
     With coordinates, the ordering with the shortest path wins. Without them, the file's order is kept if it
@@ -68,7 +68,7 @@ def in_order(seats: list[FileSeat]) -> list[FileSeat]:
     return seats if is_deliberate else by_number
 
 
-def around_table(seats: list[FileSeat]) -> list[FileSeat] | None:
+def sort_around_table(seats: list[FileSeat]) -> list[FileSeat] | None:
     """The seats clockwise from the first, if their positions surround a table."""
     if len(seats) not in _TABLE_SEATS:
         return None

@@ -22,7 +22,7 @@ from veltrix.spreadsheets.reader_protocol import (
     UnreadableFile,
 )
 from veltrix.spreadsheets.seat_lists import FileRow, SeatSheet, heading_score
-from veltrix.spreadsheets.seat_order import FileSeat, around_table, in_order
+from veltrix.spreadsheets.seat_order import FileSeat, sort_around_table, sort_left_to_right
 from veltrix.spreadsheets.seat_words import row_name, split_label, table_name
 from veltrix.spreadsheets.workbook_reader import is_workbook
 
@@ -106,6 +106,8 @@ def _pretix_rows(zones: list[_PretixZone]) -> list[FileRow]:
                 x, y = row.position.x + seat.position.x, row.position.y + seat.position.y
                 by_name[name].append(FileSeat(number, seat.category or "", x=x, y=y))
         for name, seats in sorted(by_name.items(), key=lambda row: fmean(seat.y for seat in row[1])):
-            ring = around_table(seats)
-            rows.append(FileRow(zone.name, table_name(name) if ring else name, ring or in_order(seats)))
+            ring = sort_around_table(seats)
+            rows.append(
+                FileRow(zone.name, table_name(name) if ring else name, ring or sort_left_to_right(seats))
+            )
     return rows

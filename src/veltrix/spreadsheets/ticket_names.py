@@ -11,7 +11,7 @@ from veltrix.spreadsheets.layouts import Layout
 from veltrix.spreadsheets.reader_protocol import ReadOptions
 
 _LIST_SEPARATOR: Final = re.compile(r"[;,|\n]")
-_COUNTED: Final = re.compile(r"([1-9][0-9]?) × (.+)")
+_QUANTITY_AND_NAME: Final = re.compile(r"([1-9][0-9]?) × (.+)")
 
 
 def ticket_name(cells: Mapping[str, str]) -> str:
@@ -27,14 +27,17 @@ class TicketNames:
 
     def __init__(self, options: ReadOptions, layout: Layout) -> None:
         self._type_keys = keys_by_text(options.categories)
-        self._chosen = {comparison_key(name): key for name, key in options.tickets.items()}
+        self._organizer_mapping = {comparison_key(name): key for name, key in options.tickets.items()}
         self._one_per_cell = layout.name and not layout.lists_tickets
         tickets = [key for key in options.categories if key not in options.addons]
         self._default = options.category or (tickets[0] if len(tickets) == 1 else None)
 
-    def is_left_out(self, cells: Mapping[str, str]) -> bool:
+    def is_skipped(self, cells: Mapping[str, str]) -> bool:
         """Return whether the organizer chose to skip rows with this ticket name."""
-        return bool(self._chosen) and self._chosen.get(comparison_key(ticket_name(cells))) == ""
+        return (
+            bool(self._organizer_mapping)
+            and self._organizer_mapping.get(comparison_key(ticket_name(cells))) == ""
+        )
 
     def parse(self, cells: Mapping[str, str]) -> tuple[list[str], list[str]]:
         """Return the type key of each ticket in a row, and the texts that match no ticket type."""
@@ -43,7 +46,7 @@ class TicketNames:
             return [] if self._default is None else [self._default], []
         names = (text, cells.get("variation", ""), cells.get("categories", ""))
         matches = (self._type_keys.get(comparison_key(name)) for name in names)
-        if key := self._chosen.get(comparison_key(text)) or next(filter(None, matches), None):
+        if key := self._organizer_mapping.get(comparison_key(text)) or next(filter(None, matches), None):
             return [key], []
         return ([text], [text]) if self._one_per_cell else self._parse_list(text)
 
@@ -51,7 +54,7 @@ class TicketNames:
         keys: list[str] = []
         unknown: list[str] = []
         for part in filter(None, map(str.strip, _LIST_SEPARATOR.split(text))):
-            quantity_match = _COUNTED.fullmatch(part)
+            quantity_match = _QUANTITY_AND_NAME.fullmatch(part)
             if quantity_match and (type_key := self._type_keys.get(comparison_key(quantity_match[2]))):
                 keys += [type_key] * int(quantity_match[1])
                 continue

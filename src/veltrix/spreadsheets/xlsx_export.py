@@ -37,7 +37,7 @@ _encoder = msgspec.json.Encoder()
 class Sheet(NamedTuple):
     """A sheet of a workbook: its columns, and its rows in pages."""
 
-    order: SheetSpec
+    spec: SheetSpec
     pages: AsyncIterator[list[list[Any]]]
 
 
@@ -55,7 +55,7 @@ async def write_workbook(isolation: Isolation, *sheets: Sheet) -> BinaryIO:
 
     async def content() -> AsyncIterator[bytes]:
         for sheet in sheets:
-            yield _encoder.encode(sheet.order) + b"\n"
+            yield _encoder.encode(sheet.spec) + b"\n"
             async for page in sheet.pages:
                 yield b"".join([_encoder.encode(list(map(_clean_cell, row))) + b"\n" for row in page])
 

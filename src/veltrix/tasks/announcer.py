@@ -20,7 +20,7 @@ from veltrix.ports.access import ApiKey
 from veltrix.ports.members import Member
 from veltrix.tasks.kinds import Notify, Task
 from veltrix.tasks.news import Sale, occupancy
-from veltrix.tasks.task_list import Listing
+from veltrix.tasks.task_list import TaskListing
 from veltrix.tasks.wording import event_label, public_task
 from veltrix.texts import CONSOLE_LANGUAGES
 
@@ -33,16 +33,16 @@ class Subscriber(NamedTuple):
     """The member's permissions, which determine the events that they may see."""
     language: str
     """The member's chosen language; empty if they have not chosen one."""
-    tasks: bool
-    summary: bool
+    wants_tasks: bool
+    wants_summary: bool
 
 
 class Team(Protocol):
-    """Lists an organization's subscribers and sends them mail. `once` is a deduplication key."""
+    """Lists an organization's subscribers and sends them mail. `dedup_key` is a deduplication key."""
 
     async def subscribers(self, organizer: str) -> list[Subscriber]: ...
 
-    async def tell(self, member: Member, mail: DirectMail, once: str) -> None: ...
+    async def send_mail(self, member: Member, mail: DirectMail, dedup_key: str) -> None: ...
 
 
 class News(msgspec.Struct):
@@ -98,11 +98,11 @@ class NewsAnnouncer:
     team: Team
     webhooks: RecordWebhooks
 
-    async def has_audience(self, organizer: str) -> bool:
+    async def has_recipients(self, organizer: str) -> bool:
         subscribers = await self.team.subscribers(organizer)
         return bool(subscribers or await self.webhooks.endpoints_for(organizer, ChangeKind.TASKS_WAITING))
 
-    async def announce(self, organizer: str, news: News, listing: Listing) -> None:
+    async def announce(self, organizer: str, news: News, listing: TaskListing) -> None:
         """Queue the webhooks and mails for this news. Idempotent."""
         url = f"{self.settings.current.base_url}/console"
         if news.tasks:
@@ -110,19 +110,23 @@ class NewsAnnouncer:
             await self.webhooks.queue(ChangeKind.TASKS_WAITING, organizer, str(news.at_ms), data)
         for subscriber in await self.team.subscribers(organizer):
             fmt, key = _formatter(news, subscriber.language), subscriber.key
-            if subscriber.tasks and (tasks := _tasks_to_mail(news.tasks, key)):
+            if subscriber.wants_tasks and (tasks := _tasks_to_mail(news.tasks, key)):
                 mail = TasksMail(fmt.language, url, self._public_tasks(tasks, listing, fmt), len(tasks))
-                await self.team.tell(subscriber.member, mail, f"tasks {news.at_ms}")
-            sales = [sale for sale in news.sales if key.sees(sale.event) and sale.event in listing.views]
-            if subscriber.summary and sales:
-                lines = [_line(sale, listing, fmt) for sale in sales[: limits.NEWS_LINES_MAX]]
+                await self.team.send_mail(subscriber.member, mail, f"tasks {news.at_ms}")
+            sales = [
+                sale
+                for sale in news.sales
+                if key.can_access_event(sale.event) and sale.event in listing.views
+            ]
+            if subscriber.wants_summary and sales:
+                lines = [_sale_line(sale, listing, fmt) for sale in sales[: limits.NEWS_LINES_MAX]]
                 tickets = sum(sale.tickets for sale in sales)
                 summary = SummaryMail(
                     fmt.language, url, lines, tickets, len(_tasks_to_mail(listing.tasks, key))
                 )
-                await self.team.tell(subscriber.member, summary, f"summary {news.at_ms}")
+                await self.team.send_mail(subscriber.member, summary, f"summary {news.at_ms}")
 
-    def _public_tasks(self, tasks: list[Task], listing: Listing, fmt: Formatter) -> list[PublicTask]:
+    def _public_tasks(self, tasks: list[Task], listing: TaskListing, fmt: Formatter) -> list[PublicTask]:
         return [
             public_task(task, listing.views.get(task.event), fmt, self.settings.current.base_url)
             for task in tasks[: limits.NEWS_LINES_MAX]
@@ -139,7 +143,7 @@ def _formatter(news: News, language: str = "") -> Formatter:
     )
 
 
-def _line(sale: Sale, listing: Listing, fmt: Formatter) -> SaleLine:
+def _sale_line(sale: Sale, listing: TaskListing, fmt: Formatter) -> SaleLine:
     view = listing.views[sale.event]
     paid = fmt.money(sale.paid_minor, view.event.spec.categories[0].currency) if sale.paid_minor else ""
     return SaleLine(event_label(view.event, fmt), sale.tickets, paid, *occupancy(view))

@@ -17,7 +17,7 @@ from veltrix.registrations.people_index import PeopleIndex
 
 
 @dataclass(frozen=True)
-class Indexes:
+class SearchIndexes:
     ports: Ports
     notes: NoteStore
     shared: PeopleSearch

@@ -47,7 +47,7 @@ class TaskSpec:
     urgent: bool = False
     notify: Notify = Notify.ALWAYS
     detail: Callable[[Task, Formatter], str] | None = None
-    for_everybody: bool = False
+    visible_to_all: bool = False
 
 
 def _stalled_work_name(task: Task, fmt: Formatter) -> str:
@@ -82,7 +82,7 @@ def _unsupported_pair_remedy(task: Task, fmt: Formatter) -> str:
 
 
 _BROKEN_MAIL: Final = TaskSpec(
-    _MAIL_ACCOUNT_PAGE, Role.OWNER, urgent=True, notify=Notify.BY_WEBHOOK, for_everybody=True
+    _MAIL_ACCOUNT_PAGE, Role.OWNER, urgent=True, notify=Notify.BY_WEBHOOK, visible_to_all=True
 )
 
 
@@ -175,7 +175,7 @@ class Task(msgspec.Struct, frozen=True, omit_defaults=True):
     """The ids of the registrations whose refunds this task covers."""
 
     @classmethod
-    def of(cls, kind: TaskKind, event: str, cases: Sequence[str], deadline_ms: int = 0) -> Self:
+    def from_cases(cls, kind: TaskKind, event: str, cases: Sequence[str], deadline_ms: int = 0) -> Self:
         """Create a task from the ids of its cases, newest first."""
         return cls(kind, event, len(cases), tuple(cases[: limits.TASK_CASES_MAX]), deadline_ms)
 
@@ -184,7 +184,7 @@ class Task(msgspec.Struct, frozen=True, omit_defaults=True):
         return "/".join(filter(None, (self.kind, self.event, *self.values)))
 
     def is_near_deadline(self, now_ms: int) -> bool:
-        return 0 < self.deadline_ms - now_ms <= limits.TASK_RECALL_MS
+        return 0 < self.deadline_ms - now_ms <= limits.TASK_REMINDER_MS
 
     def is_visible(self, key: ApiKey) -> bool:
-        return key.sees(self.event) or self.kind.spec.for_everybody
+        return key.can_access_event(self.event) or self.kind.spec.visible_to_all

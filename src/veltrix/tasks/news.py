@@ -15,10 +15,10 @@ from veltrix.domain import limits
 from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.ports.queries import EventView
 from veltrix.tasks.kinds import Notify, Task
-from veltrix.tasks.task_list import Listing
+from veltrix.tasks.task_list import TaskListing
 
 
-class Notified(msgspec.Struct):
+class LastNotification(msgspec.Struct):
     """The last notification of an open task.
 
     `recalled_ms` is the deadline whose reminder was already sent.
@@ -43,34 +43,36 @@ class Sale(msgspec.Struct):
 class NotificationState(msgspec.Struct):
     """The record of the notifications that an organization has received."""
 
-    tasks: dict[str, Notified] = {}
+    tasks: dict[str, LastNotification] = {}
     tasks_ms: int = 0
     """The time of the last task notification."""
     sold: dict[str, tuple[int, int]] = {}
     """Each event's ticket count and amount paid at `summary_ms`, the time of the last summary."""
     summary_ms: int = 0
 
-    def take_tasks(self, listing: Listing, now_ms: int) -> list[Task]:
+    def take_tasks(self, listing: TaskListing, now_ms: int) -> list[Task]:
         """Return the tasks that are due for a notification, and mark them as notified."""
         tasks = {task.id: task for task in listing.tasks if task.kind.spec.notify is not Notify.NEVER}
         self.tasks = {
             task_id: last
             for task_id, last in self.tasks.items()
-            if task_id in tasks or last.event in listing.outdated
+            if task_id in tasks or last.event in listing.outdated_events
         }
         if now_ms < self.tasks_ms + limits.TASK_BATCH_MS:
             return []
-        due_tasks = [task for task in tasks.values() if _is_news(task, self.tasks.get(task.id), now_ms)]
+        due_tasks = [
+            task for task in tasks.values() if _is_notification_due(task, self.tasks.get(task.id), now_ms)
+        ]
         for task in due_tasks:
             reminded_deadline_ms = task.deadline_ms if task.is_near_deadline(now_ms) else 0
             is_repeat = task.id in self.tasks and self.tasks[task.id].cases.issuperset(task.cases)
-            self.tasks[task.id] = Notified(
+            self.tasks[task.id] = LastNotification(
                 task.event, now_ms, frozenset(task.cases), reminded_deadline_ms, is_repeat
             )
             self.tasks_ms = now_ms
         return due_tasks
 
-    def take_sales(self, listing: Listing, zone: str, now_ms: int) -> list[Sale]:
+    def take_sales(self, listing: TaskListing, zone: str, now_ms: int) -> list[Sale]:
         """Return the sales since the last summary and record the new totals, at most once each morning.
 
         The first call only records the totals.
@@ -104,7 +106,7 @@ def occupancy(view: EventView) -> tuple[int, int]:
     return sum(pool.taken for pool in pools), sum(pool.capacity for pool in pools)
 
 
-def _is_news(task: Task, last: Notified | None, now_ms: int) -> bool:
+def _is_notification_due(task: Task, last: LastNotification | None, now_ms: int) -> bool:
     """Return whether a task is due for a notification. New cases are batched while earlier ones are open."""
     if last is None or (task.is_near_deadline(now_ms) and last.recalled_ms != task.deadline_ms):
         return True

@@ -31,7 +31,7 @@ from veltrix.tasks.task_list import TaskList
 _log = get_logger("registration")
 
 
-class _Review(msgspec.Struct):
+class _ReviewState(msgspec.Struct):
     """An organization's stored review state. No process begins another review before `earliest_ms`."""
 
     heard: NotificationState
@@ -49,7 +49,7 @@ class TaskNotifier:
         self._tasks = tasks
         self._announcer = announcer
         self._jobs = jobs
-        self._reviews = RecordStore(ports.documents, signer, ports.entropy, "task_review", _Review)
+        self._reviews = RecordStore(ports.documents, signer, ports.entropy, "task_review", _ReviewState)
         self._due_ms: dict[str, int] = {}
 
     async def run(self) -> None:
@@ -74,13 +74,13 @@ class TaskNotifier:
         """Return whether the time has passed, or is so far ahead that the clock must have been wrong."""
         return not 0 < time_ms - self._clock.now_ms() <= limits.TASK_PAUSE_MAX_MS
 
-    async def _claim(self, organizer: str, *, is_periodic: bool) -> Record[_Review] | None:
+    async def _claim(self, organizer: str, *, is_periodic: bool) -> Record[_ReviewState] | None:
         """Return the review record if this process may review the organization now, otherwise None."""
         now_ms = self._clock.now_ms()
         record = await self._reviews.get(organizer, organizer)
         if record is None:
             record = self._reviews.new(
-                organizer, organizer, _Review(NotificationState()), now_ms, due_ms=now_ms
+                organizer, organizer, _ReviewState(NotificationState()), now_ms, due_ms=now_ms
             )
             await self._reviews.add(record)
         if not self._is_due(record.value.earliest_ms):
@@ -88,7 +88,7 @@ class TaskNotifier:
         self._due_ms[organizer] = now_ms + limits.TASK_IDLE_MS
         return record if is_periodic else await self._lease(record)
 
-    async def _lease(self, record: Record[_Review]) -> Record[_Review] | None:
+    async def _lease(self, record: Record[_ReviewState]) -> Record[_ReviewState] | None:
         """Block other processes' reviews for `TASK_IDLE_MS`.
 
         Return None if the record was changed concurrently.
@@ -96,10 +96,10 @@ class TaskNotifier:
         record.value.earliest_ms = self._clock.now_ms() + limits.TASK_IDLE_MS
         return await self._reviews.change(record, record.value, due_ms=record.value.earliest_ms)
 
-    async def _review(self, record: Record[_Review]) -> None:
+    async def _review(self, record: Record[_ReviewState]) -> None:
         organizer, review, began_s = record.id, record.value, self._clock.monotonic_s()
-        has_audience = await self._announcer.has_audience(organizer)
-        if not has_audience and not await self._tasks.was_read(organizer):
+        has_audience = await self._announcer.has_recipients(organizer)
+        if not has_audience and not await self._tasks.has_snapshots(organizer):
             return
         listing = await self._tasks.review(organizer, self._jobs.create_throttle())
         now_ms, previous_state = self._clock.now_ms(), deepcopy(review.heard)
@@ -116,7 +116,7 @@ class TaskNotifier:
         # Pause in proportion to the review's duration, to limit the load from large organizations.
         pause_ms = round((self._clock.monotonic_s() - began_s) * 1000 * limits.TASK_PAUSE_FACTOR)
         earliest_ms = now_ms + min(pause_ms, limits.TASK_PAUSE_MAX_MS)
-        idle_ms = 0 if listing.outdated else limits.TASK_IDLE_MS
+        idle_ms = 0 if listing.outdated_events else limits.TASK_IDLE_MS
         self._due_ms[organizer] = max(earliest_ms, now_ms + idle_ms)
         # Write only to save a changed state, or to release the lease that this review took.
         if review.heard != previous_state or review.earliest_ms > now_ms:

@@ -25,7 +25,7 @@ from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.invitations import InvitationStore
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.tasks.indexes import Indexes
+from veltrix.tasks.indexes import SearchIndexes
 from veltrix.tasks.task_list import TaskList
 from veltrix.tasks.wording import event_label, public_task
 from veltrix.web.cursors import encode_cursor, parse_cursor
@@ -34,8 +34,8 @@ from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import Query
 
-_EVENT: Final = QueryParam("event", "Leave out the tasks of other events", {"type": "string"})
-_TEXT: Final = QueryParam(
+_EVENT_PARAM: Final = QueryParam("event", "Leave out the tasks of other events", {"type": "string"})
+_SEARCH_PARAM: Final = QueryParam(
     "q",
     "Parts of a name, an address or an answer, or a payment reference",
     {"type": "string", "maxLength": limits.SEARCH_TEXT_MAX_CHARS},
@@ -88,7 +88,7 @@ class TaskOperations:
     ports: Ports
     settings: LiveSettings
     tasks: TaskList
-    indexes: Indexes
+    indexes: SearchIndexes
     invitations: InvitationStore
 
     @Operation(
@@ -99,14 +99,18 @@ class TaskOperations:
         ORGANIZER,
         "A task is listed as long as its cause exists.",
         scope=Scope.READ,
-        by_event=True,
-        query=(_EVENT,),
+        filters_by_event=True,
+        query=(_EVENT_PARAM,),
         returns="The open tasks",
         problems=("unknown_event",),
     )
     async def list_tasks(self, request: HttpRequest, key: ApiKey, query: Query) -> OpenTasks:
         if event := query.get("event", ""):
-            view = await self.ports.queries.event(event) if is_id(EVENT, event) and key.sees(event) else None
+            view = (
+                await self.ports.queries.event(event)
+                if is_id(EVENT, event) and key.can_access_event(event)
+                else None
+            )
             if view is None or view.event.organizer != key.organizer:
                 raise Problem("unknown_event")
             listing = await self.tasks.of_event(view)
@@ -118,7 +122,7 @@ class TaskOperations:
             for task in listing.tasks
             if task.is_visible(key)
         ]
-        return OpenTasks(tasks, not listing.outdated)
+        return OpenTasks(tasks, not listing.outdated_events)
 
     @Operation(
         "GET",
@@ -128,8 +132,8 @@ class TaskOperations:
         ORGANIZER,
         "Searches the latest events first, for a few seconds in each request.",
         scope=Scope.READ,
-        by_event=True,
-        query=(_TEXT, CURSOR),
+        filters_by_event=True,
+        query=(_SEARCH_PARAM, CURSOR),
         returns="The matches, by event",
         problems=("bad_cursor",),
     )
@@ -146,7 +150,7 @@ class TaskOperations:
         events = {
             f"{view.event.spec.starts_local} {view.event.id}": view.event
             async for view in all_events(self.ports.queries, key.organizer)
-            if key.sees(view.event.id)
+            if key.can_access_event(view.event.id)
         }
         for position, event in sorted(events.items(), reverse=True):
             if cursor and position > cursor:
@@ -155,7 +159,7 @@ class TaskOperations:
                 matches = await index.find(
                     PeopleQuery(Filter(event.id), text, limit=limits.SEARCH_ALL_ORDERS)
                 )
-                invited = await self._invited(event, index, text) if matches.complete else []
+                invited = await self._matching_invitations(event, index, text) if matches.complete else []
             is_limit_reached = monotonic_s() > deadline_s or len(result.events) >= limits.SEARCH_ALL_EVENTS
             if not matches.complete or (is_limit_reached and position != cursor):
                 result.next_cursor = encode_cursor("search", key.organizer, position)
@@ -176,7 +180,9 @@ class TaskOperations:
             if data.person is not None
         ]
 
-    async def _invited(self, event: Event, index: PeopleSearch, text: str) -> list[FoundInvitation]:
+    async def _matching_invitations(
+        self, event: Event, index: PeopleSearch, text: str
+    ) -> list[FoundInvitation]:
         """Return the invitations that match the search text and have not been accepted."""
         guests, matches = None, []
         async for block in self.invitations.blocks(event.organizer, event.id):

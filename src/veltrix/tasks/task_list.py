@@ -25,11 +25,11 @@ from veltrix.ports.paging import all_events
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
 from veltrix.records.store import RecordStore
-from veltrix.tasks.event_causes import EventCauses
+from veltrix.tasks.event_tasks import EventTaskFinder
 from veltrix.tasks.kinds import Task, TaskKind
-from veltrix.tasks.organization_causes import UPCOMING, OrganizationCauses
+from veltrix.tasks.organization_tasks import UPCOMING, OrganizationTaskFinder
 
-_ID: Final = str(zlib.crc32(" ".join(sorted(TaskKind)).encode()))
+_SNAPSHOT_RECORD_ID: Final = str(zlib.crc32(" ".join(sorted(TaskKind)).encode()))
 """The id of the snapshot record. It depends on the task kinds, so releases do not share incompatible data."""
 
 
@@ -49,16 +49,16 @@ class Snapshot(msgspec.Struct, frozen=True, omit_defaults=True):
     polled: list[Task] = []
 
 
-_UNCOUNTED: Final = Snapshot()
+_EMPTY_SNAPSHOT: Final = Snapshot()
 
 
-class Listing(NamedTuple):
+class TaskListing(NamedTuple):
     """The tasks by urgency, with their events. The tasks of `outdated_events` come from stale snapshots."""
 
     tasks: list[Task]
     views: dict[str, EventView]
     snapshots: dict[str, Snapshot]
-    outdated: set[str]
+    outdated_events: set[str]
 
 
 def _by_urgency(tasks: Iterable[Task]) -> list[Task]:
@@ -85,19 +85,19 @@ def _deduplicate_refunds(tasks: list[Task]) -> Iterator[Task]:
 
 class TaskList:
     def __init__(
-        self, ports: Ports, signer: Signer, organization: OrganizationCauses, events: EventCauses
+        self, ports: Ports, signer: Signer, organization: OrganizationTaskFinder, events: EventTaskFinder
     ) -> None:
         self._queries = ports.queries
         self._clock = ports.clock
-        self._organization = organization
-        self._events = events
+        self._organization_finder = organization
+        self._event_finder = events
         self._store = RecordStore(
             ports.documents, signer, ports.entropy, "task_snapshots", dict[str, Snapshot]
         )
         self._last_facts: dict[str, tuple[int, int]] = {}
         """The offset and time of each event's last fact since `_tracking_since_ms`."""
-        self._following_ms = self._clock.now_ms()
-        self._deferred_ms: dict[str, int] = {}
+        self._tracking_since_ms = self._clock.now_ms()
+        self._deferred_since_ms: dict[str, int] = {}
         """The time since which each busy event's recomputation has been postponed."""
         self.changed_organizers: set[str] = set()
 
@@ -110,23 +110,23 @@ class TaskList:
 
     def note_lost_facts(self) -> None:
         """Record that facts may have been missed, so that older snapshots are checked again."""
-        self._following_ms = self._clock.now_ms()
+        self._tracking_since_ms = self._clock.now_ms()
 
-    async def was_read(self, organizer: str) -> bool:
+    async def has_snapshots(self, organizer: str) -> bool:
         """Return whether snapshots have been stored for the organizer."""
-        return await self._store.get(organizer, _ID) is not None
+        return await self._store.get(organizer, _SNAPSHOT_RECORD_ID) is not None
 
-    async def of_event(self, view: EventView) -> Listing:
+    async def of_event(self, view: EventView) -> TaskListing:
         """The current tasks of one event, and those of the whole organization."""
         event = view.event
-        stored = (await self._load(event.organizer)).get(event.id, _UNCOUNTED)
-        snapshot = await self._refresh(view, stored, count=stored.next_offset != view.next_offset)
+        stored = (await self._load(event.organizer)).get(event.id, _EMPTY_SNAPSHOT)
+        snapshot = await self._refresh(view, stored, recompute=stored.next_offset != view.next_offset)
         if (snapshot.counted, snapshot.polled) != (stored.counted, stored.polled):
             await self._save(event.organizer, {event.id: snapshot})
         listing = await self._listing(event.organizer, [view], {event.id: snapshot})
         return listing._replace(tasks=[task for task in listing.tasks if task.event in ("", event.id)])
 
-    async def of_organizer(self, organizer: str) -> Listing:
+    async def of_organizer(self, organizer: str) -> TaskListing:
         """List all of an organizer's tasks while an HTTP request waits.
 
         Changed events and events with polled tasks are refreshed only until `TASK_REQUEST_S` has passed.
@@ -136,16 +136,16 @@ class TaskList:
             await self._load(organizer),
         )
         deadline_s, changes = self._clock.monotonic_s() + limits.TASK_REQUEST_S, {}
-        for view in sorted(views, key=lambda view: stored.get(view.event.id, _UNCOUNTED).counted_ms):
-            old = stored.get(view.event.id, _UNCOUNTED)
+        for view in sorted(views, key=lambda view: stored.get(view.event.id, _EMPTY_SNAPSHOT).counted_ms):
+            old = stored.get(view.event.id, _EMPTY_SNAPSHOT)
             recompute = self._is_outdated(view, old)
             is_due = (recompute or old.polled) and self._clock.monotonic_s() < deadline_s
-            if is_due and (new := await self._refresh(view, old, count=recompute)) != old:
+            if is_due and (new := await self._refresh(view, old, recompute=recompute)) != old:
                 changes[view.event.id] = new
         await self._save(organizer, changes)
         return await self._listing(organizer, views, stored | changes)
 
-    async def review(self, organizer: str, throttle: Callable[[], Awaitable[None]]) -> Listing:
+    async def review(self, organizer: str, throttle: Callable[[], Awaitable[None]]) -> TaskListing:
         """List the tasks in the background: poll every event, and catch up on facts that this process
         missed.
         """
@@ -155,9 +155,9 @@ class TaskList:
         )
         elapsed_s, changes = 0.0, {}
         for view in sorted(views, key=lambda view: view.event.status not in UPCOMING):
-            old, began_s = stored.get(view.event.id, _UNCOUNTED), self._clock.monotonic_s()
-            recompute = elapsed_s < limits.TASK_REVIEW_S and self._needs_count(view, old)
-            if (new := await self._refresh(view, old, count=recompute)) != old:
+            old, began_s = stored.get(view.event.id, _EMPTY_SNAPSHOT), self._clock.monotonic_s()
+            recompute = elapsed_s < limits.TASK_REVIEW_S and self._should_recompute(view, old)
+            if (new := await self._refresh(view, old, recompute=recompute)) != old:
                 changes[view.event.id] = new
             if recompute:
                 await throttle()
@@ -170,7 +170,7 @@ class TaskList:
         # Outdated means that a fact arrived after the snapshot, and the view is at another log position.
         return offset >= snapshot.next_offset != view.next_offset
 
-    def _needs_count(self, view: EventView, snapshot: Snapshot) -> bool:
+    def _should_recompute(self, view: EventView, snapshot: Snapshot) -> bool:
         """Return whether to recompute an event's tasks now.
 
         An event that keeps changing is deferred until it is quiet, for at most `TASK_PAUSE_MAX_MS`. If facts
@@ -180,36 +180,40 @@ class TaskList:
         now_ms = self._clock.now_ms()
         if self._is_outdated(view, snapshot):
             _, changed_ms = self._last_facts.get(view.event.id, (-1, 0))
-            since_ms = self._deferred_ms.pop(view.event.id, now_ms)
+            since_ms = self._deferred_since_ms.pop(view.event.id, now_ms)
             if now_ms - changed_ms < limits.TASK_QUIET_MS and now_ms - since_ms < limits.TASK_PAUSE_MAX_MS:
-                self._deferred_ms[view.event.id] = since_ms
+                self._deferred_since_ms[view.event.id] = since_ms
                 return False
             return True
-        self._deferred_ms.pop(view.event.id, None)
+        self._deferred_since_ms.pop(view.event.id, None)
         may_have_changed = (
-            snapshot.counted_ms <= self._following_ms and snapshot.next_offset != view.next_offset
+            snapshot.counted_ms <= self._tracking_since_ms and snapshot.next_offset != view.next_offset
         )
         return may_have_changed and (
             view.event.status in UPCOMING or now_ms - snapshot.counted_ms > limits.DAY_MS
         )
 
-    async def _refresh(self, view: EventView, snapshot: Snapshot, *, count: bool) -> Snapshot:
+    async def _refresh(self, view: EventView, snapshot: Snapshot, *, recompute: bool) -> Snapshot:
         await asyncio.sleep(0)  # yield to other requests, since some stores never suspend
         now_ms = self._clock.now_ms()
         if view.event.status is EventStatus.DRAFT:
-            return Snapshot(view.next_offset, now_ms) if count else snapshot
-        if count and (counted := await self._events.count(view.event)):
+            return Snapshot(view.next_offset, now_ms) if recompute else snapshot
+        if recompute and (counted := await self._event_finder.compute(view.event)):
             snapshot = Snapshot(view.next_offset, now_ms, *counted)
-        polled = [task async for task in self._events.poll(view.event, snapshot.expiries_ms) if task.count]
+        polled = [
+            task async for task in self._event_finder.poll(view.event, snapshot.expiries_ms) if task.count
+        ]
         return msgspec.structs.replace(snapshot, polled=polled)
 
-    async def _listing(self, organizer: str, views: list[EventView], stored: dict[str, Snapshot]) -> Listing:
-        snapshots = {view.event.id: stored.get(view.event.id, _UNCOUNTED) for view in views}
-        candidates = await self._organization.find(organizer, views)
+    async def _listing(
+        self, organizer: str, views: list[EventView], stored: dict[str, Snapshot]
+    ) -> TaskListing:
+        snapshots = {view.event.id: stored.get(view.event.id, _EMPTY_SNAPSHOT) for view in views}
+        candidates = await self._organization_finder.find(organizer, views)
         for snapshot in snapshots.values():
             candidates += snapshot.counted + snapshot.polled
         tasks = {task.id: task for task in _deduplicate_refunds(candidates) if task.count}
-        return Listing(
+        return TaskListing(
             _by_urgency(tasks.values()),
             {view.event.id: view for view in views},
             snapshots,
@@ -217,12 +221,12 @@ class TaskList:
         )
 
     async def _load(self, organizer: str) -> dict[str, Snapshot]:
-        record = await self._store.get(organizer, _ID)
+        record = await self._store.get(organizer, _SNAPSHOT_RECORD_ID)
         return {} if record is None else record.value
 
     async def _save(self, organizer: str, changes: dict[str, Snapshot]) -> None:
         if changes:
             with suppress(PortError):  # the list is also needed while the disk is full
                 await self._store.update(
-                    organizer, _ID, lambda old: (old or {}) | changes, self._clock.now_ms()
+                    organizer, _SNAPSHOT_RECORD_ID, lambda old: (old or {}) | changes, self._clock.now_ms()
                 )

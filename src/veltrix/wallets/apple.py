@@ -64,7 +64,7 @@ class ApplePasses:
         pass_json = self._pass_json(content)
         if service is not None:
             pass_json |= {"webServiceURL": service.url, "authenticationToken": service.token}
-        if not content.code:
+        if not content.qr_url:
             pass_json["voided"] = True
             del pass_json["barcodes"]
         files = {"pass.json": msgspec.json.encode(pass_json), **_icons()}
@@ -104,9 +104,9 @@ class ApplePasses:
             "barcodes": [
                 {
                     "format": "PKBarcodeFormatQR",
-                    "message": content.code,
+                    "message": content.qr_url,
                     "messageEncoding": "iso-8859-1",
-                    "altText": content.ticket,
+                    "altText": content.ticket_code,
                 }
             ],
             "eventTicket": {

@@ -127,15 +127,15 @@ class GooglePasses:
 
     def _ticket_object(self, content: WalletPassContent) -> dict[str, Any]:
         ticket: dict[str, Any] = {
-            "state": "ACTIVE" if content.code else "INACTIVE",
+            "state": "ACTIVE" if content.qr_url else "INACTIVE",
             "ticketHolderName": content.name,
             "ticketType": _localized(content, content.category),
         }
-        if content.code:
+        if content.qr_url:
             ticket["barcode"] = {
                 "type": "QR_CODE",
-                "value": content.code,
-                "alternateText": content.ticket,
+                "value": content.qr_url,
+                "alternateText": content.ticket_code,
             }
         return ticket
 

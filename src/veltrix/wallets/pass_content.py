@@ -10,7 +10,7 @@ class WalletPassContent(NamedTuple):
     """The content of one ticket's wallet pass, in the reader's language. Times are in RFC 3339."""
 
     registration: str
-    seat: int
+    ticket_number: int
     holder: int
     """The holder version, which rises with each transfer of the ticket."""
     event: str
@@ -22,9 +22,9 @@ class WalletPassContent(NamedTuple):
     name: str
     category: str
     """The title of the ticket type, preceded by the reserved seat if there is one."""
-    code: str
+    qr_url: str
     """The URL in the QR code; empty if the ticket is not valid."""
-    ticket: str
+    ticket_code: str
     """The ticket code printed below the QR code; empty if the ticket is not valid."""
     colour: str
     language: str
@@ -39,7 +39,7 @@ class WalletPassContent(NamedTuple):
     def serial(self) -> str:
         """Identifies the wallet pass. A newer one with the same serial replaces the older one in the
         wallet."""
-        return f"{self.registration}-{self.seat}-{self.holder}"
+        return f"{self.registration}-{self.ticket_number}-{self.holder}"
 
 
 class InvalidWalletCredentials(Exception):

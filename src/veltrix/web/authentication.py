@@ -137,12 +137,12 @@ def require_access(key: ApiKey | None, operation: Operation, params: Mapping[str
     if key is None or not key.events:
         return
     if "event" in params:
-        if not key.sees(params["event"]):
+        if not key.can_access_event(params["event"]):
             raise Problem("unknown_event")
     elif "series" in params:
-        if not key.sees(params["series"]):
+        if not key.can_access_event(params["series"]):
             raise Problem("unknown_series")
-    elif operation.open_to is None and "ref" not in params and not operation.by_event:
+    elif operation.open_to is None and "ref" not in params and not operation.filters_by_event:
         raise Problem("single_events_only")
 
 

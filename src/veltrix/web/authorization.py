@@ -34,15 +34,15 @@ class Audience(Flag):
     shows their order, and neither tickets nor the new holder."""
     SENDER = auto()
     """The receipt of the caller's own request. It shows the response to that request."""
-    RECEIVER = auto()
+    OFFER_LINK = auto()
     """The link of a ticket transfer offer, for some days, until the ticket has a new holder."""
     ADDRESSEE = auto()
     """The confirmation link that was mailed to a registration's new address, for a day."""
     SUBSCRIBER = auto()
     """The unsubscribe link from a mail."""
-    FINDER = auto()
+    TICKET_CODE = auto()
     """A ticket code, perhaps from a photo. It shows the event, but no personal data."""
-    INVITED = auto()
+    SIGN_IN_LINK = auto()
     """A sign-in link: single use, for some minutes or days, while the member exists."""
     HELPER = auto()
     """A link for helpers at the door, until it expires or an organizer revokes it."""
@@ -51,7 +51,7 @@ class Audience(Flag):
     MEMBER = auto()
     """A console session, until it ends or the member is removed. A role change applies immediately."""
 
-    COLLEAGUE = auto()
+    PREVIEW_LINK = auto()
     """The preview link of a draft event, until the event opens or the organizer revokes the link."""
     PAYER = auto()
     """The payment QR code that a helper shows at the door. It shows the amount due, but no personal data."""
@@ -71,7 +71,7 @@ AUDIENCE_DESCRIPTIONS: Final = {
     Audience.GUEST: "holders of a ticket's link (for that ticket)",
     Audience.FORMER_HOLDER: "previous holders (for their own order)",
     Audience.SENDER: "the sender of the request",
-    Audience.RECEIVER: "holders of the offer's link",
+    Audience.OFFER_LINK: "holders of the offer's link",
     Audience.ADDRESSEE: "holders of the mailed link",
     Audience.INVITEE: "holders of the invitation's link",
 }

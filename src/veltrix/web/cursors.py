@@ -28,7 +28,7 @@ _POSITION = re.compile(r"(\d{1,18})/([\w.-]{1,64})", re.ASCII)
 
 class _Cursor(msgspec.Struct, array_like=True):
     kind: str
-    of: str
+    owner: str
     after: Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)] | str  # the largest number in any store
 
 
@@ -52,7 +52,7 @@ def parse_cursor(query: dict[str, str], kind: str, owner: str, position_type: ty
         cursor = _decoder.decode(raw)
     except (ValueError, binascii.Error, msgspec.DecodeError):
         raise Problem("bad_cursor") from None
-    if cursor.kind != kind or cursor.of != owner or type(cursor.after) is not position_type:
+    if cursor.kind != kind or cursor.owner != owner or type(cursor.after) is not position_type:
         raise Problem("bad_cursor")
     return cursor.after
 

@@ -19,14 +19,14 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, receive_nowait
 
 HEARTBEAT: Final = b": beat\n\n"
-_EVENT: Final = b"event:"
+_EVENT_PREFIX: Final = b"event:"
 END: Final = b'event: end\ndata: {"reason":"stopping"}\n\n'
 _BEGIN: Final = b": begin\n\n"
 _RETRY: Final = b"retry: 2000\n"
 """Sent with the first event, because some clients mistake a frame with only this field for an event without
 data."""
 _WAKE_BATCH_SIZE: Final = 50
-_STUCK_BEATS: Final = 4
+_PENDING_HEARTBEATS_MAX: Final = 4
 """A client is dropped after more than this many heartbeats without a successful write."""
 
 
@@ -39,7 +39,7 @@ class StreamSource(Protocol):
 
     def leave(self, client: StreamClient) -> None: ...
 
-    async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
+    async def next_event(self, seen: str) -> tuple[bytes, str, bool] | None:
         """The event after the one with the id `seen`: its bytes, its id, and whether it is the last. None if
         there is no new event."""
         ...
@@ -52,12 +52,12 @@ class StreamClient:
     counts the heartbeats since the last successful write.
     """
 
-    __slots__ = ("_future", "_woken", "beats", "changed", "task")
+    __slots__ = ("_future", "_woken", "changed", "pending_heartbeats", "task")
 
     def __init__(self) -> None:
         self._future: asyncio.Future[None] | None = None
         self._woken = False
-        self.beats = 0
+        self.pending_heartbeats = 0
         self.changed = True
         self.task: asyncio.Task[None] | None = None
 
@@ -66,9 +66,9 @@ class StreamClient:
         self.changed = True
         self._resume()
 
-    def beat(self) -> None:
+    def request_heartbeat(self) -> None:
         """Wake the client for a heartbeat."""
-        self.beats += 1
+        self.pending_heartbeats += 1
         self._resume()
 
     def _resume(self) -> None:
@@ -90,7 +90,7 @@ class EventStreamResponse:
 
     hub: StreamHub
     source: StreamSource
-    seen: str
+    last_seen_id: str
     status: int = 200
 
     async def send(self, request: HttpRequest, send: Send) -> None:
@@ -104,7 +104,7 @@ class EventStreamResponse:
         try:
             await send({"type": "http.response.start", "status": 200, "headers": headers})
             if request.method != "HEAD":
-                await self.hub.run(self.source, self.seen, request.receive, send)
+                await self.hub.run(self.source, self.last_seen_id, request.receive, send)
             await send({"type": "http.response.body", "body": b""})
         finally:
             self.hub.release_slot()
@@ -128,7 +128,7 @@ class StreamHub:
     def admit(self, source: StreamSource, last_seen_id: str) -> EventStreamResponse:
         """Reserve a slot for a new stream and return its response. Raises `Problem` too_many_streams."""
         if self._count >= self._max_streams:
-            self._meters.turned_away("too_many_streams")
+            self._meters.request_rejected("too_many_streams")
             raise Problem("too_many_streams").retry_after(10)
         self._count += 1
         return EventStreamResponse(self, source, last_seen_id[:128])
@@ -151,10 +151,10 @@ class StreamHub:
         try:
             await send({"type": "http.response.body", "body": _BEGIN, "more_body": True})
             while not self.stopping:
-                update = await source.news(last_seen_id)
+                update = await source.next_event(last_seen_id)
                 if update is not None:
                     event, last_seen_id, is_last = update
-                    if event.startswith(_EVENT):  # else it is a comment
+                    if event.startswith(_EVENT_PREFIX):  # else it is a comment
                         event, retry = retry + event, b""
                     await _write(client, send, event)
                     if is_last:
@@ -162,14 +162,14 @@ class StreamHub:
                 await client.wait()
                 if is_disconnected(receive):
                     return
-                if client.beats:
+                if client.pending_heartbeats:
                     await _write(client, send, HEARTBEAT)
             await _write(client, send, retry + END)
         finally:
             source.leave(client)
             self._clients.pop(client, None)
 
-    async def beat(self) -> None:
+    async def send_heartbeats(self) -> None:
         """Send heartbeats to all clients forever, spread over the interval.
 
         Heartbeats detect dead connections. A client that has not accepted the last few has a full buffer, and
@@ -184,8 +184,8 @@ class StreamHub:
             ]
             for batch in batches:
                 for client in batch:
-                    client.beat()
-                    if client.beats > _STUCK_BEATS and client.task is not None:
+                    client.request_heartbeat()
+                    if client.pending_heartbeats > _PENDING_HEARTBEATS_MAX and client.task is not None:
                         client.task.cancel()
                 await asyncio.sleep(self._heartbeat_s / len(batches))
             if not batches:
@@ -200,7 +200,7 @@ class StreamHub:
 async def _write(client: StreamClient, send: Send, chunk: bytes) -> None:
     """Write to a client, and wait while its buffer is full. Success proves that it is alive."""
     await send({"type": "http.response.body", "body": chunk, "more_body": True})
-    client.beats = 0
+    client.pending_heartbeats = 0
 
 
 async def wake_all(clients: Iterable[StreamClient]) -> None:
@@ -222,12 +222,12 @@ def is_disconnected(receive: Receive) -> bool:
     return False
 
 
-def event_of(name: str, data: bytes, event_id: str = "") -> bytes:
+def encode_sse_event(name: str, data: bytes, event_id: str = "") -> bytes:
     """Encode a server-sent event; `data` is one line of JSON."""
     head = f"event: {name}\n" + (f"id: {event_id}\n" if event_id else "")
     return head.encode() + b"data: " + data + b"\n\n"
 
 
-def last_id(request: HttpRequest) -> str:
+def last_event_id_header(request: HttpRequest) -> str:
     """The Last-Event-ID header; empty if it is absent."""
     return request.headers.get(b"last-event-id", b"").decode("latin-1")

@@ -14,7 +14,7 @@ from veltrix.texts import texts
 from veltrix.web.problem_codes import fault_text
 from veltrix.web.problems import FieldFault, MoneyParam, format_params
 
-_BOUNDS: Final = {"given", "least", "most"}
+_NUMERIC_PARAMS: Final = {"given", "least", "most"}
 
 
 def form_error(fault: FieldFault, language: str) -> str:
@@ -39,7 +39,7 @@ def form_error(fault: FieldFault, language: str) -> str:
 
 def _has_minor_units(fault: FieldFault) -> bool:
     """Return whether the fault's numbers are in minor units, which forms must not show."""
-    numbers = [fault.params[name] for name in _BOUNDS & fault.params.keys()]
+    numbers = [fault.params[name] for name in _NUMERIC_PARAMS & fault.params.keys()]
     return fault.field.endswith("_minor") and bool(numbers) and MoneyParam not in map(type, numbers)
 
 

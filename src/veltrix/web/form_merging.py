@@ -28,12 +28,12 @@ class MergeResult:
     """
 
     fields: dict[str, str]
-    theirs: dict[str, str] = field(default_factory=dict)
-    removed: set[str] = field(default_factory=set)
+    conflicts: dict[str, str] = field(default_factory=dict)
+    removed_rows: set[str] = field(default_factory=set)
 
     @property
     def is_conflict_free(self) -> bool:
-        return not self.theirs and not self.removed
+        return not self.conflicts and not self.removed_rows
 
 
 def field_hashes(fields: Mapping[str, str], version: object = "") -> str:
@@ -58,7 +58,7 @@ def merge_form(submitted: Mapping[str, str], current: Mapping[str, str]) -> Merg
         current_name, row_key = _current_field_name(name, submitted, rows)
         if current_name is None:
             if hashes_valid and _field_hash(text) != seen_hashes.get(name, _field_hash("")):
-                result.removed.add(row_key)
+                result.removed_rows.add(row_key)
             continue
         current_text = current.get(current_name, "")
         changed = not hashes_valid or _field_hash(text) != seen_hashes.get(name, _field_hash(""))
@@ -71,7 +71,7 @@ def merge_form(submitted: Mapping[str, str], current: Mapping[str, str]) -> Merg
                 if hashes_valid
                 else VERSION in submitted and current_name in current
             ):
-                result.theirs[current_name] = current_text
+                result.conflicts[current_name] = current_text
     return result
 
 

@@ -23,7 +23,7 @@ from veltrix.formatting.qr_codes import QrCode, ticket_qr_code
 OFFSET_UNKNOWN: Final = (1 << 63) - 1
 """The offset in the receipt of a command whose append had an unknown outcome."""
 
-HOLDERS_TRIED: Final = 256
+HOLDER_VERSIONS_TRIED: Final = 256
 """How many consecutive holder versions are tried when a signature is verified."""
 _TICKET_URL: Final = re.compile(r"/t/([a-z2-7]{26})/(t1[a-z2-7]{23})", re.ASCII | re.IGNORECASE)
 _FINGERPRINT_CHARS: Final = 16
@@ -39,7 +39,7 @@ class LinkClaim(NamedTuple):
 class TicketClaim(NamedTuple):
     """The ticket number and holder version that a ticket code proves."""
 
-    seat: int
+    ticket_number: int
     holder: int
 
 
@@ -78,7 +78,7 @@ class Links:
 
     def payer_page(self, registration: Registration) -> str:
         """The URL of the page on which a registration is paid at the door."""
-        return f"{self.base_url}/pay/{self.signer.payer(registration.id, registration.holder)}"
+        return f"{self.base_url}/pay/{self.signer.payer_token(registration.id, registration.holder)}"
 
     def provider_webhook(self, provider: str, organizer: str) -> str:
         return f"{self.base_url}/payment-notices/{provider}/{organizer}"
@@ -92,7 +92,7 @@ class Links:
 
     def unsubscribe_page(self, organizer: str, address: str, category: str) -> str:
         """Return the unsubscribe URL. `address` is the hash of the recipient's e-mail address."""
-        token = self.signer.choice(organizer, address, category)
+        token = self.signer.unsubscribe_token(organizer, address, category)
         return f"{self.base_url}/u/{quote(organizer, safe='')}/{category}/{token}"
 
     def event_page(self, event: str) -> str:
@@ -118,7 +118,7 @@ class Links:
         return ticket_qr_code(self.base_url, event, ticket)
 
     def verify_link(
-        self, link: Link, holders: Iterable[int] = range(1, HOLDERS_TRIED + 1)
+        self, link: Link, holders: Iterable[int] = range(1, HOLDER_VERSIONS_TRIED + 1)
     ) -> LinkClaim | None:
         """Which of these holder versions a link was signed with, if any."""
         for holder in holders:
@@ -134,7 +134,7 @@ class Links:
         if ticket is None:
             return None
         for first_version in first_versions:
-            for holder in range(first_version, first_version + HOLDERS_TRIED):
+            for holder in range(first_version, first_version + HOLDER_VERSIONS_TRIED):
                 if self.signer.verify_ticket(ticket, event, holder):
                     return TicketClaim(ticket.seat, holder)
         return None

@@ -42,7 +42,7 @@ class QueryParam:
     required: bool = False
 
 
-STRONG: Final = QueryParam(
+CONSISTENCY_PARAM: Final = QueryParam(
     "consistency",
     "`strong`: include everything acknowledged before this request.",
     {"type": "string", "enum": ["strong"]},
@@ -62,11 +62,16 @@ def limit_param(default: int | None) -> QueryParam:
 
 LIMIT: Final = limit_param(limits.PAGE_DEFAULT_ROWS)
 
-BY_LINK: Final = (Refusal.UNKNOWN_REGISTRATION, Refusal.LINK_REPLACED)
+LINK_ERRORS: Final = (Refusal.UNKNOWN_REGISTRATION, Refusal.LINK_REPLACED)
 """Error codes of a page that is opened with a registration link."""
-BY_REF: Final = (*BY_LINK, "unauthorized", "forbidden")
+REGISTRATION_READ_ERRORS: Final = (*LINK_ERRORS, "unauthorized", "forbidden")
 """Error codes of reading a registration by its link, or by its id with an API key."""
-BY_REF_CHANGING: Final = (*BY_REF, Refusal.EVENT_CANCELLED, Refusal.NOT_ACTIVE, Refusal.ENTRY_LOCKED)
+REGISTRATION_CHANGE_ERRORS: Final = (
+    *REGISTRATION_READ_ERRORS,
+    Refusal.EVENT_CANCELLED,
+    Refusal.NOT_ACTIVE,
+    Refusal.ENTRY_LOCKED,
+)
 """Error codes of changing a registration."""
 
 
@@ -85,7 +90,7 @@ class BodySchema:
     meaning: str = ""
     patch_of: Any = None
     example: Any = None
-    also: tuple[str, ...] = ()
+    other_media_types: tuple[str, ...] = ()
 
 
 class Idempotency(Enum):
@@ -127,7 +132,7 @@ class Operation(msgspec.Struct, frozen=True):
     description: str = ""
     scope: Scope | None = None
     open_to: Audience | None = None
-    by_event: bool = False
+    filters_by_event: bool = False
     """Whether the handler filters its results for API keys that are limited to certain events.
 
     Otherwise such keys may not call an operation whose path names no event.
@@ -142,7 +147,7 @@ class Operation(msgspec.Struct, frozen=True):
     """
     upload_max_bytes: int = 0
     """The size limit of a file or a long JSON list in the body. For files, 0 means the limit of imports."""
-    waits: bool = False
+    awaits_decision: bool = False
     """Whether the handler waits for its command's decision as long as `Prefer` allows, and otherwise
     responds with 202.
     """
@@ -176,7 +181,7 @@ class Operation(msgspec.Struct, frozen=True):
     documented: bool = True
     page: bool = False
     """Whether this is an HTML page, whose errors are rendered as pages too."""
-    always: bool = False
+    always_served: bool = False
     """Whether the operation is exempt from rate limits and served during shutdown, as probes and metrics
     are.
     """
@@ -201,7 +206,7 @@ class Operation(msgspec.Struct, frozen=True):
         return self.documented and not self.streams and not self.queued
 
     @property
-    def keyed(self) -> bool:
+    def accepts_idempotency_key(self) -> bool:
         """Whether the operation accepts an Idempotency-Key header."""
         is_change = self.documented and self.method not in ("GET", "OPTIONS")
         return is_change and self.idempotency in (Idempotency.RECORD, Idempotency.COMMAND)
@@ -214,11 +219,13 @@ class Operation(msgspec.Struct, frozen=True):
 
     def __call__(self, method: _Method) -> _Method:
         """Declare that `method` handles this operation."""
-        method.__dict__.setdefault(_DECLARED, []).insert(0, self)  # decorators apply from the last one up
+        method.__dict__.setdefault(_OPERATIONS_ATTRIBUTE, []).insert(
+            0, self
+        )  # decorators apply from the last one up
         return method
 
 
-_DECLARED: Final = "operations"
+_OPERATIONS_ATTRIBUTE: Final = "operations"
 
 
 def html_page(method: str, path: str, name: str, open_to: Audience, *problems: str) -> Operation:
@@ -235,7 +242,7 @@ def declared_operations(handler: object) -> Iterator[tuple[Operation, TypedHandl
     else:
         methods, owner = list(vars(type(handler)).items()), handler
     for name, method in methods:
-        for operation in getattr(method, _DECLARED, ()):
+        for operation in getattr(method, _OPERATIONS_ATTRIBUTE, ()):
             if operation.replay and isinstance(operation.replay, str):
                 yield (
                     msgspec.structs.replace(operation, replay=getattr(owner, operation.replay)),

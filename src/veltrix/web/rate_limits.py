@@ -34,7 +34,7 @@ class BucketStore(Protocol):
         """Set the time of a key; another key may be evicted."""
         ...
 
-    def later_than(self, time_s: float) -> int:
+    def count_later_than(self, time_s: float) -> int:
         """How many keys have a later time."""
         ...
 
@@ -42,8 +42,8 @@ class BucketStore(Protocol):
 class LocalBucketStore:
     """Buckets in the memory of this process. Evicts the least recently written key."""
 
-    def __init__(self, most: int = limits.RATE_ADDRESSES_MAX) -> None:
-        self._max_keys = most
+    def __init__(self, max_keys: int = limits.RATE_ADDRESSES_MAX) -> None:
+        self._max_keys = max_keys
         self._times: OrderedDict[str, float] = OrderedDict()
         self.get = self._times.get
 
@@ -54,7 +54,7 @@ class LocalBucketStore:
             self._times.popitem(last=False)
         self._times[key] = time_s
 
-    def later_than(self, time_s: float) -> int:
+    def count_later_than(self, time_s: float) -> int:
         return sum(full_at_s > time_s for full_at_s in self._times.values())
 
 
@@ -70,20 +70,20 @@ class RateLimiter:
         clock: Clock,
         rate_per_s: float,
         burst: float,
-        trusted: Iterable[str],
-        times: BucketStore | None = None,
+        trusted_proxies: Iterable[str],
+        buckets: BucketStore | None = None,
         name: str = "",
     ) -> None:
         self._clock = clock
         self._rate_per_s = rate_per_s
         self._burst = burst
-        self._trusted = [ipaddress.ip_network(network, strict=False) for network in trusted]
-        self._times = LocalBucketStore() if times is None else times
-        self._name = name
+        self._trusted_proxies = [ipaddress.ip_network(network, strict=False) for network in trusted_proxies]
+        self._buckets = LocalBucketStore() if buckets is None else buckets
+        self._key_prefix = name
 
     def __len__(self) -> int:
         """The number of buckets that are not full."""
-        return self._times.later_than(self._clock.monotonic_s())
+        return self._buckets.count_later_than(self._clock.monotonic_s())
 
     def set_limits(self, rate_per_s: float, burst: float) -> None:
         """Change the limits. Full buckets shrink to the new burst."""
@@ -94,7 +94,7 @@ class RateLimiter:
         """The client's address: the last one before our own proxies."""
         client = scope.get("client")
         peer = _as_ipv4(client[0]) if client else ""
-        if not self._trusted or not self._is_trusted(peer):
+        if not self._trusted_proxies or not self._is_trusted(peer):
             return peer
         hops = forwarded_for(headers)
         if b"forwarded" in headers and b"x-forwarded-for" in headers:
@@ -107,34 +107,34 @@ class RateLimiter:
                 return hop
         return hops[0] if hops else peer
 
-    def wait_s(self, address: str, about: str = "") -> int:
+    def wait_s(self, address: str, resource: str = "") -> int:
         """Seconds until a token is available, without taking one."""
         now_s = self._clock.monotonic_s()
-        return self._wait_s(self._times.get(self._key(address, about), now_s) - now_s)
+        return self._wait_s(self._buckets.get(self._key(address, resource), now_s) - now_s)
 
-    def take(self, address: str, about: str = "", once: str = "") -> int:
+    def take(self, address: str, about: str = "", dedup_key: str = "") -> int:
         """Take a token and return 0, or return the seconds until a token is available.
 
         Each `resource` has a separate bucket. Repeated calls with the same `deduplication_key` take no token,
         for as long as an empty bucket needs to refill.
         """
         now_s, key = self._clock.monotonic_s(), self._key(address, about)
-        repeat_key = f"{key} {once}" if once else ""
-        if repeat_key and self._times.get(repeat_key, now_s) > now_s:
+        repeat_key = f"{key} {dedup_key}" if dedup_key else ""
+        if repeat_key and self._buckets.get(repeat_key, now_s) > now_s:
             return 0
-        full_at_s = max(now_s, self._times.get(key, now_s))
+        full_at_s = max(now_s, self._buckets.get(key, now_s))
         wait_s = self._wait_s(full_at_s - now_s)
         if not wait_s:
-            self._times.put(key, full_at_s + 1.0 / self._rate_per_s)
+            self._buckets.put(key, full_at_s + 1.0 / self._rate_per_s)
             if repeat_key:
-                self._times.put(repeat_key, now_s + self._burst / self._rate_per_s)
+                self._buckets.put(repeat_key, now_s + self._burst / self._rate_per_s)
         return wait_s
 
     def _key(self, address: str, resource: str) -> str:
         return (
-            f"{self._name}{client_network(address)} {resource}"
+            f"{self._key_prefix}{client_network(address)} {resource}"
             if resource
-            else self._name + client_network(address)
+            else self._key_prefix + client_network(address)
         )
 
     def _wait_s(self, until_full_s: float) -> int:
@@ -147,7 +147,7 @@ class RateLimiter:
         )
 
     def _is_trusted(self, address: str) -> bool:
-        return is_in_networks(address, self._trusted)
+        return is_in_networks(address, self._trusted_proxies)
 
 
 def client_network(address: str) -> str:

@@ -18,7 +18,7 @@ import msgspec
 from starlette.types import Message, Receive, Scope, Send
 
 from veltrix.domain import limits
-from veltrix.domain.events.event import EventSpec, OfSeries
+from veltrix.domain.events.event import EventSpec, SeriesMembership
 from veltrix.domain.money.refunds import Course
 from veltrix.domain.orders.registration import Registration
 from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
@@ -29,7 +29,7 @@ from veltrix.texts import LANGUAGES
 from veltrix.web import headers
 from veltrix.web.authorization import AccessRule
 from veltrix.web.body_validation import collect_faults
-from veltrix.web.patience import NO_PATIENCE
+from veltrix.web.outage_retries import NO_RETRIES
 from veltrix.web.problems import (
     FieldFault,
     Problem,
@@ -110,15 +110,15 @@ class StreamingResponse:
     content_type: bytes
     headers: Headers = field(default_factory=list)
     status: int = 200
-    closed: Callable[[], None] = lambda: None
-    still: AccessCheck | None = None
+    on_close: Callable[[], None] = lambda: None
+    recheck_access: AccessCheck | None = None
 
     async def send(self, request: HttpRequest, send: Send) -> None:
         """Send the body in chunks, as fast as the client reads."""
         try:
             await self._send(request, send)
         finally:
-            self.closed()
+            self.on_close()
 
     async def _send(self, request: HttpRequest, send: Send) -> None:
         head = [
@@ -131,8 +131,8 @@ class StreamingResponse:
         if request.method != "HEAD":
             async with aclosing(self.chunks()) as chunks:
                 async for chunk in chunks:
-                    if self.still is not None:
-                        await self.still()
+                    if self.recheck_access is not None:
+                        await self.recheck_access()
                     await send({"type": "http.response.body", "body": chunk, "more_body": True})
         await send({"type": "http.response.body", "body": b""})
 
@@ -167,7 +167,7 @@ class HttpRequest:
     For `Idempotency.RECORD`:
 
     - `result`: the id of the handler's result, which is passed to the operation's `replay`.
-    - `seed`: the key for `derive`.
+    - `seed`: the key for `derive_bytes`.
     - `is_resumed`: an earlier attempt was interrupted.
 
     For pages about an event:
@@ -186,14 +186,13 @@ class HttpRequest:
     __slots__ = (
         "_first_message",
         "branding",
-        "caution",
         "course",
+        "embedding_sites",
         "event_language",
-        "few_dates",
         "headers",
         "in_process",
         "invitee",
-        "invoices",
+        "invoice_form_settings",
         "is_dry_run",
         "is_resumed",
         "key",
@@ -201,18 +200,19 @@ class HttpRequest:
         "last_order",
         "mail_state",
         "method",
+        "needs_strong_read",
         "operation",
         "params",
-        "patience",
         "receive",
+        "recheck_access",
+        "remaining_dates",
         "result",
+        "retry_policy",
         "scope",
         "seed",
         "series",
         "series_path",
-        "sites",
-        "still",
-        "strong",
+        "test_mode_notice",
         "trace",
         "trace_id",
     )  # fmt: skip
@@ -229,26 +229,26 @@ class HttpRequest:
         self.operation: AccessRule
         self.seed: bytes
         self.result = ""
-        self.patience = NO_PATIENCE
+        self.retry_policy = NO_RETRIES
         self.is_dry_run = False
         self.is_resumed = False
         self.in_process = False
-        self.strong = False
+        self.needs_strong_read = False
         self.key: ApiKey | None = None
-        self.still: AccessCheck | None = None
+        self.recheck_access: AccessCheck | None = None
         self.event_language = ""
         self.languages: tuple[str, ...] = ()
         self.branding = NO_BRANDING
         self.mail_state = MailState.WORKING
-        self.sites: tuple[str, ...] = ()
-        self.invoices: tuple[str, bool, bool] | None = None
-        self.caution = ""
+        self.embedding_sites: tuple[str, ...] = ()
+        self.invoice_form_settings: tuple[str, bool, bool] | None = None
+        self.test_mode_notice = ""
         self.course: Course | None = None
-        self.few_dates: int | None = None
+        self.remaining_dates: int | None = None
         self.last_order: Registration | None = None
         self.invitee: Invitee | None = None
         self.series_path = ""
-        self.series: OfSeries | None = None
+        self.series: SeriesMembership | None = None
         pairs: list[tuple[bytes, bytes]] = scope["headers"]
         self.headers = dict(pairs)
         if len(self.headers) < len(pairs):
@@ -293,7 +293,7 @@ class HttpRequest:
         assert key is not None, "the key is generated before the handler is called"
         return key
 
-    def derive(self, purpose: str, size: int) -> bytes:
+    def derive_bytes(self, purpose: str, size: int) -> bytes:
         """Up to 64 bytes for an id or a secret: unpredictable, but the same when the request is repeated."""
         return hashlib.blake2b(purpose.encode(), key=self.seed, digest_size=size).digest()
 
@@ -335,10 +335,10 @@ class HttpRequest:
         except Problem as problem:
             if problem.code == "body_too_large":
                 problem.errors = [FieldFault("", "large_file", {"most": f"{max_bytes / 2**20:.4g}"})]
-                await self.drop_body()
+                await self.drain_upload()
             raise
 
-    async def drop_body(self) -> None:
+    async def drain_upload(self) -> None:
         """Read and discard an upload, unless its size is unknown or excessive, or the client sent Expect."""
         length = self.headers.get(b"content-length", b"")
         if not length.isdigit() or int(length) > limits.UPLOAD_DROPPED_MAX_BYTES or b"expect" in self.headers:
@@ -402,17 +402,17 @@ class HttpRequest:
         return sanitize_body(await self.unsanitized_json(decoder, max_bytes, empty))
 
     async def unsanitized_json(
-        self, decoder: msgspec.json.Decoder[T], max_bytes: int, empty: bytes = b""
+        self, decoder: msgspec.json.Decoder[T], max_bytes: int, default: bytes = b""
     ) -> T:
         """Like `json`, without sanitizing the strings."""
-        if not empty:
+        if not default:
             self._require_json()
         body = self._received_body(max_bytes)
         if body is None:
             body = await self._wait_for_body(max_bytes)
-        if empty and body.strip():  # some clients name a type for a body that they do not send
+        if default and body.strip():  # some clients name a type for a body that they do not send
             self._require_json()
-        return decode_body(decoder, body or empty, empty)
+        return decode_body(decoder, body or default, default)
 
     async def discard_body(self, max_bytes: int) -> None:
         """Read and ignore a body. If there is one, its type must be JSON."""
@@ -507,7 +507,7 @@ def body_too_large(max_bytes: int) -> Problem:
     return Problem("body_too_large", params={"most_bytes": max_bytes}, headers=[(b"connection", b"close")])
 
 
-def decode_body(decoder: msgspec.json.Decoder[T], raw: bytes, empty: bytes = b"") -> T:
+def decode_body(decoder: msgspec.json.Decoder[T], raw: bytes, default: bytes = b"") -> T:
     """Decode JSON. Raises `Problem` with the invalid fields.
 
     `default` replaces an empty body, if the body is optional.
@@ -517,8 +517,8 @@ def decode_body(decoder: msgspec.json.Decoder[T], raw: bytes, empty: bytes = b""
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         pass
     raw = raw.removeprefix(codecs.BOM_UTF8)
-    if empty and raw.strip() in (b"", b"null"):
-        raw = empty
+    if default and raw.strip() in (b"", b"null"):
+        raw = default
     try:
         try:
             return _decode_numbers(decoder, raw)

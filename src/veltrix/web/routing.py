@@ -19,35 +19,35 @@ _PATHS_CACHED: Final = 512
 class Route:
     """All operations of one path template, by HTTP method."""
 
-    __slots__ = ("_otherwise", "names", "operations", "path")
+    __slots__ = ("_implicit_operations", "operations", "parameter_names", "path")
 
     def __init__(self, path: str, operations: Iterable[Operation] = ()) -> None:
         self.path = path
-        self.names = [part[1:-1] for part in path.split("/") if part.startswith("{")]
+        self.parameter_names = [part[1:-1] for part in path.split("/") if part.startswith("{")]
         self.operations = {operation.method: operation for operation in operations}
         # The operations for OPTIONS and HEAD, used unless the path declares its own.
-        self._otherwise: dict[str, Operation] = {}
+        self._implicit_operations: dict[str, Operation] = {}
         if self.operations:
-            self._otherwise["OPTIONS"] = Operation(
-                "OPTIONS", path, "", "", open_to=Audience.EVERYBODY, always=True, handler=self._options
+            self._implicit_operations["OPTIONS"] = Operation(
+                "OPTIONS", path, "", "", open_to=Audience.EVERYBODY, always_served=True, handler=self._options
             )
         if "GET" in self.operations:
-            self._otherwise["HEAD"] = self.operations["GET"]  # GET without its body
+            self._implicit_operations["HEAD"] = self.operations["GET"]  # GET without its body
 
     def implicit_operation(self, method: str) -> Operation:
         """The operation for OPTIONS and HEAD. Raises `Problem` for an unknown path or method."""
         if not self.operations:
             raise Problem("not_found")
-        if method not in self._otherwise:
+        if method not in self._implicit_operations:
             raise Problem("method_not_allowed", headers=[self._allow()])
-        return self._otherwise[method]
+        return self._implicit_operations[method]
 
     async def _options(self, _: HttpRequest) -> HttpResponse:
         patches = [accept_patch()] if "PATCH" in self.operations else []
         return HttpResponse(204, headers=[self._allow(), *patches])
 
     def _allow(self) -> tuple[bytes, bytes]:
-        return b"allow", ", ".join(sorted(self.operations | self._otherwise)).encode()
+        return b"allow", ", ".join(sorted(self.operations | self._implicit_operations)).encode()
 
 
 UNKNOWN_PATH: Final = Route("other")
@@ -57,12 +57,12 @@ UNKNOWN_PATH: Final = Route("other")
 class _Segment:
     """A node of the routing tree."""
 
-    __slots__ = ("endpoint", "literals", "parameter")
+    __slots__ = ("literals", "parameter", "route")
 
     def __init__(self) -> None:
         self.literals: dict[str, _Segment] = {}
         self.parameter: _Segment | None = None
-        self.endpoint = UNKNOWN_PATH
+        self.route = UNKNOWN_PATH
 
 
 class Router:
@@ -72,12 +72,12 @@ class Router:
         by_path: dict[str, list[Operation]] = defaultdict(list)
         for operation in operations:
             by_path[operation.path].append(operation)
-        self.endpoints = [Route(path, path_operations) for path, path_operations in by_path.items()]
+        self.routes = [Route(path, path_operations) for path, path_operations in by_path.items()]
         self.find = lru_cache(maxsize=_PATHS_CACHED)(self._find)
         """The route of a path, and its parameters by name. Cached, because most requests share a few
         paths."""
         self._root = _Segment()
-        for route in self.endpoints:
+        for route in self.routes:
             segment = self._root
             for part in route.path.split("/"):
                 if not part.startswith("{"):
@@ -86,7 +86,7 @@ class Router:
                     if segment.parameter is None:
                         segment.parameter = _Segment()
                     segment = segment.parameter
-            segment.endpoint = route
+            segment.route = route
 
     def _find(self, path: str) -> tuple[Route, Mapping[str, str]]:
         segment, values = self._root, []
@@ -98,8 +98,8 @@ class Router:
                     return UNKNOWN_PATH, {}
                 values.append(part)
             segment = child
-        route = segment.endpoint
-        return route, dict(zip(route.names, values, strict=False))
+        route = segment.route
+        return route, dict(zip(route.parameter_names, values, strict=False))
 
 
 class InProcessRouter:

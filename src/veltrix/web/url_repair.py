@@ -17,7 +17,7 @@ from veltrix.domain.languages import TAG_MAX_CHARS, tag_of
 from veltrix.formatting.sanitizing import code_spellings
 
 API: Final = "/v1/"
-_PAGES: Final = frozenset({"d", "docs", "e", "embed", "i", "o", "r", "t", "tickets", "u"})
+_PAGE_PREFIXES: Final = frozenset({"d", "docs", "e", "embed", "i", "o", "r", "t", "tickets", "u"})
 """The first segments of all pages but the start page."""
 
 _QUERY_STARTS: Final = re.compile(r"[?&#]")
@@ -39,7 +39,7 @@ def repair_url(scope: Scope) -> Scope:
     parts = [_clean_segment(part) or part for part in path.split("/") if part]
     while parts and not _clean_segment(parts[-1]):  # a full stop after the last slash
         parts.pop()
-    if not parts or parts[0] not in _PAGES:
+    if not parts or parts[0] not in _PAGE_PREFIXES:
         return scope
     exact = "/" + "/".join(parts)
     if exact == request_path:
@@ -53,7 +53,7 @@ def repair_url(scope: Scope) -> Scope:
 def lenient_query(scope: Scope) -> dict[str, str]:
     """The query parameters; of repeated ones, the first. Unreadable ones are left out."""
     query: bytes = scope["query_string"]
-    return dict(_short_query(query)) if len(query) <= _CACHED_QUERY_BYTES else _parse_query(query)
+    return dict(_parse_query_cached(query)) if len(query) <= _CACHED_QUERY_BYTES else _parse_query(query)
 
 
 def _parse_query(query: bytes) -> dict[str, str]:
@@ -62,7 +62,7 @@ def _parse_query(query: bytes) -> dict[str, str]:
     return dict(reversed(parse_qsl(fields, errors="replace")))
 
 
-_short_query = lru_cache(maxsize=256)(_parse_query)
+_parse_query_cached = lru_cache(maxsize=256)(_parse_query)
 
 
 def url_language(scope: Scope) -> str:

@@ -15,11 +15,11 @@ import zipfile
 
 from tests.support.clock import wall_clock
 from tests.support.platform import POLL_S, fast_settings, running_platform
-from tests.support.series.bookings import book, booking
-from tests.support.series.series import advance_clock_to, create_weekly_series, dates
+from tests.support.series.bookings import book, booking_body
+from tests.support.series.series import advance_clock_to, create_weekly_series, fetch_dates
 from tests.support.site.camp import CAMP, CONSENT, PDF, QUESTIONS, child, family, faulty_fields, upload
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import details, fetch_html, registrations
+from tests.support.site.ticket_form import fetch_details_step, fetch_html, registrations
 from veltrix.domain import limits
 from veltrix.encoding.file_answers import stored_answer
 from veltrix.ports.documents import Selection
@@ -148,7 +148,7 @@ async def test_form_without_javascript_keeps_input_after_validation_errors():
     """
     async with running_platform() as platform:
         event = await platform.open_event(**CAMP | {"form": {"questions": [CONSENT]}})
-        values = Outline(await details(platform, event, "n.child=1")).values | {
+        values = Outline(await fetch_details_step(platform, event, "n.child=1")).values | {
             "name": "Ada",
             "email": "ada@example.org",
         }
@@ -220,11 +220,12 @@ async def test_all_dates_of_a_booking_share_a_file():
     async with running_platform() as platform:
         event = await platform.open_event(**CAMP, starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
         events = [
-            date["event"] for date in await dates(platform, await create_weekly_series(platform, event=event))
+            date["event"]
+            for date in await fetch_dates(platform, await create_weekly_series(platform, event=event))
         ][:2]
         tickets = [child(consent=await upload(platform, event))]
         response = await book(
-            platform, booking([]) | {"dates": [{"event": event, "seats": tickets} for event in events]}
+            platform, booking_body([]) | {"dates": [{"event": event, "seats": tickets} for event in events]}
         )
         assert response.is_success, response.text
         assert await count_files_after(platform, hours=100) == 1

@@ -1,7 +1,7 @@
 """Tests of blank consent forms that attendees download, and of the mails that ask for missing uploads.
 
 The sample event `CAMP` asks for a consent file for each child's ticket. `family` builds an order, by default
-Ada's. `details(..., "n.child=1")` fetches the registration form for one child ticket.
+Ada's. `fetch_details_step(..., "n.child=1")` fetches the registration form for one child ticket.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from tests.support.matrix.shop import Client
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.platform import EVENT, running_platform
 from tests.support.site.camp import CAMP, CONSENT, PDF, child, family
-from tests.support.site.ticket_form import details
+from tests.support.site.ticket_form import fetch_details_step
 from veltrix.domain import limits
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -64,12 +64,14 @@ async def test_a_blank_form_is_attached_downloaded_and_removed():
         await member.send(
             form_of(await member.open(f"{settings}/question?row=consent")) | {"q3.label": "Consent"}
         )
-        (link,) = set(re.findall(r'href="(/forms/[^"]+)"', await details(platform, event, "n.child=1")))
+        (link,) = set(
+            re.findall(r'href="(/forms/[^"]+)"', await fetch_details_step(platform, event, "n.child=1"))
+        )
         download = await platform.public.get(link)
         assert download.content == PDF
         assert download.headers["content-disposition"].endswith("Camp.pdf")
         await upload_blank_form(b"", remove="1")
-        assert "/forms/" not in await details(platform, event, "n.child=1")
+        assert "/forms/" not in await fetch_details_step(platform, event, "n.child=1")
 
 
 async def test_form_limit_evicts_unused_forms_and_otherwise_refuses_upload(monkeypatch):

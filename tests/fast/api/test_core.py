@@ -1,8 +1,8 @@
 """Consistency tests of the core API, the subset of operations (`CORE`) that most integrations need.
 
 An object must have the same fields in every response, be accepted back as a patch, and be fetchable by its
-id. Scenarios are shared scripts of valid API calls; `play` runs one and passes each request to a `Walk`
-subclass for checking.
+id. Scenarios are shared scripts of valid API calls; `run_scenario` runs one and passes each request to a
+`Walk` subclass for checking.
 """
 
 import re
@@ -10,10 +10,10 @@ import re
 import pytest
 
 from tests.support.api import scenarios
-from tests.support.api.walking import Walk, play
-from tests.support.platform import EVENT, person, running_platform
-from tests.support.series.bookings import booking
-from tests.support.series.series import dates, wait_for_series
+from tests.support.api.walking import Walk, run_scenario
+from tests.support.platform import EVENT, order_body, running_platform
+from tests.support.series.bookings import booking_body
+from tests.support.series.series import fetch_dates, wait_for_series
 from tests.support.site.camp import CAMP, QUESTIONS, child, family, upload
 from veltrix.server.api_core import CORE, REPLACEMENTS
 
@@ -113,7 +113,7 @@ class CoreWalk(Walk):
 
 
 def test_core_operations_return_consistent_fetchable_and_patchable_objects():
-    assert {name for scenario in CORE_SCENARIOS for name in play(scenario, CoreWalk).visited} >= CORE
+    assert {name for scenario in CORE_SCENARIOS for name in run_scenario(scenario, CoreWalk).visited} >= CORE
 
 
 async def test_core_has_its_own_openapi_file_and_is_listed_first_in_docs():
@@ -196,10 +196,10 @@ async def test_the_order_of_a_free_ticket_can_be_fetched():
         rule = {"event": first, "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await platform.organizer.post("/v1/series", json=rule)).json()["id"]
         await wait_for_series(platform, series)
-        events = [date["event"] for date in await dates(platform, series)][:2]
-        assert (await platform.organizer.post("/v1/bookings", json=booking(events))).is_success
+        events = [date["event"] for date in await fetch_dates(platform, series)][:2]
+        assert (await platform.organizer.post("/v1/bookings", json=booking_body(events))).is_success
         for transfer_all in (True, False):
-            created = (await platform.register(events[0], person("Di", 1 if transfer_all else 2))).json()
+            created = (await platform.register(events[0], order_body("Di", 1 if transfer_all else 2))).json()
             ticket_number = None if transfer_all else created["registration"]["seats"][1]["number"]
             path = f"/v1/registrations/{created['registration']['id']}/transfer"
             assert (

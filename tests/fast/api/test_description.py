@@ -1,8 +1,8 @@
 """Fuzzes the API with requests that Schemathesis generates from the OpenAPI description, and checks that the
 responses conform to the description.
 
-Most operations need existing objects. `play` therefore runs a scenario (a shared script of valid API calls)
-up to the operation under test, where `FuzzingWalk` sends the generated requests.
+Most operations need existing objects. `run_scenario` therefore runs a scenario (a shared script of valid API
+calls) up to the operation under test, where `FuzzingWalk` sends the generated requests.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from schemathesis.specs.openapi import checks
 
 from tests.support.api.scenarios import ALL_SCENARIOS
 from tests.support.api.server import Server, serving
-from tests.support.api.walking import Walk, play
+from tests.support.api.walking import Walk, run_scenario
 from tests.support.platform import Platform
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.formatting.sanitizing import has_visible_text
@@ -110,9 +110,9 @@ def use_existing_ids(case, server: Server) -> None:
     existing_ids = {
         "event": server.event,
         "ref": (server.links + server.registrations)[request_number // 2 % 16],
-        "token": server.tokens[request_number // 2 % 2],
+        "token": server.polling_tokens[request_number // 2 % 2],
         "endpoint": server.endpoint,
-        "secret": server.signing,
+        "secret": server.signing_secret_id,
         "notice": server.notice,
         "address": "ada@example.org",
     }
@@ -169,7 +169,7 @@ def check_problem(operation: str, case, response) -> None:
             assert not jsonschema_rs.is_valid(schema, body), f"{operation} needs {absent}: {case.body}"
 
 
-class Finished(Exception):
+class ScenarioFinished(Exception):
     """Ends a scenario whose state the generated requests have changed."""
 
 
@@ -191,7 +191,7 @@ class FuzzingWalk(Walk):
             response = await step.send()
             assert response.is_success, response.text
             self._validate(step, self.cases[0], response)
-        raise Finished
+        raise ScenarioFinished
 
     @staticmethod
     def _mix_with_valid_request(step, case, request_number):
@@ -238,14 +238,14 @@ class FuzzingWalk(Walk):
 @pytest.fixture(scope="module")
 def scenarios():
     """A scenario for each operation."""
-    return {name: scenario for scenario in ALL_SCENARIOS for name in play(scenario).visited}
+    return {name: scenario for scenario in ALL_SCENARIOS for name in run_scenario(scenario).visited}
 
 
 @pytest.mark.parametrize("operation", OPERATIONS)
 def test_every_operation_conforms_to_openapi_description(api, operation, scenarios, full):
     cases = generate(api, operation, EXAMPLES, edges=full)
-    with pytest.raises(Finished):
-        play(scenarios[operation], partial(FuzzingWalk, operation=operation, cases=cases))
+    with pytest.raises(ScenarioFinished):
+        run_scenario(scenarios[operation], partial(FuzzingWalk, operation=operation, cases=cases))
 
 
 @pytest.mark.parametrize("operation", PUBLIC_OPERATIONS)

@@ -73,7 +73,7 @@ class RepeatingWalk(Walk):
         first = await send(key, body)
         assert first.is_success, (name, first.text)
         assert "idempotent-replayed" not in first.headers, name
-        if not key and operation.keyed:
+        if not key and operation.accepts_idempotency_key:
             key = self._generated_key(operation, first)
         await asyncio.sleep(3)
         effects = await self._effects()
@@ -98,7 +98,9 @@ class RepeatingWalk(Walk):
             assert is_written_again or (await self._effects())[0] == effects[0], name
         elif other is not None:
             self._assert_reused(
-                name, await send(key, other), "key_reused" if operation.keyed else "scan_reused"
+                name,
+                await send(key, other),
+                "key_reused" if operation.accepts_idempotency_key else "scan_reused",
             )
         else:
             fields = operation.body[0].type.__struct_fields__ if operation.body else ()
@@ -145,7 +147,7 @@ class RepeatingWalk(Walk):
     async def _forget_last_outcome(self):
         """Simulate a crash after the last request took effect but before its outcome was recorded."""
         organizer, _, record_id = [key for key in self.platform.documents._documents if key[1] == KIND][-1]
-        records = self.platform.service.base.idempotency_keys._records
+        records = self.platform.service.foundation.idempotency_keys._records
         record = await records.get(organizer, record_id)
         assert await records.change(record, msgspec.structs.replace(record.value, status=0, result=""))
 

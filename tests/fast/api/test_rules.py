@@ -1,6 +1,6 @@
 """Tests that every API operation follows the conventions of docs/api/basics.md, such as paging and ETags.
 
-`play` runs a scenario (a shared script of valid API calls) and passes each request, as a step, to
+`run_scenario` runs a scenario (a shared script of valid API calls) and passes each request, as a step, to
 `RuleWalk.visit`. Together, the scenarios call every operation.
 """
 
@@ -12,11 +12,11 @@ from itertools import product
 import jsonschema_rs
 
 from tests.support.api.scenarios import ALL_SCENARIOS
-from tests.support.api.walking import Walk, api_operations, play
+from tests.support.api.walking import Walk, api_operations, run_scenario
 from tests.support.invoices.business import SELLER
 from tests.support.platform import Platform, new_idempotency_key, running_platform
-from tests.support.series.bookings import booking
-from tests.support.series.series import create_weekly_series, dates
+from tests.support.series.bookings import booking_body
+from tests.support.series.series import create_weekly_series, fetch_dates
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.ports.registration import ConsolePorts
 from veltrix.server.openapi_tags import tags_of
@@ -46,7 +46,7 @@ class RuleWalk(Walk):
             await self._check_dry_run(step)
         if is_editable and operation.name not in WITHOUT_ETAG:
             return await self._edit(step)
-        if operation.keyed and operation.path.startswith("/v1/registrations/{ref}/"):
+        if operation.accepts_idempotency_key and operation.path.startswith("/v1/registrations/{ref}/"):
             assert operation.if_match, operation.name
             stale = await step.send(if_match='"999999999"')
             assert stale.status_code == 412, (operation.name, stale.text)
@@ -57,7 +57,7 @@ class RuleWalk(Walk):
 
     async def _check_dry_run(self, step):
         """Assert that `dry_run` appends no command, and is accepted only where declared (query or body)."""
-        operation, appended = step.operation, await self.platform.appended()
+        operation, appended = step.operation, await self.platform.log_length()
         attempts = [(await step.send({"dry_run": "true"}), [param.name for param in operation.query])]
         if step.body is None or isinstance(step.body, dict):
             body, headers = (step.body or {}) | {"dry_run": True}, {"idempotency-key": new_idempotency_key()}
@@ -71,7 +71,7 @@ class RuleWalk(Walk):
                 operation.name,
                 response.text,
             )
-        assert await self.platform.appended() == appended, operation.name
+        assert await self.platform.log_length() == appended, operation.name
 
     async def _check_location(self, step, location):
         route, _ = self.platform.service.app.paths.find(
@@ -89,9 +89,9 @@ class RuleWalk(Walk):
         async def barrier():
             barriers.append(name)
 
-        ledger.barrier = barrier
+        ledger.sync_reads = barrier
         response = await step.send({"consistency": "strong"})
-        del ledger.barrier
+        del ledger.sync_reads
         assert response.is_success, (name, response.text)
         assert barriers, name
         if response.headers.get("content-type") == "application/json" and "items" in response.json():
@@ -133,7 +133,7 @@ class RuleWalk(Walk):
 def test_every_operation_follows_the_rules():
     """Reads take `consistency`, lists have pages, edits honour If-Match, a 201 has a Location, and a dry run
     has no effect."""
-    walks = [play(scenario, RuleWalk) for scenario in ALL_SCENARIOS]
+    walks = [run_scenario(scenario, RuleWalk) for scenario in ALL_SCENARIOS]
     visited = {name for walk in walks for name in walk.visited}
     assert visited == api_operations(walks[0].platform).keys(), "add each new operation to a scenario"
     paged = {name for walk in walks for name in walk.paged}
@@ -197,9 +197,10 @@ async def test_the_dates_of_a_booking_name_their_registrations():
     """Organizers need the registration id for operations that the buyer's secret link does not authorize."""
     async with running_platform() as platform:
         event_ids = [
-            occurrence["event"] for occurrence in await dates(platform, await create_weekly_series(platform))
+            occurrence["event"]
+            for occurrence in await fetch_dates(platform, await create_weekly_series(platform))
         ]
-        response = await platform.organizer.post("/v1/bookings", json=booking(event_ids[:2]))
+        response = await platform.organizer.post("/v1/bookings", json=booking_body(event_ids[:2]))
         for date, event_id in zip(response.json()["dates"], event_ids[:2], strict=True):
             registration = (await platform.organizer.get(f"/v1/registrations/{date['registration']}")).json()
             assert registration["registration"]["event"] == event_id

@@ -13,7 +13,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from tests.support.conformance.notice_examples import notice, plan
+from tests.support.conformance.notice_examples import enqueue_notices, notice
 from tests.support.platform import running_platform
 from veltrix.adapters.memory.notices import MemoryNotices
 from veltrix.adapters.system import SystemClock
@@ -61,7 +61,7 @@ class AlertHarness:
         """Run alert rounds while these problems exist, and return all subjects sent to the chat."""
         self.problems = problems
         for _ in range(rounds):
-            await self.alerts.round()
+            await self.alerts.run_round()
         return self.received["chat"]
 
 
@@ -88,8 +88,10 @@ async def test_short_changes_and_new_details_are_not_announced(alert_harness):
 async def test_restart_repeats_no_alert_and_announces_resolution(alert_harness):
     """Covers the file store and the cluster's record store. A check without a result resolves nothing."""
     async with running_platform() as platform:
-        ports = platform.service.base.ports
-        records = RecordStore(ports.documents, platform.service.base.signer, ports.entropy, KIND, Announced)
+        ports = platform.service.foundation.ports
+        records = RecordStore(
+            ports.documents, platform.service.foundation.signer, ports.entropy, KIND, Announced
+        )
         for harness in (alert_harness, AlertHarness(AnnouncedRecord(records, ports.clock))):
             await harness.run_rounds(DISK_PROBLEM)
             harness.restart()
@@ -169,7 +171,7 @@ async def test_held_mails_are_a_problem_until_they_are_released():
     Without this problem, the status would say "Mail works" while they wait.
     """
     store = MemoryNotices()
-    await plan(store, notice(1), notice(2))
+    await enqueue_notices(store, notice(1), notice(2))
     await store.hold(partition=0, upto_seq=9)
     (problem,) = [problem async for problem in check_mail(store, SystemClock())]
     assert problem.problem.startswith("mails are held: 2 ")

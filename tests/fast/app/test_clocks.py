@@ -62,7 +62,7 @@ async def test_wrong_clock_is_logged_once_and_corrected_until_it_recovers(caplog
     assert (
         diagnosis.problem == "the clock of this machine is 86,400 s ahead of most others, whose time is used"
     )
-    process.ledger_ms = make_comparison(0, []).ledger_ms
+    process.fetch_ledger_ms = make_comparison(0, []).fetch_ledger_ms
     await process.compare()
     assert abs(time.time() * 1000 - process.clock.now_ms()) < 5_000
     assert [record.getMessage().split()[0] for record in caplog.records] == ["clock_wrong"]
@@ -88,7 +88,7 @@ async def test_last_offset_is_kept_while_database_is_unavailable():
     async def unavailable() -> int:
         raise Unavailable("no primary")
 
-    process.ledger_ms = unavailable
+    process.fetch_ledger_ms = unavailable
     with pytest.raises(Unavailable):
         await process.compare()
     assert abs(process.clock.ahead_s - DAY_S) <= 1

@@ -22,7 +22,7 @@ from veltrix.observability.metrics import Metrics
 
 TIMEOUT_S = 30
 SHORT_TIMEOUTS = ConnectionLimits(
-    most=100, per_address=100, headers_s=0.2, idle_s=0.2, unread_s=0.2, sweep_s=0.05
+    total=100, per_address=100, headers_s=0.2, idle_s=0.2, unread_s=0.2, sweep_s=0.05
 )
 LONG_TIMEOUTS = replace(SHORT_TIMEOUTS, headers_s=600, idle_s=600)
 REQUEST = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n"
@@ -114,7 +114,7 @@ async def test_idle_connections_are_closed(sent):
 
 async def test_proxies_keep_idle_connections():
     """A proxy may send a request at any time, which must not race with the connection closing."""
-    proxy_limits = replace(SHORT_TIMEOUTS, trusted=("127.0.0.1/32",), proxy_idle_s=600)
+    proxy_limits = replace(SHORT_TIMEOUTS, trusted_proxies=("127.0.0.1/32",), proxy_idle_s=600)
     async with serving(proxy_limits) as (connect, _):
         reader, writer = await connect()
         other, _ = await connect("127.0.0.2")
@@ -193,7 +193,7 @@ async def test_address_over_its_limit_gets_429_until_a_connection_is_idle():
 
 
 async def test_trusted_proxy_is_exempt_from_per_address_limit():
-    async with serving(replace(LONG_TIMEOUTS, per_address=3, trusted=("127.0.0.0/30",))) as (
+    async with serving(replace(LONG_TIMEOUTS, per_address=3, trusted_proxies=("127.0.0.0/30",))) as (
         connect,
         metrics,
     ):
@@ -203,7 +203,7 @@ async def test_trusted_proxy_is_exempt_from_per_address_limit():
 
 
 async def test_full_server_evicts_idle_connections_and_logs_once():
-    async with serving(replace(LONG_TIMEOUTS, most=20)) as (connect, metrics):
+    async with serving(replace(LONG_TIMEOUTS, total=20)) as (connect, metrics):
         with captured() as lines:
             clients = [await connect() for _ in range(20)]
             for _, writer in clients:
@@ -236,7 +236,7 @@ def test_waiting_connections_are_accepted_together():
             async with serve_http(PlainTextResponse(""), [listener], 100, metrics, connections):
                 for _ in range(count):
                     clients.enter_context(socket.create_connection(listener.getsockname()))
-                while connections.room() > LONG_TIMEOUTS.most - count:
+                while connections.free_slots() > LONG_TIMEOUTS.total - count:
                     iterations += 1
                     await asyncio.sleep(0)
         return iterations

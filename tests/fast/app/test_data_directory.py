@@ -41,7 +41,7 @@ def test_wrong_master_key_is_refused_for_data_of_earlier_release(release: Releas
 
 
 def test_interrupted_restore_is_not_mistaken_for_empty_directory(data: DataDirectory):
-    data.mark(Restoring("/backups/one"))
+    data.mark_restoring(Restoring("/backups/one"))
     restore_command = f"veltrix restore --from /backups/one --data {data.path}"
     assert restore_command in no_data(data.path, "log.db").message
     with pytest.raises(Mismatch, match=restore_command):

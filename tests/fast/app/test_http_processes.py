@@ -24,7 +24,7 @@ from veltrix.domain import limits
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.ports.errors import OutcomeUnknown
-from veltrix.ports.feed import Published, Reply
+from veltrix.ports.feed import FactBatch, Reply
 from veltrix.ports.log import Appended, LogIdentity, Record
 
 
@@ -180,25 +180,35 @@ def test_each_process_gets_every_fact_once():
     """Facts already sent with replies are referenced by number, yet every process decodes the same batch."""
     encoder, facts = FactEncoder(), make_facts(1, 2, 3, 4)
     first, second = FactDecoder(), FactDecoder()
-    assert first.replies(encoder.replies("a", make_replies(facts[:2]))) == make_replies(facts[:2])
-    assert second.replies(encoder.replies("b", make_replies(facts[3:]))) == make_replies(facts[3:])
-    batch = Published(0, facts, 20)
-    to_first, to_second, to_third = encoder.published(batch, ["a", "b", "c"])
+    assert first.decode_replies(encoder.encode_replies("a", make_replies(facts[:2]))) == make_replies(
+        facts[:2]
+    )
+    assert second.decode_replies(encoder.encode_replies("b", make_replies(facts[3:]))) == make_replies(
+        facts[3:]
+    )
+    batch = FactBatch(0, facts, 20)
+    to_first, to_second, to_third = encoder.encode_published(batch, ["a", "b", "c"])
     assert (
-        first.published(to_first) == second.published(to_second) == FactDecoder().published(to_third) == batch
+        first.decode_published(to_first)
+        == second.decode_published(to_second)
+        == FactDecoder().decode_published(to_third)
+        == batch
     )
     assert len(to_first) < len(to_second) < len(to_third)
-    republished = encoder.published(batch, ["a"])  # after an error, facts are published again
-    assert first.published(republished[0]) == batch
+    republished = encoder.encode_published(batch, ["a"])  # after an error, facts are published again
+    assert first.decode_published(republished[0]) == batch
     assert not any(first._received.values()), "published facts must be discarded"
 
 
 def test_lost_fact_leaves_visible_gap_and_buffer_is_bounded(monkeypatch: pytest.MonkeyPatch):
     encoder, facts = FactEncoder(), make_facts(1, 2, 3)
-    lost = encoder.replies("a", make_replies(facts[1:2]))
-    assert FactDecoder().published(encoder.published(Published(0, facts, 9), ["a"])[0]).facts == facts[2:]
+    lost = encoder.encode_replies("a", make_replies(facts[1:2]))
+    assert (
+        FactDecoder().decode_published(encoder.encode_published(FactBatch(0, facts, 9), ["a"])[0]).facts
+        == facts[2:]
+    )
     assert lost
     monkeypatch.setattr(limits, "RELAY_BUFFER_MAX", 2)
     for fact in make_facts(*range(10, 20)):
-        encoder.replies("a", make_replies([fact]))
+        encoder.encode_replies("a", make_replies([fact]))
     assert len(encoder._sent) <= 3

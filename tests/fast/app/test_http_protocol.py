@@ -18,7 +18,7 @@ from veltrix.app.http_server import listen_on, serve_http
 from veltrix.observability.metrics import NullMetrics
 
 TIMEOUT_S = 30
-LONG_TIMEOUTS = ConnectionLimits(most=100, per_address=100, headers_s=600, idle_s=600)
+LONG_TIMEOUTS = ConnectionLimits(total=100, per_address=100, headers_s=600, idle_s=600)
 CHUNK = 10_000
 
 

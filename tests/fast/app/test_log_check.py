@@ -18,7 +18,7 @@ import pytest
 
 from tests.support.domain.partition import event_spec
 from tests.support.filling.served import FULL_SCOPES, config_of, new_key, served
-from tests.support.platform import EVENT, new_idempotency_key, person
+from tests.support.platform import EVENT, new_idempotency_key, order_body
 from tests.support.processing.harness import ProcessingHarness
 from veltrix.app.log_check import LogCheck
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
@@ -90,7 +90,7 @@ async def test_only_a_shortage_of_brokers_stops_all_partitions(harness_with_even
     ):
         state.error, state.shortage_reason = error, shortage
         await check.check()
-        assert (check.shortage, check.halted) == (expected, {})
+        assert (check.outage_reason, check.halted) == (expected, {})
 
 
 @pytest.mark.parametrize(
@@ -133,7 +133,7 @@ async def test_server_with_outdated_log_refuses_registrations(tmp_path: Path):
 
     async def register(client: httpx.AsyncClient) -> httpx.Response:
         key = {"idempotency-key": new_idempotency_key(), "prefer": "respond-async"}
-        return await client.post(f"{path}/registrations", json=person(), headers=key)
+        return await client.post(f"{path}/registrations", json=order_body(), headers=key)
 
     async with served(config) as connect:
         assert (await register(connect())).status_code == 202

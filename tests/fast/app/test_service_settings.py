@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from tests.support.notification.mail_server import MailServer, certificate, serving
-from veltrix.app.service_settings import channel_of, registration_settings
+from veltrix.app.service_settings import mail_transport_of, registration_settings
 from veltrix.config import Config, ConfigError, load
 from veltrix.observability.metrics import Metrics
 from veltrix.ports.errors import Rejected
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 
 MAIL = Mail("ntc_" + "a" * 32, "tickets@example.org", "ada@example.org", b"Subject: x\r\n\r\nbody\r\n")
 
@@ -29,7 +29,7 @@ def smtp_config(port: int, **smtp: str) -> Config:
 
 
 async def send_mail(config: Config) -> Attempt:
-    channel = channel_of(config)
+    channel = mail_transport_of(config)
     try:
         return await channel.send(MAIL)
     finally:
@@ -40,16 +40,16 @@ async def test_relay_with_private_ca_requires_ca_file(tmp_path):
     server_tls, _ = certificate(tmp_path)
     login = {"username": "tickets", "password": "secret"}
     async with serving(MailServer(), tls=server_tls, login=True) as relay:
-        assert (await send_mail(smtp_config(relay.port, **login))).sent is Sent.NOT_SENT
+        assert (await send_mail(smtp_config(relay.port, **login))).sent is SendOutcome.NOT_SENT
         assert relay.accepted == []
         config = smtp_config(relay.port, ca_file=str(tmp_path / "mail.pem"), **login)
-        assert (await send_mail(config)).sent is Sent.ACCEPTED
+        assert (await send_mail(config)).sent is SendOutcome.ACCEPTED
 
 
 async def test_hello_name_is_sent_in_ehlo():
     async with serving(MailServer()) as relay:
         config = smtp_config(relay.port, security="none", hello_name="tickets.example.org")
-        assert (await send_mail(config)).sent is Sent.ACCEPTED
+        assert (await send_mail(config)).sent is SendOutcome.ACCEPTED
         assert relay.hello == "tickets.example.org"
 
 
@@ -72,4 +72,4 @@ def test_private_domains_include_sender_domain():
 def test_ca_file_without_certificates_is_rejected_before_sending(tmp_path):
     (tmp_path / "ca.pem").write_text("no certificate")
     with pytest.raises(Rejected, match=r"smtp\.ca_file: .*ca\.pem contains no certificates"):
-        channel_of(smtp_config(25, ca_file=str(tmp_path / "ca.pem")))
+        mail_transport_of(smtp_config(25, ca_file=str(tmp_path / "ca.pem")))

@@ -1,7 +1,7 @@
 """Tests of `MailThrottle`, which pauses mail sending while many HTTP requests wait for a response.
 
-The pause starts at `CROWD_HELD` waiting requests. It ends after `CALM_S` seconds below that threshold, or
-after `RUSH_DELAY_S` seconds at the latest.
+The pause starts at `RUSH_OPEN_REQUESTS` waiting requests. It ends after `CALM_S` seconds below that
+threshold, or after `RUSH_DELAY_S` seconds at the latest.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class ManualClock(SystemClock):
 class WaitingRequests:
     """The number of waiting requests, initially just enough to pause mail."""
 
-    waiting = limits.CROWD_HELD
+    waiting = limits.RUSH_OPEN_REQUESTS
 
     def held(self) -> int:
         return self.waiting
@@ -64,5 +64,5 @@ async def test_sustained_load_delays_mail_only_for_a_limited_time() -> None:
     requests.waiting = 0
     clock.ahead_s += 2 * CALM_S
     assert await _may_send(throttle)
-    requests.waiting = limits.CROWD_HELD
+    requests.waiting = limits.RUSH_OPEN_REQUESTS
     assert not await _may_send(throttle)

@@ -20,7 +20,7 @@ from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.identifiers import notice_id
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
-from veltrix.ports.notification.notices import WEBHOOK, NoticeStatus, Planned, Result
+from veltrix.ports.notification.notices import WEBHOOK, NoticeStatus, PlannedNotices, Result
 
 URL = "https://127.0.0.2/hooks"
 DATA_OPTION = ("--data", "data")
@@ -62,7 +62,10 @@ def stored_notices(tmp_path):
         (tmp_path / "data").mkdir()
         store = await SqliteNotices.open(tmp_path / "data" / "notices.db")
         await store.record(
-            partition=0, after_seq=0, upto_seq=3, planned=Planned([make_notice(seq) for seq in (1, 2, 3)])
+            partition=0,
+            after_seq=0,
+            upto_seq=3,
+            planned=PlannedNotices([make_notice(seq) for seq in (1, 2, 3)]),
         )
         statuses = {1: NoticeStatus.ACCEPTED, 2: NoticeStatus.DEAD, 3: NoticeStatus.UNKNOWN}
         claimed = await store.claim(make_notice(9).created_ms, limit=10, lease_ms=60_000)

@@ -2,7 +2,7 @@
 
 from typer.main import get_command
 
-from tests.support.docs.commands import unknown
+from tests.support.docs.commands import first_unknown_word
 from veltrix.cli.app import app
 from veltrix.cli.help import EXAMPLES, GROUPS
 
@@ -21,7 +21,9 @@ def test_each_command_is_in_one_group():
 
 def test_examples_use_existing_commands_and_options(run_in_process):
     assert EXAMPLES.keys() <= set(command_paths(get_command(app)))
-    assert [example for example in EXAMPLES.values() if unknown(example.removeprefix("veltrix "))] == []
+    assert [
+        example for example in EXAMPLES.values() if first_unknown_word(example.removeprefix("veltrix "))
+    ] == []
     assert EXAMPLES["key create"] in run_in_process("key", "create", "--help").stdout
 
 

@@ -31,7 +31,7 @@ from veltrix.encoding.encryption import AddressHashes, Person, encrypt_person
 from veltrix.encoding.wire import encode_command
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
-from veltrix.ports.notification.notices import Notice, Planned
+from veltrix.ports.notification.notices import Notice, PlannedNotices
 from veltrix.processing.batch import Entry, decide_batch
 
 TERM = Term(epoch=1, revision=1)
@@ -139,7 +139,7 @@ async def create_data_directory(directory) -> str:
         key_id=key_id,
         created_ms=1,
     )
-    await notices.record(partition=0, after_seq=0, upto_seq=3, planned=Planned(notices=[notice]))
+    await notices.record(partition=0, after_seq=0, upto_seq=3, planned=PlannedNotices(notices=[notice]))
     for store in (log, ledger, vault, notices):
         await store.close()
     return identity

@@ -30,7 +30,7 @@ def test_grafana_command_binds_to_loopback_for_both_executable_names(tmp_path: P
 def test_alerts_and_panels_link_to_the_manual_of_the_cluster(tmp_path: Path):
     """The shipped files link to an example host. A file:// link would not work, because browsers block it."""
     plan = make_plan(Profile.SMALL, hosts=0)
-    monitoring = Monitoring(LocalCluster(plan, tmp_path, Tools(tmp_path / "no engines", system=False)))
+    monitoring = Monitoring(LocalCluster(plan, tmp_path, Tools(tmp_path / "no engines", search_system=False)))
     monitoring.up(lambda *_: None)
     provisioning = yaml.safe_load((monitoring.directory / "grafana/dashboards/veltrix.yml").read_text())
     boards = list(Path(provisioning["providers"][0]["options"]["path"]).glob("*.json"))

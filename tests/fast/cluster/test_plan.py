@@ -18,7 +18,7 @@ from veltrix.ops.cluster_files import kafka
 from veltrix.ops.cluster_files.generator import Generator
 from veltrix.ops.cluster_files.topology import ENGINES, SERVICES, Kind
 
-NO_ENGINES = Tools(Path("/nowhere"), system=False)
+NO_ENGINES = Tools(Path("/nowhere"), search_system=False)
 
 
 def small_plan() -> Plan:
@@ -34,10 +34,10 @@ def ha_plan() -> Plan:
 
 
 def test_profiles_have_expected_node_counts():
-    assert {kind: len(small_plan().of(kind)) for kind in Kind} == dict.fromkeys(Kind, 1)
+    assert {kind: len(small_plan().nodes_of(kind)) for kind in Kind} == dict.fromkeys(Kind, 1)
     plan = with_ports(make_plan(Profile.HA, hosts=0), free_ports)
-    assert {kind: len(plan.of(kind)) for kind in ENGINES} == dict.fromkeys(ENGINES, 3)
-    assert {kind: len(plan.of(kind)) for kind in SERVICES} == dict.fromkeys(SERVICES, 2)
+    assert {kind: len(plan.nodes_of(kind)) for kind in ENGINES} == dict.fromkeys(ENGINES, 3)
+    assert {kind: len(plan.nodes_of(kind)) for kind in SERVICES} == dict.fromkeys(SERVICES, 2)
 
 
 def test_no_two_processes_of_an_address_have_the_same_port():
@@ -53,7 +53,7 @@ def test_no_two_processes_of_an_address_have_the_same_port():
 
 def test_each_test_host_runs_one_node_of_every_kind():
     for host in ha_plan().hosts:
-        assert [node.kind for node in ha_plan().named(host.name)] == [*ENGINES, *SERVICES]
+        assert [node.kind for node in ha_plan().nodes_matching(host.name)] == [*ENGINES, *SERVICES]
 
 
 def test_plan_round_trips_through_file_and_unknown_format_is_refused(tmp_path: Path):
@@ -67,21 +67,23 @@ def test_plan_round_trips_through_file_and_unknown_format_is_refused(tmp_path: P
 
 def test_name_selects_a_node_a_kind_a_host_or_all():
     plan = ha_plan()
-    assert [node.name for node in plan.named("kafka-2")] == ["kafka-2"]
-    assert plan.named("processing") == plan.of(Kind.PROCESSING)
-    assert {node.host for node in plan.named("host-3")} == {"host-3"}
-    assert plan.named("all") == list(plan.nodes)
+    assert [node.name for node in plan.nodes_matching("kafka-2")] == ["kafka-2"]
+    assert plan.nodes_matching("processing") == plan.nodes_of(Kind.PROCESSING)
+    assert {node.host for node in plan.nodes_matching("host-3")} == {"host-3"}
+    assert plan.nodes_matching("all") == list(plan.nodes)
     for unknown in ("", "kafka-4"):
         with pytest.raises(KeyError):
-            plan.named(unknown)
+            plan.nodes_matching(unknown)
     with pytest.raises(KeyError):
-        small_plan().named("")
+        small_plan().nodes_matching("")
 
 
 def test_broker_settings_require_majority_replication(tmp_path: Path):
     launcher = Launcher(ha_plan(), tmp_path, NO_ENGINES)
     launcher.write_configuration()
-    files = [launcher.generator.kafka_files(node)["server.properties"] for node in ha_plan().of(Kind.KAFKA)]
+    files = [
+        launcher.generator.kafka_files(node)["server.properties"] for node in ha_plan().nodes_of(Kind.KAFKA)
+    ]
     configs = [dict(line.split("=", 1) for line in file.splitlines()) for file in files]
     assert {config["min.insync.replicas"] for config in configs} == {"2"}
     assert {config["default.replication.factor"] for config in configs} == {"3"}
@@ -99,7 +101,7 @@ def test_patroni_uses_strict_quorum_commit_and_consistent_timeouts(tmp_path: Pat
         ha_plan(), credentials=None, config_directory=lambda _: tmp_path, state_directory=lambda _: tmp_path
     )
     settings = json.loads(
-        generator.patroni_files(ha_plan().of(Kind.POSTGRES)[0], tmp_path, {})["patroni.yml"]
+        generator.patroni_files(ha_plan().nodes_of(Kind.POSTGRES)[0], tmp_path, {})["patroni.yml"]
     )
     dcs = settings["bootstrap"]["dcs"]
     assert (dcs["synchronous_mode"], dcs["synchronous_mode_strict"]) == ("quorum", True)
@@ -123,7 +125,7 @@ def test_new_ha_cluster_uses_tls_but_existing_plaintext_cluster_does_not(tmp_pat
 def test_each_service_gets_a_file_with_its_engines_and_its_own_role(tmp_path: Path):
     Launcher(ha_plan(), tmp_path, NO_ENGINES).write_configuration()
     roles = {}
-    for node in ha_plan().of(*SERVICES):
+    for node in ha_plan().nodes_of(*SERVICES):
         config = tomllib.loads((tmp_path / node.name / "veltrix.toml").read_text())
         assert config["kafka"]["bootstrap_servers"] == ha_plan().endpoints(Kind.KAFKA)
         assert (config["kafka"]["replication"], config["kafka"]["min_insync"]) == (3, 2)
@@ -173,5 +175,5 @@ def test_plan_rejects_different_profile_or_host_count():
 
 def test_engines_and_dashboards_are_found_in_the_checkout():
     """Without settings, engines come from `.engines` and dashboards from `deploy` of this checkout."""
-    assert Tools.here({}).own == (ROOT / ".engines").resolve()
+    assert Tools.from_environment({}).engines_directory == (ROOT / ".engines").resolve()
     assert deploy_directory() == ROOT / "deploy"

@@ -17,8 +17,8 @@ from veltrix.lab.cluster.processes import Registry
 from veltrix.lab.invariants.history import Answer, Attempt, EventRules, History, Outcome
 from veltrix.lab.invariants.history import Kind as Asked
 from veltrix.lab.rehearsal import report
-from veltrix.lab.rehearsal.faults import BY_NAME, FAULTS, FaultContext
-from veltrix.lab.rehearsal.fencing import Moments, fencing_evidence
+from veltrix.lab.rehearsal.faults import FAULTS, FAULTS_BY_NAME, FaultContext
+from veltrix.lab.rehearsal.fencing import RehearsalTimeline, fencing_evidence
 from veltrix.lab.rehearsal.journeys import longest_wait_s, wait_after_s
 from veltrix.lab.rehearsal.measures import (
     MetricsSample,
@@ -28,7 +28,7 @@ from veltrix.lab.rehearsal.measures import (
     longest_stall,
     read_sample,
 )
-from veltrix.lab.rehearsal.report import BEGIN, CHECKS, END, Result
+from veltrix.lab.rehearsal.report import BEGIN_MARKER, CHECKS, END_MARKER, Result
 from veltrix.ops.cluster_files.topology import Kind
 
 PASSING_RESULT = Result(
@@ -103,17 +103,19 @@ def test_metrics_sample_has_offsets_fenced_and_owned_counts():
         b'veltrix_next_offset{partition="3"} 17.0\nveltrix_next_offset{partition="11"} 1e3\n'
         b"veltrix_fenced_total 2.0\nveltrix_terms_held 4.0\nother 1.0\n"
     )
-    assert (dict(sample.offsets), sample.fenced, sample.owned) == ({3: 17, 11: 1000}, 2, 4)
+    assert (dict(sample.offsets), sample.fenced_count, sample.owned_partitions) == ({3: 17, 11: 1000}, 2, 4)
 
 
 def make_watcher(**seen: list[tuple[float, dict[int, int]]]) -> OffsetWatcher:
     """Return a watcher with the given (time, offsets) samples for each process name."""
     plan = make_plan(Profile.SMALL, hosts=0, processing=2)
     samples = {
-        name.replace("_", "-"): [MetricsSample(at_s, offsets, fenced=0, owned=1) for at_s, offsets in rows]
+        name.replace("_", "-"): [
+            MetricsSample(at_s, offsets, fenced_count=0, owned_partitions=1) for at_s, offsets in rows
+        ]
         for name, rows in seen.items()
     }
-    return OffsetWatcher(plan.of(Kind.PROCESSING), samples)
+    return OffsetWatcher(plan.nodes_of(Kind.PROCESSING), samples)
 
 
 def test_partition_pause_is_measured_across_a_change_of_owner():
@@ -126,7 +128,7 @@ def test_partition_pause_is_measured_across_a_change_of_owner():
         processing_2=[(2.5, {5: 15}), (6.0, {5: 21}), (6.5, {5: 30})],
     )
     assert offsets.progress_times(5) == [1.0, 2.0, 6.0, 6.5]
-    assert offsets.pause_of(5, 2.5, 20.0) == pytest.approx(3.5)
+    assert offsets.longest_pause_s(5, 2.5, 20.0) == pytest.approx(3.5)
     assert offsets.decider_of(5) == "processing-2"
     assert offsets.decider_of(6) is None
 
@@ -149,15 +151,17 @@ def test_fenced_process_that_keeps_deciding_is_reported(tmp_path, after, log, ex
         'garbage\n{"message":"partition_taken","partition":5,"next_offset":10}\n'
     )
     cluster: Any = SimpleNamespace(registry=registry)
-    context = FaultContext(cluster, (5,), offsets, sidelined=[offsets.nodes[0]])
-    evidence, violations = fencing_evidence(context, Moments(struck_s=1.5, healing_s=8.0))
+    context = FaultContext(cluster, (5,), offsets, displaced_deciders=[offsets.nodes[0]])
+    evidence, violations = fencing_evidence(
+        context, RehearsalTimeline(injection_started_s=1.5, healing_started_s=8.0)
+    )
     assert violations == expected
     assert any("took partitions under higher terms" in text for text in evidence)
     assert ("processing-1 left partition 5 at 10, taken at 10" in evidence) == (after == 10)
     registry.log("processing-2").write_text("")
     assert (
         "nobody took the partitions of processing-1"
-        in fencing_evidence(context, Moments(1.5, healing_s=8.0))[1]
+        in fencing_evidence(context, RehearsalTimeline(1.5, healing_started_s=8.0))[1]
     )
 
 
@@ -181,11 +185,11 @@ def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
         report.append_result(tmp_path / "kept", result)
     assert report.read_results(tmp_path / "kept") == results
     assert report.read_results(tmp_path / "none") == []
-    (row,) = report.rows_of(results)
-    assert row.spread("deciding_s") == "1.0 / 2.0 / 4.0"
+    (row,) = report.group_by_fault(results)
+    assert row.format_min_median_max("deciding_s") == "1.0 / 2.0 / 4.0"
     assert row.verdict == "SLOW"
     page = tmp_path / "page.md"
-    page.write_text(f"before\n{BEGIN}\nformer\n{END}\nafter\n", encoding="utf-8")
+    page.write_text(f"before\n{BEGIN_MARKER}\nformer\n{END_MARKER}\nafter\n", encoding="utf-8")
     report.write_markdown(page, report.markdown(results, "here"))
     text = page.read_text(encoding="utf-8")
     assert text.startswith("before\n")
@@ -198,16 +202,16 @@ def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
 
 def test_every_fault_has_a_name_and_a_goal():
     """A fault that needs separate test hosts must also require a high-availability cluster."""
-    assert len(BY_NAME) == len(FAULTS)
-    assert all(fault.description and fault.goal and fault.hold_s > 0 for fault in FAULTS)
-    assert {fault.name for fault in FAULTS if fault.hosts} == {
+    assert len(FAULTS_BY_NAME) == len(FAULTS)
+    assert all(fault.description and fault.goal and fault.duration_s > 0 for fault in FAULTS)
+    assert {fault.name for fault in FAULTS if fault.needs_test_hosts} == {
         "host-cut",
         "host-deaf",
         "host-mute",
         "host-slow",
         "disk-slow",
     }
-    assert all(fault.ha for fault in FAULTS if fault.hosts)
+    assert all(fault.needs_ha for fault in FAULTS if fault.needs_test_hosts)
 
 
 def test_waits_exclude_time_on_payment_provider_page():

@@ -109,7 +109,7 @@ async def test_readyz_gives_503_with_remedy_only_when_commands_cannot_be_accepte
         [problem] = document["problems"]
         assert "no partition for replies is free" in problem["problem"]
         assert "kafka.reply_partitions" in problem["remedy"]
-        health = platform.service.base.submitter.gateway.appends
+        health = platform.service.foundation.submitter.gateway.append_health
         health.clock = ManualClock()
         health.record_check("the disk of /data is full")
         advance(health.clock, APPENDS_FAIL_S)
@@ -122,10 +122,10 @@ async def test_readyz_gives_503_with_remedy_only_when_commands_cannot_be_accepte
 
 async def test_repeated_failures_of_one_partition_are_logged_once():
     async with running_platform(partitions=2) as platform:
-        gateway = platform.service.base.submitter.gateway
+        gateway = platform.service.foundation.submitter.gateway
         with captured() as lines:
             for _ in range(50):
                 gateway._record_append_failure("unavailable", 0, Unavailable("no leader"))
-                gateway.appends.record_success(1)
+                gateway.append_health.record_success(1)
         logged = [(line["message"], line["partition"]) for line in lines]
         assert logged == [("appends_fail", 0)]

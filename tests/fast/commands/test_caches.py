@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from dataclasses import replace
 
-from tests.support.platform import person, running_platform, until
+from tests.support.platform import order_body, running_platform, until
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import EVENT, REGISTRATION, entity_id
@@ -139,10 +139,10 @@ async def test_waitlist_position_is_correct_after_cancellations_and_promotions()
     """Of seven waitlisted orders, one is promoted and two are cancelled, which leaves four."""
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 100})
-        orders = [(await platform.register(event, person(f"P{n}"))).json() for n in range(8)]
+        orders = [(await platform.register(event, order_body(f"P{n}"))).json() for n in range(8)]
         for number in (0, 3, 5):
             await platform.public.post(f"/v1/registrations/{orders[number]['link']}/cancel")
-        last = (await platform.register(event, person("Last"))).json()
+        last = (await platform.register(event, order_body("Last"))).json()
         assert last["registration"]["waitlist_ahead"] == 4
         fetched = (await platform.public.get(f"/v1/registrations/{last['link']}")).json()
         assert fetched["registration"]["waitlist_ahead"] == 4
@@ -152,19 +152,19 @@ async def test_gap_in_facts_marks_cached_event_stale():
     async with running_platform() as platform:
         event = await platform.open_event()
         await platform.register(event)
-        base = platform.service.base
+        base = platform.service.foundation
         await until(lambda: platform.service._facts._next_expected)
         assert len(base.event_cache) == 1
         lost = platform.service._facts._next_expected[0] + 7
         await platform.feed.publish(0, [replace(fact_about(make_registration(99)), seq=lost)], 1)
         await until(lambda: base.event_cache._entries[event].stale)
-        assert (await platform.register(event, person("Eve"))).status_code == 201
+        assert (await platform.register(event, order_body("Eve"))).status_code == 201
 
 
 async def test_change_published_during_event_load_wins():
     async with running_platform() as platform:
         event = await platform.open_event()
-        base = platform.service.base
+        base = platform.service.foundation
         base.event_cache._entries.clear()
         release, read = asyncio.Event(), platform.ledger.event
 

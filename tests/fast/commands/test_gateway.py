@@ -17,12 +17,12 @@ from tests.support.platform import (
     FastPollingLog,
     fast_settings,
     new_idempotency_key,
-    person,
+    order_body,
     running_platform,
     until,
 )
 from veltrix.adapters.memory import MemoryReplies, MemoryVault
-from veltrix.commands.gateway import SWEEP_S, OffsetWaiters
+from veltrix.commands.gateway import SWEEP_INTERVAL_S, OffsetWaiters
 from veltrix.commands.progress import PartitionProgress
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
@@ -53,7 +53,7 @@ async def test_concurrent_different_bodies_with_same_key_give_201_and_422():
     async with running_platform() as platform:
         event, key = await platform.open_event(), new_idempotency_key()
         responses = await asyncio.gather(
-            *(platform.register(event, person(name), idempotency_key=key) for name in ("Ada", "Eve"))
+            *(platform.register(event, order_body(name), idempotency_key=key) for name in ("Ada", "Eve"))
         )
         assert sorted(response.status_code for response in responses) == [201, 422]
 
@@ -62,7 +62,7 @@ async def test_decision_is_read_from_ledger_when_reply_is_lost():
     async with running_platform(fast_settings(wait_default_s=60.0), replies=LossyReplies()) as platform:
         event = await platform.open_event()
         platform.replies.lost = True
-        async with asyncio.timeout(20 * SWEEP_S):
+        async with asyncio.timeout(20 * SWEEP_INTERVAL_S):
             response = await platform.register(event)
         assert response.status_code == 201
 
@@ -75,7 +75,7 @@ async def test_original_decision_is_returned_when_reply_to_duplicate_is_lost():
         retry = await platform.register(event, idempotency_key=key)
         assert retry.json() == first.json()
         assert retry.headers["idempotent-replayed"] == "true"
-        other = await platform.register(event, person("Eve"), idempotency_key=key)
+        other = await platform.register(event, order_body("Eve"), idempotency_key=key)
         assert other.json()["type"].endswith("key_reused")
 
 
@@ -86,9 +86,9 @@ async def test_request_refused_for_overload_uses_no_encryption_key():
         await platform.stop_processing()
         for _ in range(2):
             assert (await platform.register(event, prefer="respond-async")).status_code == 202
-        keys = len(platform.service.base.submitter.reserve)
+        keys = len(platform.service.foundation.submitter.reserve)
         assert (await platform.register(event)).status_code == 503
-        assert len(platform.service.base.submitter.reserve) == keys
+        assert len(platform.service.foundation.submitter.reserve) == keys
 
 
 async def test_unknown_outcome_gives_503_with_location_and_idempotency_key():
@@ -96,7 +96,7 @@ async def test_unknown_outcome_gives_503_with_location_and_idempotency_key():
         event = await platform.open_event()
         platform.service.reconfigure(fast_settings(wait_default_s=0.05))
         platform.log.fault = OutcomeUnknown("lost")
-        response = await platform.public.post(f"/v1/events/{event}/registrations", json=person())
+        response = await platform.public.post(f"/v1/events/{event}/registrations", json=order_body())
         problem = response.json()
         assert (response.status_code, problem["type"]) == (503, "urn:veltrix:problem:outcome_unknown")
         assert response.headers["location"] == problem["location"]
@@ -151,14 +151,14 @@ async def test_requests_beyond_held_limit_get_202_and_are_still_decided():
     async with running_platform(fast_settings(held_requests_max=2)) as platform:
         event = await platform.open_event()
         await platform.stop_processing()
-        held = [asyncio.create_task(platform.register(event, person(f"P{n}"))) for n in range(2)]
-        await until(lambda: platform.service.base.submitter.gateway.held == 2)
-        third = await platform.register(event, person("P3"))
+        held = [asyncio.create_task(platform.register(event, order_body(f"P{n}"))) for n in range(2)]
+        await until(lambda: platform.service.foundation.submitter.gateway.waiting_requests == 2)
+        third = await platform.register(event, order_body("P3"))
         assert third.status_code == 202
         await platform.start_processing()
         assert [(await task).status_code for task in held] == [201, 201]
         assert (await platform.public.get(third.headers["location"])).status_code == 200
-        assert platform.service.base.submitter.gateway.held == 0
+        assert platform.service.foundation.submitter.gateway.waiting_requests == 0
 
 
 async def test_overload_reserves_queue_space_for_other_events_and_cancellations():
@@ -182,7 +182,7 @@ async def test_overload_reserves_queue_space_for_other_events_and_cancellations(
         assert [response.status_code for response in cancels] == [202, 202, 503]
         assert int(cancels[-1].headers["retry-after"]) >= 1
         await platform.start_processing()
-        await until(lambda: not platform.service.base.submitter.gateway.progress[0].undecided)
+        await until(lambda: not platform.service.foundation.submitter.gateway.progress[0].undecided)
         assert (await register_async(hot)).status_code == 202
 
 
@@ -198,7 +198,7 @@ async def test_requests_in_flight_count_as_undecided():
 
         platform.log.append = blocked_append
         tasks = [asyncio.create_task(platform.register(event, prefer="respond-async")) for _ in range(4)]
-        await until(lambda: platform.service.base.submitter.gateway.progress[0].appending == 4)
+        await until(lambda: platform.service.foundation.submitter.gateway.progress[0].appending == 4)
         response = await platform.register(event)
         release.set()
         await asyncio.gather(*tasks)
@@ -220,14 +220,14 @@ async def test_reserved_encryption_keys_bridge_a_vault_outage():
         fast_settings(key_block=4, keys_reserved_low=3), vault=FlakyVault()
     ) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 100}])
-        reserve = platform.service.base.submitter.reserve
+        reserve = platform.service.foundation.submitter.reserve
         await until(lambda: len(reserve) > 3)
         platform.vault.down = True
         reserved_count = len(reserve)
-        responses = [await platform.register(event, person(f"P{n}")) for n in range(reserved_count)]
+        responses = [await platform.register(event, order_body(f"P{n}")) for n in range(reserved_count)]
         assert {response.status_code for response in responses} == {201}
         assert (await platform.public.get("/readyz")).status_code == 503
-        late = asyncio.create_task(platform.register(event, person("Late")))
+        late = asyncio.create_task(platform.register(event, order_body("Late")))
         await until(lambda: not reserve.ready)
         platform.vault.down = False
         assert (await late).status_code == 201
@@ -237,7 +237,7 @@ async def test_unused_encryption_keys_are_destroyed_on_shutdown():
     async with running_platform() as platform:
         event = await platform.open_event()
         await platform.register(event)
-        unused_ids = [key_id for key_id, _ in platform.service.base.submitter.reserve._keys]
+        unused_ids = [key_id for key_id, _ in platform.service.foundation.submitter.reserve._keys]
         await platform.service.stop()
         assert unused_ids
         assert await platform.vault.keys(unused_ids) == {}
@@ -248,9 +248,9 @@ async def test_shutdown_answers_pending_requests_and_refuses_new_ones():
         event = await platform.open_event()
         await platform.stop_processing()
         waiting = asyncio.create_task(platform.register(event))
-        await until(lambda: platform.service.base.submitter.gateway.held == 1)
+        await until(lambda: platform.service.foundation.submitter.gateway.waiting_requests == 1)
         stopping = asyncio.create_task(platform.service.stop())
-        await until(lambda: platform.service.base.state.stopping)
+        await until(lambda: platform.service.foundation.state.stopping)
         refused = await platform.register(event)
         await platform.start_processing()
         assert (await waiting).status_code == 201
@@ -263,7 +263,7 @@ async def test_shutdown_answers_undecided_requests_with_202():
         event = await platform.open_event()
         await platform.stop_processing()
         waiting = asyncio.create_task(platform.register(event))
-        await until(lambda: platform.service.base.submitter.gateway.held == 1)
+        await until(lambda: platform.service.foundation.submitter.gateway.waiting_requests == 1)
         await platform.service.stop()
         response = await waiting
         assert response.status_code == 202
@@ -281,25 +281,25 @@ async def test_registrations_use_cached_event_even_after_it_changes():
 
         platform.ledger.event = recording_read
         for number in range(20):
-            await platform.register(event, person(f"P{number}"))
+            await platform.register(event, order_body(f"P{number}"))
         assert reads == []
         form = {"version": 2, "questions": [{"key": "q", "label": "Q", "required": True}]}
         await platform.organizer.patch(f"/v1/events/{event}", json={"form": form})
         reads.clear()
-        assert (await platform.register(event, person("Eve"))).status_code == 422
+        assert (await platform.register(event, order_body("Eve"))).status_code == 422
         assert reads == []
 
 
 async def test_registration_works_with_more_events_than_cache_entries():
     async with running_platform() as platform:
-        cache = platform.service.base.event_cache
+        cache = platform.service.foundation.event_cache
         cache._max_entries = 2
         events = [await platform.open_event() for _ in range(4)]
         for event in events * 2:
             assert (await platform.register(event)).status_code == 201
             assert len(cache) == 2
         cache.mark_stale(0)
-        assert (await platform.register(events[0], person("Eve"))).status_code == 201
+        assert (await platform.register(events[0], order_body("Eve"))).status_code == 201
 
 
 async def test_receipt_poll_completes_when_partition_advances_despite_lost_reply():
@@ -310,7 +310,7 @@ async def test_receipt_poll_completes_when_partition_advances_despite_lost_reply
         queued = await platform.register(event, prefer="wait=0")
         poll = platform.public.get(queued.headers["location"], headers={"prefer": "wait=30"})
         waiting = asyncio.create_task(poll)
-        await until(lambda: platform.service.base.submitter.gateway.held == 1)
+        await until(lambda: platform.service.foundation.submitter.gateway.waiting_requests == 1)
         await platform.start_processing()
         assert (await waiting).json()["registration"]["status"] == "confirmed"
 

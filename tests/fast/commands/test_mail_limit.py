@@ -17,11 +17,11 @@ from tests.support.draws import open_draw
 from tests.support.invoices.business import ADDRESS, SELLER, TAXED_EVENT
 from tests.support.messaging.harness import MessageHarness
 from tests.support.payments.shop import eventually
-from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform
+from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.passes import book as book_visit
 from tests.support.series.passes import buy_pass, create_pass_sale, post_as_holder
-from tests.support.series.series import dates
+from tests.support.series.series import fetch_dates
 from tests.support.site.my_tickets import ticket_link_tokens, wait_for_ticket_mails
 from veltrix.commands.mail_limit import Allowance, MailLimit
 from veltrix.domain import limits
@@ -85,7 +85,7 @@ async def combined_registrations(platform):
 
 
 async def register_for_link(platform, event, name="Ada", **overrides):
-    response = await platform.register(event, person(name, **overrides))
+    response = await platform.register(event, order_body(name, **overrides))
     assert response.is_success, response.text
     return response.json()["link"]
 
@@ -137,7 +137,7 @@ async def test_recipient_of_combined_mail_sees_all_orders_and_can_lift_limit():
         pupils = [f"Pupil {number}" for number in range(25)]
         for name in pupils:
             assert (
-                await platform.register(event, person() | {"contact": {"name": name, "email": ADA}})
+                await platform.register(event, order_body() | {"contact": {"name": name, "email": ADA}})
             ).is_success
         await register_for_link(platform, event, "Bob")
         assert [row["name"] for row in await combined_registrations(platform)] == pupils
@@ -148,7 +148,7 @@ async def test_recipient_of_combined_mail_sees_all_orders_and_can_lift_limit():
         assert "You now get an e-mail for each order" in page.text
         await register_for_link(platform, event)
         assert await deliver_mails(platform, event) == {"confirmed": MAIL_LIMIT + 2, "letter": 1}
-        withheld = platform.service.base.stores.withheld_mails
+        withheld = platform.service.foundation.stores.withheld_mails
         assert not await withheld.is_lifted("another", ADA, platform.clock.now_ms())
         assert (await platform.public.get(path.replace("/a/", "/a/AAAA"))).status_code == 410
         advance(platform, limits.COMBINED_MAIL_DAYS * limits.DAY_MS)
@@ -170,7 +170,7 @@ async def test_attacker_can_neither_flood_a_mailbox_nor_block_its_owner():
             ).is_success
         key = new_idempotency_key()
         owner_responses = [
-            await platform.register(event, person("Ada+own"), idempotency_key=key) for _ in range(2)
+            await platform.register(event, order_body("Ada+own"), idempotency_key=key) for _ in range(2)
         ]
         assert [row["url"] for row in await combined_registrations(platform)] * 2 == [
             order.json()["url"] for order in owner_responses
@@ -192,7 +192,7 @@ async def test_changing_an_order_beyond_the_limit_sends_no_mail_to_its_buyer():
     async with platform_with_mail_limit() as (platform, event):
         links = [await register_for_link(platform, event) for _ in range(MAIL_LIMIT + 1)]
         await platform.public.patch(f"/v1/registrations/{links[-1]}", json={"contact": {"name": "Ada King"}})
-        await post_as_holder(platform, links[-1], "transfer", contact=person("Bob")["contact"])
+        await post_as_holder(platform, links[-1], "transfer", contact=order_body("Bob")["contact"])
         assert await deliver_mails(platform, event) == {
             "confirmed": MAIL_LIMIT,
             "letter": 1,
@@ -243,7 +243,7 @@ async def test_a_draw_is_entered_through_the_combined_mail():
 async def test_concurrent_orders_naming_same_guest_count_towards_limit():
     async with platform_with_mail_limit() as (platform, event):
         guest = {"category": "std", "attendee": {"name": "Ada", "email": ADA}}
-        bodies = [person(f"Host{number}") | {"seats": [guest]} for number in range(15)]
+        bodies = [order_body(f"Host{number}") | {"seats": [guest]} for number in range(15)]
         responses = await asyncio.gather(*(platform.register(event, body) for body in bodies))
         assert count_outcomes(responses) == {"ok": 15}
         assert await deliver_mails(platform, event) == {"confirmed": 15, "ticket": MAIL_LIMIT, "letter": 1}
@@ -259,7 +259,7 @@ async def test_ticket_mails_across_events_have_an_overall_limit():
         series, sale = await create_pass_sale(platform)
         visit_pass = await buy_pass(platform, sale)
         events = await open_dates(platform, [9] * 10)
-        assert (await book(platform, booking(events))).is_success
+        assert (await book(platform, booking_body(events))).is_success
         remaining = limits.TICKET_MAILS_PER_MAILBOX_MAX - 1
         assert count_outcomes([await platform.register(other) for other in (events * 2)[:remaining]]) == {
             "ok": remaining
@@ -274,9 +274,9 @@ async def test_ticket_mails_across_events_have_an_overall_limit():
                 f"/v1/offers/{offer}/accept", json={"contact": {"name": "Ada", "email": ADA}}
             ),
             await platform.register(event),
-            await book(platform, booking(events[1:])),
+            await book(platform, booking_body(events[1:])),
             await post_as_holder(platform, cy_link, "transfer", contact={"name": "Ada", "email": ADA}),
-            await book_visit(platform, visit_pass, (await dates(platform, series))[1]["event"]),
+            await book_visit(platform, visit_pass, (await fetch_dates(platform, series))[1]["event"]),
         ]
         assert count_outcomes(responses_over_limit) == {"ok": 5}
         assert await deliver_mails(platform, event) - before == {"handed_over": 2, "letter": 1}
@@ -311,7 +311,7 @@ async def test_address_change_mails_are_limited_and_omit_submitted_name():
         assert [text.startswith("Is this your new address?") and "Spam" not in text for text in texts] == [
             True
         ] * MAIL_LIMIT
-        base = platform.service.base
+        base = platform.service.foundation
         other_process = MailLimit(base.ports, base.settings, base.signer, base.combined_mails)
         assert not await other_process.admit(Allowance.ADDRESSES, ADA, "another request")
 
@@ -322,7 +322,7 @@ async def test_resending_tickets_is_limited_without_changing_response():
         await register_for_link(platform, event)
         other = await platform.open_event()
         for _ in range(MAIL_LIMIT):
-            advance(platform, limits.TICKETS_AGAIN_S * 1000)
+            advance(platform, limits.TICKET_RESEND_INTERVAL_S * 1000)
             for path in (f"/v1/events/{other}/tickets", f"/v1/events/{event}/tickets", "/v1/tickets"):
                 assert (await platform.public.post(path, json={"email": ADA})).status_code == 204
             await wait_for_ticket_mails(platform)
@@ -348,7 +348,7 @@ async def test_ticket_mails_for_date_changes_are_limited():
     async with platform_with_mail_limit() as (platform, _):
         series, _ = await create_pass_sale(platform)
         await platform.organizer.patch(f"/v1/series/{series}", json={"changeable_until": 1})
-        events = [date["event"] for date in (await dates(platform, series))[:2]]
+        events = [date["event"] for date in (await fetch_dates(platform, series))[:2]]
         link, responses = await register_for_link(platform, events[0]), []
         for number in range(1, 2 * MAIL_LIMIT + 3):
             responses.append(await post_as_holder(platform, link, "other-dates", event=events[number % 2]))
@@ -373,14 +373,14 @@ async def test_requests_with_an_api_key_are_exempt():
     async with platform_with_mail_limit() as (platform, event):
         dates_booked = await open_dates(platform, [9] * 2)
         requests = (
-            (f"/v1/events/{event}/registrations", person()),
-            ("/v1/bookings", booking(dates_booked)),
+            (f"/v1/events/{event}/registrations", order_body()),
+            ("/v1/bookings", booking_body(dates_booked)),
         )
         for path, body in requests:
             responses = [await platform.organizer.post(path, json=body) for _ in range(MAIL_LIMIT + 2)]
             assert count_outcomes(responses) == {"ok": MAIL_LIMIT + 2}, path
         for number in range(MAIL_LIMIT + 1):
-            other = (await platform.register(event, person(f"Bob{number}"))).json()["registration"]["id"]
+            other = (await platform.register(event, order_body(f"Bob{number}"))).json()["registration"]["id"]
             response = await platform.organizer.post(
                 f"/v1/registrations/{other}/address", json={"email": ADA}
             )

@@ -35,7 +35,7 @@ async def append(platform, command):
     envelope = Envelope(
         "cmd_" + "1" * 32, "acme", "evt_" + "1" * 32, command, Actor.ORGANIZER, stamp_ms=None, fingerprint=""
     )
-    queued = await platform.service.base.submitter.gateway.append_and_wait(
+    queued = await platform.service.foundation.submitter.gateway.append_and_wait(
         envelope, partition=0, wait_s=0, trace=""
     )
     [record] = await platform.log.read(partition=0, offset=queued.offset, max_records=1, wait_s=0)
@@ -46,11 +46,11 @@ async def test_a_command_that_the_pinned_rules_cannot_decide_is_not_appended(mon
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     async with running_platform(rules_version=10) as platform:
         await platform.wait_for_rules_adoption()
-        before = await platform.appended()
+        before = await platform.log_length()
         with pytest.raises(Problem) as raised:
             await append(platform, LeaveOccurrence(REGISTRATION_ID, "person", "reg_" + "2" * 32, (1,)))
         assert raised.value.code == "upgrade_in_progress"
-        assert await platform.appended() == before
+        assert await platform.log_length() == before
 
 
 async def test_payment_id_is_dropped_for_rules_version_10():

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec import UNSET
 
-from tests.support.platform import new_idempotency_key, person, running_platform, until
+from tests.support.platform import new_idempotency_key, order_body, running_platform, until
 from tests.support.series.courses import create_course_series
 from tests.support.series.processes import simulate
 from veltrix.adapters.system import SystemEntropy
@@ -72,11 +72,11 @@ def test_the_first_concurrent_requests_get_the_current_rules(began_before_adopti
         event = await simulation.platform.open_event(pools=[{"key": "main", "capacity": 24}])
         process = await simulation.start_process()
         if began_before_adoption:
-            for progress in process.service.base.submitter.gateway.progress:
+            for progress in process.service.foundation.submitter.gateway.progress:
                 progress.rules_version = 1
 
         async def register(number):
-            body = person(f"P{number}")
+            body = order_body(f"P{number}")
             friend = {"name": "Friend", "email": f"friend{number}@example.org"}
             body["seats"].append({"category": "std", "attendee": friend})
             headers = {"idempotency-key": new_idempotency_key()}
@@ -163,7 +163,7 @@ async def test_an_event_stays_stale_if_facts_are_lost_during_its_read(monkeypatc
     async with running_platform() as platform:
         event, cache, read = (
             await platform.open_event(),
-            platform.service.base.event_cache,
+            platform.service.foundation.event_cache,
             platform.ledger.event,
         )
         cache._entries.clear()
@@ -181,23 +181,23 @@ async def test_a_late_reply_puts_nobody_back_on_the_waitlist():
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}])
         _, cancelled, last = [
-            (await platform.register(event, person(name))).json() for name in ("Ada", "Bo", "Cy")
+            (await platform.register(event, order_body(name))).json() for name in ("Ada", "Bo", "Cy")
         ]
         waiting = await platform.ledger.registration(cancelled["registration"]["id"])
         assert (await platform.public.post(f"/v1/registrations/{cancelled['link']}/cancel")).is_success
         fact = Fact(FactKind.REGISTRATION_WAITLISTED, event, "acme", registration=waiting)
-        platform.service.base.waitlists.apply(
+        platform.service.foundation.waitlists.apply(
             NumberedFact(partition=0, seq=1, offset=1, command="c", log_time_ms=0, trace="", fact=fact)
         )
         behind = await platform.ledger.registration(last["registration"]["id"])
-        assert await platform.service.base.waitlists.ahead(behind, 0) == 0
+        assert await platform.service.foundation.waitlists.ahead(behind, 0) == 0
 
 
 async def test_registration_gets_503_while_its_series_cannot_be_read(monkeypatch):
     """The dates of this series (a course) are sold only together, which cannot be checked without it."""
     async with running_platform() as platform:
         series, events = await create_course_series(platform)
-        platform.service.base.stores.series._cache.invalidate("acme", series)
+        platform.service.foundation.stores.series._cache.invalidate("acme", series)
 
         async def unavailable(*_):
             raise Unavailable("down")

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.paths import ROOT
 from veltrix.config import ConfigError, load
-from veltrix.config.loading import WITH_PASSWORDS
+from veltrix.config.loading import SECTIONS_WITH_PASSWORD
 from veltrix.config.model import SETTINGS, is_loopback
 from veltrix.config.reference import reference
 
@@ -167,7 +167,7 @@ def test_valid_sender_is_also_accepted_by_notification_service(sender):
 
 
 def test_every_setting_is_used():
-    files = {f"{section}.password_file" for section in WITH_PASSWORDS}
+    files = {f"{section}.password_file" for section in SECTIONS_WITH_PASSWORD}
     used_internally = {"http.public_url"} | files  # by `Http.url` and by the reader itself
     source = ROOT / "src/veltrix"
     sources = [*source.glob("app/**/*.py"), *source.glob("cli/**/*.py")]

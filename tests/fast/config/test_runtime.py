@@ -6,7 +6,7 @@ import pytest
 
 from veltrix.config import ConfigError, load
 from veltrix.config.model import SETTINGS
-from veltrix.config.runtime import CHANGEABLE, apply_all, apply_assignments, apply_valid
+from veltrix.config.runtime import CLUSTER_SETTING_KEYS, apply_all, apply_assignments, apply_valid
 
 CONFIG = load(environ={"HOME": "/home/nobody"}).config
 
@@ -19,7 +19,7 @@ def problems_of(*assignments: str, current: dict[str, object] | None = None) -> 
 
 
 def test_every_changeable_setting_accepts_its_displayed_default():
-    for key in CHANGEABLE:
+    for key in CLUSTER_SETTING_KEYS:
         setting = SETTINGS[key]
         shown = setting.kind.show(getattr(getattr(CONFIG, setting.section), setting.attribute))
         assert apply_assignments(CONFIG, {}, [f"{key}={shown}"]) == {key: shown}

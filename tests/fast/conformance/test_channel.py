@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from tests.support.conformance.adapters import AdapterUnderTest
 from veltrix.adapters.memory import MemoryMailbox
-from veltrix.ports.notification.channel import Attempt, Mail, MailTransport, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, MailTransport, SendOutcome
 
 CONTENT = (
     b"From: Conference <conf@example.org>\r\nTo: Anna <anna@example.org>\r\nSubject: You are in\r\n"
@@ -25,14 +25,14 @@ def make_mail(notice: str = "ntc_1", recipient: str = "anna@example.org") -> Mai
 async def test_transport_is_named_email_and_accepts_mail(channel: AdapterUnderTest[MailTransport]):
     assert channel.adapter.name == "email"
     attempt = await channel.adapter.send(make_mail())
-    assert attempt.sent is Sent.ACCEPTED
+    assert attempt.sent is SendOutcome.ACCEPTED
     assert attempt.retry_after_s is None
 
 
 async def test_the_same_notice_may_be_sent_again(channel: AdapterUnderTest[MailTransport]):
     """A mail is retried when the response to the first attempt is lost."""
     attempts = [await channel.adapter.send(make_mail()) for _ in range(2)]
-    assert [attempt.sent for attempt in attempts] == [Sent.ACCEPTED, Sent.ACCEPTED]
+    assert [attempt.sent for attempt in attempts] == [SendOutcome.ACCEPTED, SendOutcome.ACCEPTED]
 
 
 async def test_attempt_detail_contains_no_personal_data(channel: AdapterUnderTest[MailTransport]):
@@ -46,7 +46,7 @@ async def test_forget_accepts_any_ids_and_allows_resending(channel: AdapterUnder
     await channel.adapter.send(make_mail())
     await channel.adapter.forget(["ntc_1", "ntc_none"])
     await channel.adapter.forget([])
-    assert (await channel.adapter.send(make_mail())).sent is Sent.ACCEPTED
+    assert (await channel.adapter.send(make_mail())).sent is SendOutcome.ACCEPTED
 
 
 async def test_closing_twice_is_harmless(channel: AdapterUnderTest[MailTransport]):
@@ -57,10 +57,15 @@ async def test_closing_twice_is_harmless(channel: AdapterUnderTest[MailTransport
 
 async def test_memory_mailbox_returns_scripted_outcomes_then_accepts():
     mailbox = MemoryMailbox()
-    later = Attempt(Sent.NOT_SENT, "try later", retry_after_s=3.0)
-    mailbox.script(Sent.REFUSED, later, Sent.UNKNOWN)
+    later = Attempt(SendOutcome.NOT_SENT, "try later", retry_after_s=3.0)
+    mailbox.script(SendOutcome.REFUSED, later, SendOutcome.UNKNOWN)
     attempts = [await mailbox.send(make_mail(f"ntc_{number}")) for number in range(4)]
-    assert attempts == [Attempt(Sent.REFUSED), later, Attempt(Sent.UNKNOWN), Attempt(Sent.ACCEPTED)]
+    assert attempts == [
+        Attempt(SendOutcome.REFUSED),
+        later,
+        Attempt(SendOutcome.UNKNOWN),
+        Attempt(SendOutcome.ACCEPTED),
+    ]
     assert list(mailbox.sent) == ["ntc_2", "ntc_3"]
     assert len(mailbox.tries) == 4
     await mailbox.forget(["ntc_3"])

@@ -13,7 +13,7 @@ from dataclasses import replace
 import pytest
 
 from tests.payment_doubles import mollie, stripe
-from tests.support.conformance.payment_examples import ORDER, open_and_pay
+from tests.support.conformance.payment_examples import REFUND_REQUEST, open_and_pay
 from tests.support.conformance.provider_harnesses import DoubleHarness
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import PayoutState
@@ -27,8 +27,8 @@ FAR_FUTURE_MS = 4_000_000_000_000
 async def harness(request, tmp_path):
     """The Stripe or Mollie adapter with its fake server, which returns two items per page."""
     provider = await request.param(tmp_path)
-    provider.account = ProviderAccount(provider.account.secret, books_secret=mollie.BOOKS_KEY)
-    provider.double.listed = 2
+    provider.account = ProviderAccount(provider.account.secret, books_secret=mollie.ACCESS_TOKEN)
+    provider.double.page_size = 2
     yield provider
     await provider.close()
 
@@ -55,7 +55,7 @@ async def test_payout_equals_its_movements_minus_fees(harness, currency, amount_
         for number in range(5)
     ]
     refund_request = replace(
-        ORDER, reference=payments[0].reference, currency=currency, payment=f"pay_{0:032d}"
+        REFUND_REQUEST, reference=payments[0].reference, currency=currency, payment=f"pay_{0:032d}"
     )
     await harness.adapter.refund(harness.account, replace(refund_request, amount_minor=1_000))
     harness.double.dispute(payments[1].id)
@@ -77,7 +77,7 @@ async def test_payout_equals_its_movements_minus_fees(harness, currency, amount_
 
 async def test_payments_are_listed_with_refunded_amounts(harness):
     payments = [await open_and_pay(harness, id=f"pay_{number:032d}") for number in range(5)]
-    refund_request = replace(ORDER, reference=payments[0].reference, payment=f"pay_{0:032d}")
+    refund_request = replace(REFUND_REQUEST, reference=payments[0].reference, payment=f"pay_{0:032d}")
     await harness.adapter.refund(harness.account, replace(refund_request, amount_minor=1_000))
     by_id = {
         item.payment: item
@@ -90,14 +90,14 @@ async def test_payments_are_listed_with_refunded_amounts(harness):
 
 async def test_payments_of_another_mollie_shop_are_listed_without_our_id(tmp_path):
     provider = await DoubleHarness.mollie(tmp_path)
-    account = ProviderAccount(mollie.KEY, books_secret=mollie.BOOKS_KEY)
-    provider.double.listed = 2
+    account = ProviderAccount(mollie.KEY, books_secret=mollie.ACCESS_TOKEN)
+    provider.double.page_size = 2
     foreign = ["order 12345", 12345, ["a"], None, {"payment": 7}]
     for metadata in foreign:
         provider.double.sell_in_other_shop(metadata)
     await open_and_pay(provider)
     movements = await fetch_all(provider.adapter.movements, account, provider.double.pay_out("EUR").id)
-    expected = [""] * len(foreign) + [ORDER.payment]
+    expected = [""] * len(foreign) + [REFUND_REQUEST.payment]
     assert sorted(item.payment for item in movements if item.kind is MovementKind.PAYMENT) == expected
     assert (
         sorted(item.payment for item in await fetch_all(provider.adapter.payments, account, 0, FAR_FUTURE_MS))
@@ -112,7 +112,7 @@ async def test_permissions_named_in_console_suffice_to_read_payouts(tmp_path, la
     hint = texts(language, "console")["payment_account"]["steps"]["payouts"][0]
     provider.double.token_permissions = set(re.findall(r"\w+\.read", hint))
     await open_and_pay(provider)
-    account = ProviderAccount(mollie.KEY, books_secret=mollie.BOOKS_KEY)
+    account = ProviderAccount(mollie.KEY, books_secret=mollie.ACCESS_TOKEN)
     assert await fetch_all(provider.adapter.movements, account, provider.double.pay_out("EUR").id)
     await provider.close()
 

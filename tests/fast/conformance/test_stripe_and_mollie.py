@@ -1,8 +1,8 @@
 """Stripe- and Mollie-specific behaviour: currency units, webhook signatures, API keys, methods and locales.
 
 `harness.double` is the provider's fake server, which records its payment pages (`payments`) and outgoing
-webhooks (`notices`). `opening()` builds a payment request for 30,000 minor units, and `ORDER` is a sample
-refund request.
+webhooks (`notices`). `checkout_request()` builds a payment request for 30,000 minor units, and
+`REFUND_REQUEST` is a sample refund request.
 """
 
 from dataclasses import replace
@@ -11,7 +11,7 @@ import pytest
 
 from tests.payment_doubles import mollie, stripe
 from tests.payment_doubles.double import Fault
-from tests.support.conformance.payment_examples import ORDER, open_and_pay, opening
+from tests.support.conformance.payment_examples import REFUND_REQUEST, checkout_request, open_and_pay
 from tests.support.conformance.provider_harnesses import DoubleHarness
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
@@ -40,9 +40,9 @@ async def stripe_harness(tmp_path):
 
 
 def test_all_currencies_with_non_iso_stripe_units_are_covered():
-    assert {code for code, digits in stripe.DIGITS.items() if MINOR_DIGITS[code] != digits} == set(
-        NON_ISO_UNIT_AMOUNTS
-    )
+    assert {
+        code for code, digits in stripe.DECIMALS_BY_CURRENCY.items() if MINOR_DIGITS[code] != digits
+    } == set(NON_ISO_UNIT_AMOUNTS)
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ async def test_amounts_are_converted_to_and_from_stripe_units(
     page = stripe_harness.double.payments[payment.id]
     assert page.sent["line_items[0][price_data][unit_amount]"] == str(stripe_amount)
     assert payment.paid_minor == iso_amount
-    order = replace(ORDER, reference=payment.reference, currency=currency, amount_minor=iso_amount)
+    order = replace(REFUND_REQUEST, reference=payment.reference, currency=currency, amount_minor=iso_amount)
     await stripe_harness.adapter.refund(stripe_harness.account, order)
     assert page.refunded == stripe_amount
 
@@ -67,20 +67,24 @@ async def test_amount_too_precise_for_stripe_is_rejected_without_request(
 ):
     with pytest.raises(Rejected, match=currency):
         await stripe_harness.adapter.open(
-            stripe_harness.account, opening(currency=currency, amount_minor=amount_minor)
+            stripe_harness.account, checkout_request(currency=currency, amount_minor=amount_minor)
         )
-    assert stripe_harness.double.asked == []
+    assert stripe_harness.double.received_requests == []
 
 
 async def test_paid_amount_matches_in_every_supported_currency(harness):
-    known = stripe.DIGITS if isinstance(harness.double, stripe.StripeDouble) else mollie.DIGITS
+    known = (
+        stripe.DECIMALS_BY_CURRENCY
+        if isinstance(harness.double, stripe.StripeDouble)
+        else mollie.DECIMALS_BY_CURRENCY
+    )
     for number, currency in enumerate(known):
         payment = await open_and_pay(harness, id=f"pay_{number:032d}", currency=currency, amount_minor=1_200)
         assert (currency, payment.paid_minor) == (currency, 1_200)
 
 
 async def test_a_refund_that_takes_long_happens_once(harness):
-    order = replace(ORDER, reference=(await open_and_pay(harness)).reference)
+    order = replace(REFUND_REQUEST, reference=(await open_and_pay(harness)).reference)
     harness.inject_fault(Fault.SLOW)
     with pytest.raises(OutcomeUnknown):
         await harness.adapter.refund(harness.account, order)
@@ -93,7 +97,7 @@ async def test_a_refund_that_takes_long_happens_once(harness):
 
 
 async def test_refund_is_not_repeated_after_idempotency_key_expires(harness):
-    order = replace(ORDER, reference=(await open_and_pay(harness)).reference)
+    order = replace(REFUND_REQUEST, reference=(await open_and_pay(harness)).reference)
     refund = await harness.adapter.refund(harness.account, order)
     harness.double.forget_keys()
     assert (await harness.adapter.refund(harness.account, order)).id == refund.id
@@ -112,7 +116,7 @@ async def test_unsupported_language_or_email_does_not_block_payment(harness, cha
 
 async def test_key_without_fee_permission_reports_payment_without_fee(stripe_harness):
     account = ProviderAccount(stripe.NARROW_KEY)
-    opened = await stripe_harness.adapter.open(account, opening())
+    opened = await stripe_harness.adapter.open(account, checkout_request())
     await stripe_harness.pay(opened.id)
     payment = await stripe_harness.adapter.look(account, opened.id)
     assert (payment.paid_minor, payment.fee_minor) == (30_000, None)
@@ -121,13 +125,15 @@ async def test_key_without_fee_permission_reports_payment_without_fee(stripe_har
 async def test_stripe_payment_refund_and_dispute_webhooks_identify_our_payment(stripe_harness):
     payment = await open_and_pay(stripe_harness)
     refund = await stripe_harness.adapter.refund(
-        stripe_harness.account, replace(ORDER, reference=payment.reference)
+        stripe_harness.account, replace(REFUND_REQUEST, reference=payment.reference)
     )
     stripe_harness.double.settle_refund(refund.id, "failed")
     stripe_harness.double.dispute(payment.id)
     assert len(stripe_harness.double.notices) == 3
     for _, headers, body in stripe_harness.double.notices:
-        assert await receive_webhook(stripe_harness, headers["stripe-signature"], body) == ORDER.payment
+        assert (
+            await receive_webhook(stripe_harness, headers["stripe-signature"], body) == REFUND_REQUEST.payment
+        )
 
 
 async def receive_webhook(provider, signature, body, now_s=None):
@@ -161,7 +167,7 @@ async def test_mollie_webhook_identifies_our_payment_and_forged_id_is_rejected(t
     provider = await DoubleHarness.mollie(tmp_path)
     await open_and_pay(provider)
     ((_, _, body),) = provider.double.notices
-    assert await provider.adapter.noticed(provider.account, {}, body, 0) == ORDER.payment
+    assert await provider.adapter.noticed(provider.account, {}, body, 0) == REFUND_REQUEST.payment
     for forged in (b"", b"id=tr_99999999", b"id=../profiles/me", b"\xff"):
         with pytest.raises(Rejected):
             await provider.adapter.noticed(provider.account, {}, forged, 0)
@@ -170,7 +176,7 @@ async def test_mollie_webhook_identifies_our_payment_and_forged_id_is_rejected(t
 
 async def test_without_methods_only_cards_are_offered(harness):
     """By default, Mollie would offer every method of the account, including bank transfers."""
-    page = harness.double.payments[(await harness.adapter.open(harness.account, opening())).id]
+    page = harness.double.payments[(await harness.adapter.open(harness.account, checkout_request())).id]
     assert harness.double.methods(page) == [CARD_METHOD_BY_PROVIDER[harness.double.name]]
 
 
@@ -186,7 +192,7 @@ async def test_without_methods_only_cards_are_offered(harness):
 async def test_unsuitable_payment_methods_are_dropped_with_cards_as_fallback(
     harness, methods, currency, offered
 ):
-    account, order = replace(harness.account, methods=methods), opening(currency=currency)
+    account, order = replace(harness.account, methods=methods), checkout_request(currency=currency)
     (page_id,) = {(await harness.adapter.open(account, order)).id for _ in range(2)}
     assert harness.double.methods(harness.double.payments[page_id]) == (
         offered or [CARD_METHOD_BY_PROVIDER[harness.double.name]]
@@ -196,7 +202,7 @@ async def test_unsuitable_payment_methods_are_dropped_with_cards_as_fallback(
 async def test_mollie_chooses_the_methods_of_an_account_without_cards(tmp_path):
     provider = await DoubleHarness.mollie(tmp_path)
     provider.double.activated = {"ideal": ("EUR",)}
-    order = opening()
+    order = checkout_request()
     (page_id,) = {(await provider.adapter.open(provider.account, order)).id for _ in range(2)}
     assert provider.double.methods(provider.double.payments[page_id]) == ["ideal"]
     await provider.close()
@@ -218,7 +224,7 @@ async def test_mollie_access_token_is_rejected_as_api_key(tmp_path):
     """An access token may lack the permission to refund."""
     provider = await DoubleHarness.mollie(tmp_path)
     with pytest.raises(Rejected):
-        await provider.adapter.check(ProviderAccount(mollie.BOOKS_KEY))
+        await provider.adapter.check(ProviderAccount(mollie.ACCESS_TOKEN))
     await provider.close()
 
 

@@ -16,9 +16,9 @@ import httpx
 import pytest
 
 from tests.support.console.browsing import Browser, running_console
-from tests.support.platform import Platform, new_idempotency_key, person
+from tests.support.platform import Platform, new_idempotency_key, order_body
 from veltrix.adapters.memory import MemoryIsolation
-from veltrix.console.common.api import SCOPES
+from veltrix.console.common.api import SCOPES_BY_ROLE
 from veltrix.domain.credentials import short_event
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Unavailable
@@ -51,7 +51,7 @@ ACCESS_DENIED_CODES = {
 REQUEST_BODIES = {
     "replayNotices": {"statuses": ["dead"]},
     "releaseNotices": {"statuses": ["unknown"]},
-    "register": person("Grace"),
+    "register": order_body("Grace"),
     "cancelRegistration": {"seat": 2},
     "transferRegistration": {"seat": 2, "contact": {"name": "Mary", "email": "mary@example.org"}},
     "offerTicket": {"seat": 2},
@@ -92,7 +92,7 @@ class Visitor:
         ):
             return True
         # Every visitor knows a ticket code, as if from a photo, and so counts as its finder.
-        return bool((self.audience | Audience.FINDER) & open_to)
+        return bool((self.audience | Audience.TICKET_CODE) & open_to)
 
     def _has(self, scope: Scope) -> bool:
         key, _ = new_api_key("acme", self.scopes, ZeroEntropy(), ZeroClock())
@@ -200,7 +200,9 @@ class Scenario:
              "answers": {"diet": name}}
             for name in (GUEST, OTHER_GUEST)
         ]  # fmt: skip
-        body = person(CONTACT, metadata={"from": CONTACT}) | {"seats": [{"category": "std"}, *guest_tickets]}
+        body = order_body(CONTACT, metadata={"from": CONTACT}) | {
+            "seats": [{"category": "std"}, *guest_tickets]
+        }
         created = (await platform.register(self.event, body, prefer="wait=10")).json()
         self.link, self.ref = created["link"], created["registration"]["id"]
         ticket_code_params = {
@@ -244,7 +246,9 @@ class Scenario:
         await browser.open("/console/account")
         csrf = browser.hidden_fields()["csrf"]
         visible_names = PEOPLE | ({NOTE} if role is not Role.DOOR else set())
-        return Visitor(Audience.MEMBER, SCOPES[role], browser.client, self.path_params, visible_names, csrf)
+        return Visitor(
+            Audience.MEMBER, SCOPES_BY_ROLE[role], browser.client, self.path_params, visible_names, csrf
+        )
 
 
 def has_any(scopes: tuple[Scope, ...], *wanted: Scope) -> bool:
@@ -365,7 +369,7 @@ async def demoted_member(scenario: Scenario) -> Visitor:
         if colleague.role is Role.MANAGER
     ]
     await scenario.platform.organizer.patch(f"/v1/members/{manager.id}", json={"role": "viewer"})
-    visitor.scopes = SCOPES[Role.VIEWER]
+    visitor.scopes = SCOPES_BY_ROLE[Role.VIEWER]
     return visitor
 
 

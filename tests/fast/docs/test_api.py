@@ -41,7 +41,7 @@ async def test_scope_columns_match_the_declared_access():
             (operation.method, operation.path): scope_label(operation)
             for endpoint in platform.service.app.paths.endpoints
             for operation in endpoint.operations.values()
-            if operation.documented and not operation.always
+            if operation.documented and not operation.always_served
         }
     documented = {}
     for methods, path, scopes in re.findall(

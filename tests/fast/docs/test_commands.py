@@ -1,6 +1,7 @@
 """Checks that every command, option and setting named in the documentation exists.
 
-`unknown` returns the first word of a command line that the CLI does not recognize, or an empty string.
+`first_unknown_word` returns the first word of a command line that the CLI does not recognize, or an empty
+string.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import re
 import pytest
 
 from tests.support.docs import pages
-from tests.support.docs.commands import unknown
+from tests.support.docs.commands import first_unknown_word
 from tests.support.paths import ROOT
 from veltrix.config.model import SECTIONS, SETTINGS
 
@@ -35,7 +36,7 @@ def extract_commands(text: str) -> list[str]:
 @pytest.mark.parametrize("name", PAGE_PATHS)
 def test_documented_commands_and_options_exist(name):
     commands = extract_commands(pages.read(ROOT / name))
-    assert [(command, word) for command in commands if (word := unknown(command))] == []
+    assert [(command, word) for command in commands if (word := first_unknown_word(command))] == []
 
 
 @pytest.mark.parametrize("name", PAGE_PATHS)
@@ -50,6 +51,11 @@ def test_documented_settings_exist(name):
 
 def test_check_detects_unknown_commands_subcommands_and_options():
     assert extract_commands("Run `veltrix notice list --held`.") == ["notice list --held"]
-    assert [unknown(line) for line in ("notice list --held", "notices", "notice lost", "audit --fast")] == [
-        "", "notices", "lost", "--fast",
-    ]  # fmt: skip
+    assert [
+        first_unknown_word(line) for line in ("notice list --held", "notices", "notice lost", "audit --fast")
+    ] == [
+        "",
+        "notices",
+        "lost",
+        "--fast",
+    ]

@@ -1,7 +1,7 @@
 """Runs the signature verification snippets of docs/api/webhooks.md against real signatures.
 
-`code(name)` returns the snippet with that label. A snippet stores the verified payload in `fact`. The schemes
-v1a and v2a use public keys, and v2a also signs the endpoint id.
+`example_source(name)` returns the snippet with that label. A snippet stores the verified payload in `fact`.
+The schemes v1a and v2a use public keys, and v2a also signs the endpoint id.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import time
 import pytest
 from cryptography.exceptions import InvalidSignature
 
-from tests.support.docs.webhooks import code
+from tests.support.docs.webhooks import example_source
 from tests.support.notification.harness import SeededRandomBytes
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook.signing import signatures
@@ -32,10 +32,10 @@ def signed_headers(secret: str) -> dict[str, str]:
 
 def test_shared_secret_snippet_returns_the_fact_and_rejects_a_forged_body():
     namespace = {"secret": SECRET, "body": BODY, "headers": signed_headers(SECRET)}
-    exec(code("verify"), namespace)
+    exec(example_source("verify"), namespace)
     assert namespace["fact"] == json.loads(BODY)
     with pytest.raises(Exception, match="signature"):
-        exec(code("verify"), {**namespace, "body": BODY + b" "})
+        exec(example_source("verify"), {**namespace, "body": BODY + b" "})
 
 
 def test_v2a_snippet_returns_the_fact_and_rejects_a_forged_body_or_endpoint():
@@ -46,18 +46,18 @@ def test_v2a_snippet_returns_the_fact_and_rejects_a_forged_body_or_endpoint():
         "body": BODY,
         "headers": signed_headers(secret),
     }
-    exec(code("verify-v2a"), namespace)
+    exec(example_source("verify-v2a"), namespace)
     assert namespace["fact"] == json.loads(BODY)
     for forged in ({"body": BODY + b" "}, {"endpoint": ENDPOINT[::-1]}):
         with pytest.raises(Exception, match="signature"):
-            exec(code("verify-v2a"), namespace | forged)
+            exec(example_source("verify-v2a"), namespace | forged)
 
 
 def test_v1a_snippet_accepts_a_signed_body_and_rejects_a_forged_one():
     secret = new_secret(Scheme.V1A, SeededRandomBytes())
     public_key = verification_key(secret)
     namespace = {"public_key": public_key, "body": BODY, "headers": signed_headers(secret)}
-    exec(code("verify-v1a"), namespace)
+    exec(example_source("verify-v1a"), namespace)
     with pytest.raises(InvalidSignature):
-        exec(code("verify-v1a"), {**namespace, "body": BODY + b" "})
+        exec(example_source("verify-v1a"), {**namespace, "body": BODY + b" "})
     assert len(base64.b64decode(public_key.removeprefix("whpk_"))) == 32

@@ -19,7 +19,13 @@ from random import Random
 
 import pytest
 
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, text, under_rules
+from tests.support.domain.partition import (
+    dummy_payload,
+    event_spec,
+    make_ticket_type,
+    partition_with_rules,
+    text,
+)
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, ChosenAddOn
 from veltrix.domain.draws import protocol
@@ -81,7 +87,7 @@ class Festival:
             ),
             **{"waitlist": Waitlist(1000)} | settings,
         )
-        self.partition = under_rules(rules)
+        self.partition = partition_with_rules(rules)
         self.set_date("04-01")
         self.event = self.partition.create(spec.with_days(DAYS))
         self.state = self.partition.state_of(self.event)
@@ -238,7 +244,7 @@ def test_a_long_lapsed_waitlist_ends_in_bounded_decisions():
         festival.order("first")
     first_day_passes(festival)
     judgements = [festival.submit(commands.ContinuePromotions(), Actor.SYSTEM) for _ in range(2)]
-    assert [(len(step.facts), step.more) for step in judgements] == [
+    assert [(len(step.facts), step.needs_continuation) for step in judgements] == [
         (limits.PROMOTIONS_PER_DECISION, True),
         (1, False),
     ]
@@ -443,7 +449,10 @@ def run_random_commands(seed, rules=limits.NEWEST_RULES, *, clear_caches=False):
     for _ in range(100):
         festival.partition.advance_time(6 * 3600)
         if clear_caches:
-            festival.state.lapses, festival.state.settled = Lapses(festival.state.event.spec), False
+            festival.state.lapses, festival.state.is_waitlist_checked = (
+                Lapses(festival.state.event.spec),
+                False,
+            )
         command, spec = random_command(random, festival), festival.state.event.spec
         is_buyer = isinstance(command, commands.Register) and random.random() < 0.8
         for fact in festival.submit(command, Actor.REGISTRANT if is_buyer else Actor.ORGANIZER).facts:

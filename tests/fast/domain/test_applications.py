@@ -16,19 +16,19 @@ from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.partition import (
     dummy_payload,
     event_spec,
-    kinds,
+    fact_kinds,
     make_ticket_type,
-    under_rules,
+    partition_with_rules,
     with_capacity,
 )
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import (
     BankTransfer,
-    OfSeries,
     OnlinePayment,
     PaymentTerms,
     PoolSpec,
+    SeriesMembership,
     Waitlist,
 )
 from veltrix.domain.facts import FactKind
@@ -50,11 +50,11 @@ ONLINE_OR_TRANSFER = replace(ONLINE, transfer=BankTransfer("We", "DE02", days=14
 PRICED_TICKET_TYPES = (make_ticket_type("std", price_minor=5_000),)
 AS_REGISTRANT = {"actor": Actor.REGISTRANT, "holder": 1}
 # A placeholder for the encrypted personal data that commands carry.
-BOX = dummy_payload("cmd_" + "0" * 32)
+PAYLOAD = dummy_payload("cmd_" + "0" * 32)
 
 
 def create_event_with_approval(capacity=10, **changes):
-    partition = under_rules()
+    partition = partition_with_rules()
     return partition, partition.create(event_spec(capacity, **{"needs_approval": True, **changes}))
 
 
@@ -69,7 +69,7 @@ def test_application_has_no_seat_charge_or_invoice_but_blocks_a_duplicate():
     partition, event = create_event_with_approval(
         1, categories=PRICED_TICKET_TYPES, payment=ONLINE_OR_TRANSFER, one_per_email=True
     )
-    judgement = partition.register(event, person="ann", invoice=InvoiceWish("A", "en", BOX))
+    judgement = partition.register(event, person="ann", invoice=InvoiceWish("A", "en", PAYLOAD))
     (fact,) = judgement.facts
     assert (fact.kind, fact.charges, fact.registration.invoices) == (FactKind.REGISTRATION_APPLIED, (), UNSET)
     state = partition.state_of(event)
@@ -84,7 +84,7 @@ def test_added_and_invited_people_need_no_approval():
     partition, event = create_event_with_approval()
     partition.register(event, actor=Actor.ORGANIZER)
     partition.submit(
-        commands.Register("bob", BOX, ("std",), form_version=1, invitation=commands.Invited(number=1)),
+        commands.Register("bob", PAYLOAD, ("std",), form_version=1, invitation=commands.Invited(number=1)),
         event,
         actor=Actor.REGISTRANT,
     )
@@ -93,7 +93,7 @@ def test_added_and_invited_people_need_no_approval():
 
 def test_one_ticket_type_makes_the_whole_party_apply():
     """Other parties register as usual."""
-    partition = under_rules()
+    partition = partition_with_rules()
     event = partition.create(
         event_spec(categories=(make_ticket_type("std"), make_ticket_type("press", needs_approval=True)))
     )
@@ -116,7 +116,7 @@ def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(term
         replace(partition.event(event).spec, categories=(make_ticket_type("std", price_minor=9_000),)),
     )
     partition.advance_time(3_600)
-    assert kinds(partition.submit(commands.Approve(applicant), event)) == [FactKind.REGISTRATION_HELD]
+    assert fact_kinds(partition.submit(commands.Approve(applicant), event)) == [FactKind.REGISTRATION_HELD]
     held = partition.registration(applicant)
     assert (held.total_minor(), held.payment.method) == (5_000, method)
     assert held.hold_deadline_ms == partition.now_ms + 3 * limits.DAY_MS
@@ -139,7 +139,7 @@ def test_application_refused_as_full_can_be_approved_once_a_seat_is_free():
     assert partition.submit(commands.Approve(second), event).decision.refusal is Refusal.FULL
     partition.submit(commands.Cancel(first), event)
     assert partition.statuses(event) == ["cancelled", "applied"]
-    assert kinds(partition.submit(commands.Approve(second), event)) == [FactKind.REGISTRATION_CONFIRMED]
+    assert fact_kinds(partition.submit(commands.Approve(second), event)) == [FactKind.REGISTRATION_CONFIRMED]
 
 
 def test_approved_applicants_are_waitlisted_in_order_of_approval():
@@ -184,7 +184,7 @@ def test_add_ons_are_decided_with_the_approval():
 
 
 def test_registrants_cannot_bypass_approval():
-    partition = under_rules()
+    partition = partition_with_rules()
     event = partition.create(
         event_spec(categories=(make_ticket_type("std"), make_ticket_type("press", needs_approval=True)))
     )
@@ -195,16 +195,16 @@ def test_registrants_cannot_bypass_approval():
         commands.AddTicket(regular, "press"),
         commands.Approve(applied),
         commands.ConfirmHold(applied),
-        commands.Transfer(applied, "eve", BOX),
-        commands.Transfer(approved, "eve", BOX),
-        commands.Transfer(approved, "eve", BOX, seat=3),
+        commands.Transfer(applied, "eve", PAYLOAD),
+        commands.Transfer(approved, "eve", PAYLOAD),
+        commands.Transfer(approved, "eve", PAYLOAD, seat=3),
     ):
         assert partition.submit(command, event, **AS_REGISTRANT).decision.refusal is not None, command
     assert (
-        partition.submit(commands.Transfer(regular, "eve", BOX), event, **AS_REGISTRANT).decision.refusal
+        partition.submit(commands.Transfer(regular, "eve", PAYLOAD), event, **AS_REGISTRANT).decision.refusal
         is None
     )
-    assert partition.submit(commands.Transfer(approved, "eve", BOX), event).decision.refusal is None
+    assert partition.submit(commands.Transfer(approved, "eve", PAYLOAD), event).decision.refusal is None
 
 
 def test_guests_are_notified_only_on_approval():
@@ -247,7 +247,7 @@ def test_open_applications_are_bounded(monkeypatch):
 def test_approval_is_invalid_for_addons_and_series_and_needs_rules_11():
     addon = make_ticket_type("dinner", addon_to=(), needs_approval=True)
     faulty = event_spec(
-        categories=(make_ticket_type("std"), addon), needs_approval=True, series=OfSeries("srs_1")
+        categories=(make_ticket_type("std"), addon), needs_approval=True, series=SeriesMembership("srs_1")
     )
     assert {fault.code for fault in check_spec(faulty)} == {"approval_of_addon", "approval_in_series"}
     assert oldest_rules_for(commands.CreateEvent(event_spec(needs_approval=True), "")) == 11
@@ -267,7 +267,7 @@ def random_command(random, partition, event):
             commands.ChooseAddOn(registration_id, seat, "dinner"),
             commands.RecordPayment(registration_id, registration.person, random.choice([100, 5_000])),
             commands.ExpireHold(registration_id, registration.hold_number),
-            commands.Transfer(registration_id, "eve", BOX, random.choice([None, seat])),
+            commands.Transfer(registration_id, "eve", PAYLOAD, random.choice([None, seat])),
             commands.ChangeEvent(spec, partition.event(event).version),
         ]
     )
@@ -276,7 +276,7 @@ def random_command(random, partition, event):
 @pytest.mark.parametrize("seed", range(40))
 def test_random_commands_keep_the_capacity_and_money_invariants(seed):
     """Only approval admits an applicant, and it neither oversells nor jumps the waitlist."""
-    random, partition, journal = Random(seed), under_rules(), JournalSums()
+    random, partition, journal = Random(seed), partition_with_rules(), JournalSums()
     ticket_types = (
         *PRICED_TICKET_TYPES,
         make_ticket_type("press", needs_approval=True, price_minor=random.choice([0, 900])),
@@ -327,7 +327,7 @@ def test_only_the_organizer_gives_an_approved_person_another_address():
     partition, event = create_event_with_approval()
     registration_id = partition.register(event).facts[0].registration.id
     partition.submit(commands.Approve(registration_id), event)
-    correction = commands.Transfer(registration_id, "eve", BOX, corrects=True)
+    correction = commands.Transfer(registration_id, "eve", PAYLOAD, corrects=True)
     assert (
         partition.submit(correction, event, **AS_REGISTRANT).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
     )

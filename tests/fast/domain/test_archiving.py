@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.partition import event_spec, kinds, under_rules
+from tests.support.domain.partition import event_spec, fact_kinds, partition_with_rules
 from veltrix.domain import commands
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
@@ -19,13 +19,13 @@ from veltrix.domain.outcomes import Refusal
 @pytest.fixture
 def partition():
     """An empty partition under the current rules."""
-    return under_rules()
+    return partition_with_rules()
 
 
 def test_the_slug_of_a_deleted_draft_is_free(partition):
     draft = partition.create(event_spec(), opened=False)
     deleted = partition.submit(commands.DeleteEvent(), draft)
-    assert kinds(deleted) == [FactKind.EVENT_DELETED]
+    assert fact_kinds(deleted) == [FactKind.EVENT_DELETED]
     assert fan_out(deleted.facts[0]) is None
     again = partition.create(event_spec(), opened=False)
     assert partition.event(again).spec.slug == event_spec().slug
@@ -56,7 +56,7 @@ def test_cancelled_event_can_be_archived_but_not_otherwise_changed(partition):
         changed = partition.submit(
             commands.ChangeEvent(replace(current.spec, archived=archived), current.version), event
         )
-        assert (kinds(changed), changed.facts[0].reason) == ([FactKind.EVENT_CHANGED], "archived")
+        assert (fact_kinds(changed), changed.facts[0].reason) == ([FactKind.EVENT_CHANGED], "archived")
         assert fan_out(changed.facts[0]) is None
         assert partition.event(event).spec.archived is archived
         assert partition.event(event).changed_ms == cancelled.changed_ms

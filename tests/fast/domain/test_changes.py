@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.partition import event_spec, under_rules
+from tests.support.domain.partition import event_spec, partition_with_rules
 from veltrix.domain import commands
 from veltrix.domain.events.event import TicketType
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
@@ -28,7 +28,7 @@ def test_a_new_command_is_unknown_before_its_version(monkeypatch):
 def test_a_new_field_of_a_command_is_ignored_before_its_version(monkeypatch, version, seats_left):
     """`seat=1` cancels one of two tickets. If the field is ignored, the whole registration is cancelled."""
     monkeypatch.setitem(NEW_FIELDS, commands.Cancel, {"seat": 12})
-    partition = under_rules(version)
+    partition = partition_with_rules(version)
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
     partition.submit(commands.Cancel(registration, seat=1), event)
@@ -39,7 +39,7 @@ def test_a_new_field_of_a_command_is_ignored_before_its_version(monkeypatch, ver
 def test_a_new_field_within_an_event_is_ignored_before_its_version(monkeypatch, version):
     """Only an event that sets the field (here the tax rate) needs version 12."""
     monkeypatch.setitem(NEW_FIELDS, TicketType, {"tax_bp": 12})
-    plain, partition = event_spec(), under_rules(version)
+    plain, partition = event_spec(), partition_with_rules(version)
     taxed = replace(
         plain, categories=tuple(replace(ticket_type, tax_bp=700) for ticket_type in plain.categories)
     )

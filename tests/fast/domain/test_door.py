@@ -15,10 +15,10 @@ from tests.support.domain.partition import (
     NOW_MS,
     Partition,
     event_spec,
-    kinds,
+    fact_kinds,
     make_ticket_type,
+    partition_with_rules,
     text,
-    under_rules,
 )
 from veltrix.domain import commands
 from veltrix.domain.events.event import CheckInList, PoolSpec, Window
@@ -38,7 +38,7 @@ CHECK_IN_LISTS = (
 @pytest.fixture
 def partition() -> Partition:
     """An empty partition under the current rules."""
-    return under_rules()
+    return partition_with_rules()
 
 
 def create_conference(partition: Partition) -> str:
@@ -91,11 +91,11 @@ def test_list_limits_the_number_of_check_ins_and_undo_frees_one(partition: Parti
             event,
         )
 
-    assert kinds(check_in("a")) == [FactKind.SEAT_CHECKED_IN]
+    assert fact_kinds(check_in("a")) == [FactKind.SEAT_CHECKED_IN]
     partition.advance_time(60)
     check_in("b")
     assert check_in("c").decision.refusal is Refusal.ALREADY_CHECKED_IN
-    assert kinds(check_in("d", undo=True)) == [FactKind.SEAT_CHECK_IN_UNDONE]
+    assert fact_kinds(check_in("d", undo=True)) == [FactKind.SEAT_CHECK_IN_UNDONE]
     ticket = partition.registration(registration).seats[0]
     assert (ticket.checked_in_ms, ticket.visits) == (NOW_MS, (Visits("bar", times=1, at_ms=NOW_MS + 60_000),))
     check_in("e", undo=True)

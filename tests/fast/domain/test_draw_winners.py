@@ -23,17 +23,17 @@ from veltrix.domain.draws import protocol
 from veltrix.domain.draws.files import result_lines
 from veltrix.domain.events.event import Day, PoolSpec, Waitlist, Window
 from veltrix.domain.facts import DRAWN, NumberedFact
-from veltrix.domain.orders.registration import listed_among
+from veltrix.domain.orders.registration import listed_draw_entries
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.state import PartitionState
 from veltrix.events.draw_files import draw_proof
 from veltrix.lab.invariants.capacity import check_seats
-from veltrix.lab.invariants.draws import check_draws, check_winners, fixed_lists
+from veltrix.lab.invariants.draws import check_draws, check_winners, closed_entry_lists
 from veltrix.ops.draw_verification import verify
 from veltrix.schemas.draw_weaknesses import Weakness, weaknesses_of
 
 # A placeholder for the encrypted personal data that commands carry.
-BOX = dummy_payload("cmd_" + "0" * 32)
+PAYLOAD = dummy_payload("cmd_" + "0" * 32)
 EVENT_SETTINGS = {
     "pools": (PoolSpec("main", capacity=4), PoolSpec("side", capacity=1)),
     "categories": (
@@ -86,9 +86,9 @@ def finish_and_replay(draw):
 def audit_violations(draw):
     """Finish the draw and return all violations of the simulator's invariants."""
     event, facts = finish_and_replay(draw)
-    results = protocol.list_file(result_lines(listed_among(event.registrations.values()))).decode()
+    results = protocol.list_file(result_lines(listed_draw_entries(event.registrations.values()))).decode()
     return [
-        *check_winners(facts, fixed_lists(facts)[draw.event], event.event.draw, results),
+        *check_winners(facts, closed_entry_lists(facts)[draw.event], event.event.draw, results),
         *check_draws(facts, lambda _, signature: signature == SIGNATURE),
         *check_seats(facts),
     ]
@@ -144,8 +144,8 @@ def test_no_command_changes_who_wins_unnoticed(kind, phase, monkeypatch):
         commands.AddTicket("", "std"),
         commands.ChooseAddOn("", seat=1, category="dinner"),
         commands.Cancel("", seat=1),
-        commands.ChangeAnswers("", "ann", BOX, form_version=1),
-        commands.Transfer("", "bob", BOX, corrects=True),
+        commands.ChangeAnswers("", "ann", PAYLOAD, form_version=1),
+        commands.Transfer("", "bob", PAYLOAD, corrects=True),
     ],
     ids=lambda change: type(change).__name__,
 )
@@ -182,7 +182,7 @@ def test_unconfirmed_corrections_are_bounded_and_not_listed(monkeypatch):
     monkeypatch.setattr(limits, "DRAW_CORRECTIONS_MAX", 1)
     draw = PartitionDraw()
     corrections = [
-        commands.Transfer(draw.enter(), name, BOX, corrects=True, mailbox=name) for name in ("bo", "cy")
+        commands.Transfer(draw.enter(), name, PAYLOAD, corrects=True, mailbox=name) for name in ("bo", "cy")
     ]
     refusals = [draw.submit(correction, Actor.ORGANIZER).decision.refusal for correction in corrections]
     assert refusals == [None, Refusal.ENTRY_LOCKED]

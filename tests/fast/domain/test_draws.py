@@ -14,8 +14,8 @@ from random import Random
 import pytest
 from msgspec import UNSET
 
-from tests.support.conformance.batches import gateway, rows
-from tests.support.domain.partition import NOW_MS, dummy_payload, kinds, make_ticket_type, with_capacity
+from tests.support.conformance.batches import ledger_rows, new_partition_owner
+from tests.support.domain.partition import NOW_MS, dummy_payload, fact_kinds, make_ticket_type, with_capacity
 from tests.support.domain.random_commands import UNTIL_EVENT_END_S
 from tests.support.draws import SECRET, SIGNATURE, PartitionDraw, draw_spec
 from veltrix.adapters.memory import MemoryLedger
@@ -46,7 +46,7 @@ PAID_EVENT_SETTINGS = {
     "payment": PaymentTerms(online=OnlinePayment()),
 }
 # A placeholder for the encrypted personal data that commands carry.
-BOX = dummy_payload("cmd_" + "0" * 32)
+PAYLOAD = dummy_payload("cmd_" + "0" * 32)
 
 
 def published_order(entries, signature=SIGNATURE, seats=3, requests=None, erased=0):
@@ -104,7 +104,7 @@ def test_unverified_entry_is_not_drawn_and_blocks_nobody():
     """A stranger can neither block an address nor learn that it has entered."""
     draw = PartitionDraw(one_per_email=True)
     forged, own = draw.request(person="ann"), draw.enter(person="ann")
-    assert kinds(draw.partition.register(draw.event, person="ann")) == [FactKind.REGISTRATION_UNVERIFIED]
+    assert fact_kinds(draw.partition.register(draw.event, person="ann")) == [FactKind.REGISTRATION_UNVERIFIED]
     assert [result.id for result in drawn_registrations(draw.finish())] == [own]
     assert draw.partition.registration(forged).status == "unverified"
 
@@ -118,7 +118,7 @@ def test_a_mailbox_enters_once_and_again_after_withdrawing():
     assert draw.verify(second, "mailbox").decision.refusal is Refusal.ALREADY_ENTERED
     draw.submit(commands.Cancel(first), Actor.REGISTRANT)
     assert draw.partition.state_of(draw.event).counters.listed_entries == 0
-    assert kinds(draw.verify(draw.request(), "mailbox")) == [FactKind.REGISTRATION_ENTERED]
+    assert fact_kinds(draw.verify(draw.request(), "mailbox")) == [FactKind.REGISTRATION_ENTERED]
     assert draw.close().facts[0].event_after.draw.entries == 1
 
 
@@ -180,7 +180,7 @@ def test_late_registrations_and_verifications_are_placed_after_the_drawn_entries
     draw.verify(verified_late)
     assert [result.id for result in drawn_registrations(draw.finish())] == [*order, late, verified_late]
     newcomer = draw.request()
-    assert kinds(draw.verify(verified_last)) == [FactKind.REGISTRATION_WAITLISTED]
+    assert fact_kinds(draw.verify(verified_last)) == [FactKind.REGISTRATION_WAITLISTED]
     ((_, waitlist),) = draw.partition.state_of(draw.event).waiting.lines()
     assert [registration_id for _, registration_id in waitlist] == [
         *order[1:],
@@ -287,8 +287,8 @@ def test_entry_cannot_be_transferred_and_only_organizers_correct_its_address():
     draw = PartitionDraw()
     entry = draw.enter()
     for actor in Actor.REGISTRANT, Actor.ORGANIZER:
-        assert draw.submit(commands.Transfer(entry, "bob", BOX), actor).decision.refusal is not None
-    correction = commands.Transfer(entry, "bob", BOX, corrects=True)
+        assert draw.submit(commands.Transfer(entry, "bob", PAYLOAD), actor).decision.refusal is not None
+    correction = commands.Transfer(entry, "bob", PAYLOAD, corrects=True)
     assert draw.submit(correction, Actor.REGISTRANT).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
     assert draw.submit(correction, Actor.ORGANIZER).decision.refusal is None
 
@@ -301,7 +301,7 @@ def test_reveal_needs_a_closed_draw_the_committed_secret_and_a_signature():
     assert closed.round == protocol.round_after(draw.partition.now_ms)
     for secret, signature in ("00" * 32, SIGNATURE), ("no hex", SIGNATURE), (SECRET, None), (SECRET, "xy"):
         assert draw.submit(commands.RevealDraw(secret, signature)).decision.refusal is Refusal.INVALID_CHANGE
-    assert kinds(draw.reveal()) == [FactKind.DRAW_REVEALED]
+    assert fact_kinds(draw.reveal()) == [FactKind.DRAW_REVEALED]
     assert draw.close().facts == draw.submit(commands.RevealDraw(SECRET, "00")).facts == []
 
 
@@ -311,7 +311,9 @@ def test_beacon_signature_is_refused_after_giving_up_on_the_beacon():
     entries = [draw.enter() for _ in range(6)]
     draw.close()
     draw.partition.advance_time(600)
-    assert kinds(draw.submit(commands.GiveUpBeacon(), Actor.ORGANIZER)) == [FactKind.DRAW_BEACON_GIVEN_UP]
+    assert fact_kinds(draw.submit(commands.GiveUpBeacon(), Actor.ORGANIZER)) == [
+        FactKind.DRAW_BEACON_GIVEN_UP
+    ]
     assert draw.submit(commands.RevealDraw(SECRET, SIGNATURE)).decision.refusal is Refusal.INVALID_CHANGE
     assert [result.id for result in drawn_registrations(draw.finish())] == published_order(entries, None)
 
@@ -363,7 +365,7 @@ def test_draw_stops_when_its_event_is_cancelled_or_over(is_cancelled):
     draw.reveal()
     draw.submit(commands.CancelEvent()) if is_cancelled else draw.partition.advance_time(UNTIL_EVENT_END_S)
     judgement = draw.submit(commands.ContinuePromotions())
-    assert (judgement.facts, judgement.more) == ([], False)
+    assert (judgement.facts, judgement.needs_continuation) == ([], False)
 
 
 def test_entry_limit_refuses_both_registration_and_verification(monkeypatch):
@@ -421,7 +423,7 @@ def run_random_draw(seed, mode):
         lambda: draw.verify(random.choice(entries)),
         lambda: draw.submit(commands.Cancel(random.choice(entries)), Actor.REGISTRANT),
         lambda: draw.submit(
-            commands.ChangeAnswers(random.choice(entries), "p0", BOX, form_version=1), Actor.REGISTRANT
+            commands.ChangeAnswers(random.choice(entries), "p0", PAYLOAD, form_version=1), Actor.REGISTRANT
         ),
         lambda: draw.submit(commands.ErasePerson(f"p{random.randrange(30)}")),
     ]
@@ -437,7 +439,7 @@ def run_random_draw(seed, mode):
 async def replay(log, *, reloads):
     """Decide the logged commands into a new ledger (database), optionally reloading state before each."""
     ledger = MemoryLedger()
-    owner = await gateway(ledger)
+    owner = await new_partition_owner(ledger)
     await owner.decide(owner.envelope(commands.AdoptRules(limits.NEWEST_RULES)))
     for envelope, now_ms in log:
         owner.now_ms = now_ms
@@ -454,7 +456,7 @@ async def test_any_draw_is_the_same_if_the_state_is_reloaded_at_every_step(seed,
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
     log = run_random_draw(seed, mode)
     continuous, reloaded = await replay(log, reloads=False), await replay(log, reloads=True)
-    assert await rows(reloaded) == await rows(continuous)
+    assert await ledger_rows(reloaded) == await ledger_rows(continuous)
     facts = await continuous.facts(partition=0, after_seq=0, limit=10_000)
     assert [numbered.fact.kind for numbered in facts].count(FactKind.DRAW_FINISHED) == 1
     assert len(drawn_registrations(numbered.fact for numbered in facts)) > 3

@@ -19,7 +19,7 @@ from tests.support.domain.conference import (
     submit_as_attendee,
     submit_as_buyer,
 )
-from tests.support.domain.partition import dummy_payload, under_rules
+from tests.support.domain.partition import dummy_payload, partition_with_rules
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain import commands
 from veltrix.domain.limits import NEWEST_RULES
@@ -37,7 +37,7 @@ from veltrix.domain.notices import addressees
 )
 def test_corrected_friend_address_receives_a_new_ticket(version, person, notice_kind):
     """The link and code are replaced because a stranger may have received them. Rules 7 keep both."""
-    partition = under_rules(version)
+    partition = partition_with_rules(version)
     event = partition.create(conference())
     party = registration_after(partition.register(event, "std", "std", guests=(None, "old")))
     ticket = party.seats[1]
@@ -58,7 +58,7 @@ def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(versio
     """`lists_friend` says whether the correction names the friend's ticket, whose link old rules then keep
     valid.
     """
-    partition = under_rules(version)
+    partition = partition_with_rules(version)
     event = partition.create(conference())
     party = registration_after(partition.register(event, "std", "std"))
     ticket = party.seats[1]
@@ -90,7 +90,7 @@ def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(versio
 )
 def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     """The misdirected mail contained the friends' codes too. Their own links stay valid."""
-    partition = under_rules(version)
+    partition = partition_with_rules(version)
     event = partition.create(conference())
     party = registration_after(partition.register(event, "std", "std", guests=(None, "ben")))
     body = commands.Transfer(party.id, "new", dummy_payload("cmd_" + "1" * 32), corrects=True)

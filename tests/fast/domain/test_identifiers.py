@@ -18,10 +18,10 @@ from veltrix.domain.identifiers import (
     arrival_number,
     command_id,
     entity_id,
+    id_bytes,
     is_id,
     notice_id,
     partition_of,
-    raw_of,
     split_arrival,
 )
 
@@ -37,7 +37,7 @@ def test_id_contains_its_partition_and_matches_only_its_own_kind(time_ms: int, p
     assert partition_of(identifier) == partition
     assert is_id(EVENT, identifier)
     assert not is_id(REGISTRATION, identifier)
-    assert raw_of(identifier).hex() == identifier.removeprefix(EVENT)
+    assert id_bytes(identifier).hex() == identifier.removeprefix(EVENT)
 
 
 @given(times, times, partitions, commands, commands)

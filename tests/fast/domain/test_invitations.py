@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import (
     Actor,
@@ -20,7 +20,7 @@ from veltrix.domain.commands import (
     Register,
     Transfer,
 )
-from veltrix.domain.events.event import OfSeries, OnlinePayment, PaymentTerms, Waitlist
+from veltrix.domain.events.event import OnlinePayment, PaymentTerms, SeriesMembership, Waitlist
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.domain.validation.event import check_spec
@@ -30,7 +30,7 @@ ADA_INVITATION = Invited(number=50, companions=1)
 
 
 def create_invitation_only_event(**changes):
-    partition = under_rules()
+    partition = partition_with_rules()
     return partition, partition.create(event_spec(invited_only=True, **changes))
 
 
@@ -95,7 +95,7 @@ def test_a_late_payment_seats_an_invitation_only_once(registers_again, statuses)
 
 def test_series_cannot_be_invitation_only():
     """Multi-date bookings, passes and rebooking do not support invitations."""
-    (fault,) = check_spec(event_spec(invited_only=True, series=OfSeries("srs_1")))
+    (fault,) = check_spec(event_spec(invited_only=True, series=SeriesMembership("srs_1")))
     assert fault.code == "invited_series"
 
 

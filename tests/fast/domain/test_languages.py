@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from veltrix.domain.events.event import Text
-from veltrix.domain.languages import best_tag, spelled, tag_of
+from veltrix.domain.languages import best_tag, canonical_tag, tag_of
 
 TAGS = st.from_regex(r"[A-Za-z]{2,3}(-[A-Za-z]{4})?(-[A-Za-z]{2}|-[0-9]{3})?", fullmatch=True)
 
@@ -85,7 +85,11 @@ def test_tag_of_is_idempotent_and_never_raises(text):
 
 
 def test_tags_are_normalized_to_their_conventional_case():
-    assert [spelled(tag) for tag in ("DE-at", "ZH-HANT-tw", "es_419")] == ["de-AT", "zh-Hant-TW", "es-419"]
+    assert [canonical_tag(tag) for tag in ("DE-at", "ZH-HANT-tw", "es_419")] == [
+        "de-AT",
+        "zh-Hant-TW",
+        "es-419",
+    ]
 
 
 def test_a_text_falls_back_to_its_default():

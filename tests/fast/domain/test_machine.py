@@ -18,9 +18,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 from msgspec import UNSET
 
-from tests.support.domain.naive import ModelEvent, ModelRegistration, Naive
-from tests.support.domain.naive_ticketing import NaiveTicketing, use_count, waiters
-from tests.support.domain.partition import under_rules
+from tests.support.domain.naive import ModelEvent, ModelRegistration, ReferenceModel
+from tests.support.domain.naive_ticketing import TicketingReferenceModel, use_count, waiters
+from tests.support.domain.partition import partition_with_rules
 from tests.support.domain.random_commands import (
     CODE_NAMES,
     CODES,
@@ -60,10 +60,12 @@ class RulesMachine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.partition = under_rules(self.rules_version)
+        self.partition = partition_with_rules(self.rules_version)
         self.model_version = min(self.rules_version, VERSION_4)
         """Version that limits which features the generated events and commands use."""
-        self.model = (Naive if self.rules_version < VERSION_4 else NaiveTicketing)(self.promotions_max)
+        self.model = (ReferenceModel if self.rules_version < VERSION_4 else TicketingReferenceModel)(
+            self.promotions_max
+        )
         # Rules version 13 changed these two behaviours.
         self.model.sells_after_the_end = self.rules_version < 13
         self.model.promotes_with_addons = self.rules_version >= 13
@@ -143,7 +145,7 @@ class RulesMachine(RuleBasedStateMachine):
         self.decided.add(envelope.id)
         if envelope.event in self.model.events and is_first_decision:
             is_own_event = self.model.events[envelope.event].organizer == envelope.organizer
-            assert judgement.more == (is_own_event and self.model.promotions_pending)
+            assert judgement.needs_continuation == (is_own_event and self.model.promotions_pending)
         self._check_fairness(judgement)
         self._check_snapshots(judgement)
         return judgement
@@ -324,9 +326,9 @@ def summarize_model_registration(model_order: ModelRegistration) -> tuple[object
         model_order.key_id,
         model_order.version,
         model_order.holder,
-        model_order.holds,
+        model_order.hold_number,
         model_order.deadline,
-        model_order.ref,
+        model_order.external_ref,
         None if model_order.method is None else (model_order.method, model_order.paid),
         [
             (
@@ -335,8 +337,8 @@ def summarize_model_registration(model_order: ModelRegistration) -> tuple[object
                 item.person,
                 item.transferred,
                 item.code
-                if item.ticket is None
-                else (item.ticket, item.requested_offset, item.addon, item.held_until_ms),
+                if item.ticket_number is None
+                else (item.ticket_number, item.requested_offset, item.addon_status, item.held_until_ms),
             )
             for item in model_order.items
         ],

@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.support.domain.conference import registration_after, submit_as_buyer
-from tests.support.domain.partition import Partition, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import Partition, event_spec, make_ticket_type, partition_with_rules
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES
@@ -23,7 +23,7 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import MoneySource, PassVisit, PaymentState, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.passes import has_visit, pass_ids, valid_until_ms, visits_left, withdrawal_ends_ms
+from veltrix.domain.passes import consumes_visit, pass_ids, valid_until_ms, visits_left, withdrawal_ends_ms
 from veltrix.domain.statement import if_withdrawn, statement_of
 
 DAY_S = 24 * 3600
@@ -49,7 +49,7 @@ OCCURRENCE = event_spec(
 @pytest.fixture
 def partition():
     """An empty partition under the newest rules."""
-    return under_rules(NEWEST_RULES)
+    return partition_with_rules(NEWEST_RULES)
 
 
 @pytest.fixture
@@ -210,10 +210,12 @@ def test_cancelling_returns_the_visit_only_within_the_refund_period(partition: P
         registration_after(partition.register(event, visit=PassVisit(f"v{number}", "reg_1")))
         for number in "12"
     ]
-    assert has_visit(early)
-    assert not has_visit(registration_after(submit_as_buyer(partition, early, commands.Cancel(early.id))))
+    assert consumes_visit(early)
+    assert not consumes_visit(
+        registration_after(submit_as_buyer(partition, early, commands.Cancel(early.id)))
+    )
     partition.now_ms = spec.starts_ms() - 3_600_000
-    assert has_visit(registration_after(submit_as_buyer(partition, late, commands.Cancel(late.id))))
+    assert consumes_visit(registration_after(submit_as_buyer(partition, late, commands.Cancel(late.id))))
 
 
 def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
@@ -226,7 +228,7 @@ def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
         commands.Transfer(registration.id, "bo", payload, registration.seats[0].number),
     )
     previous = judgement.facts[0].registration
-    assert (previous.status, has_visit(previous)) == (RegistrationStatus.CANCELLED, True)
+    assert (previous.status, consumes_visit(previous)) == (RegistrationStatus.CANCELLED, True)
 
 
 def transfer_pass(partition, registration):

@@ -23,8 +23,8 @@ from tests.support.domain.partition import (
     dummy_payload,
     event_spec,
     make_ticket_type,
+    partition_with_rules,
     text,
-    under_rules,
     with_capacity,
 )
 from tests.support.domain.random_commands import UNTIL_EVENT_END_S
@@ -62,7 +62,7 @@ class Reasons(frozenset[R]):
     rules = NEWEST_RULES
 
     def partition(self) -> Partition:
-        return under_rules(self.rules)
+        return partition_with_rules(self.rules)
 
 
 Case = Callable[[Reasons], Judgement]
@@ -261,7 +261,7 @@ class TargetRegistration:
             )
         self.reasons = reasons
         self.by_registrant = True
-        self.only_seat = False
+        self.by_ticket_link = False
 
     def send(self, build_command: Callable[[str, int], commands.Command]) -> Judgement:
         """Send the command that `build_command` returns for the registration id and first ticket number."""
@@ -283,7 +283,7 @@ class TargetRegistration:
             self.event,
             actor=Actor.REGISTRANT,
             holder=7 if R.LINK_REPLACED in reasons else 1,
-            seat=self.seat if self.only_seat else None,
+            seat=self.seat if self.by_ticket_link else None,
             **sender_for(reasons),
         )
 
@@ -393,7 +393,7 @@ def refund(reasons: Reasons) -> Judgement:
 
 def choose_addon(reasons: Reasons) -> Judgement:
     order = TargetRegistration(reasons)
-    order.only_seat = R.ORGANIZER_MUST_CHANGE in reasons
+    order.by_ticket_link = R.ORGANIZER_MUST_CHANGE in reasons
     type_key = "other" if R.ADDON_NOT_ALLOWED in reasons else "dinner"
     _change_offer(order, reasons)
     if R.UNKNOWN_CATEGORY in reasons:
@@ -635,13 +635,13 @@ REASONS_BY_CASE: dict[Case, tuple[R, ...]] = {
     ),
 }
 # Reasons that rules version 1 does not report.
-NEWER_REASONS = {
+NOT_IN_RULES_1 = {
     *(R.ADDON_NOT_ALLOWED, R.PRICE_REFUSED, R.PAYMENT_REFUSED),
     *(R.ORGANIZER_MUST_CHANGE, R.PRACTICE_TICKET),
     *(R.NOT_INVITED, R.INVITATION_USED, R.SLOT_NOT_OFFERED),
 }
 # Further reasons to skip under rules version 1. `set(R)` skips the whole case.
-NEWER_REASONS_BY_CASE: dict[Case, set[R]] = {
+NOT_IN_RULES_1_BY_CASE: dict[Case, set[R]] = {
     register_unpaid: set(R),
     change_seats: set(R),
     approve: set(R),
@@ -733,7 +733,7 @@ def cases() -> Iterator[Any]:
                 if can_coincide(case, set(reasons)):
                     name = f"{case.__name__}:{'+'.join(reasons)}"
                     yield pytest.param(case, reasons, NEWEST_RULES, id=name)
-                    if not set(reasons) & (NEWER_REASONS | NEWER_REASONS_BY_CASE.get(case, set())):
+                    if not set(reasons) & (NOT_IN_RULES_1 | NOT_IN_RULES_1_BY_CASE.get(case, set())):
                         yield pytest.param(case, reasons, 1, id=f"{name}:before")
 
 

@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.domain.conference import registration_after
-from tests.support.domain.partition import Partition, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import Partition, event_spec, make_ticket_type, partition_with_rules
 from tests.support.rules_versions import CHOSEN_PRICES
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
@@ -42,7 +42,7 @@ def flexible_price_spec(**changes: object) -> EventSpec:
 @pytest.fixture
 def partition() -> Partition:
     """An empty partition under the current rules."""
-    return under_rules()
+    return partition_with_rules()
 
 
 def test_chosen_price_replaces_the_default_and_can_be_discounted(partition: Partition):
@@ -72,7 +72,7 @@ def test_organizers_may_go_below_the_minimum(partition: Partition):
 
 def test_older_rules_ignore_a_chosen_price():
     """`CHOSEN_PRICES` is the rules version that added the feature. Older logs must replay unchanged."""
-    partition = under_rules(CHOSEN_PRICES - 1)
+    partition = partition_with_rules(CHOSEN_PRICES - 1)
     event = partition.create(flexible_price_spec())
     assert registration_after(partition.register(event, "std", prices=(1_000,))).total_minor() == 2_500
     partition.submit(commands.AdoptRules(CHOSEN_PRICES), "", actor=Actor.SYSTEM)

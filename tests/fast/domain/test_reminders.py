@@ -15,7 +15,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.domain.partition import NOW_MS, Partition, event_spec, kinds
+from tests.support.domain.partition import NOW_MS, Partition, event_spec, fact_kinds
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, Command
 from veltrix.domain.events.event import EventSpec, EventStatus
@@ -58,7 +58,7 @@ def remind(partition: Partition, event: str) -> bool:
     """Send the periodic `Remind` command, and return whether it produced a reminder."""
     judgement = partition.submit(commands.Remind(), event, actor=Actor.SYSTEM)
     assert judgement.decision.outcome is Outcome.ACCEPTED
-    assert kinds(judgement) in ([], [FactKind.EVENT_REMINDED])
+    assert fact_kinds(judgement) in ([], [FactKind.EVENT_REMINDED])
     return bool(judgement.facts)
 
 

@@ -19,9 +19,9 @@ from tests.support.domain.partition import (
     Partition,
     dummy_payload,
     event_spec,
-    kinds,
+    fact_kinds,
     make_ticket_type,
-    under_rules,
+    partition_with_rules,
     with_capacity,
 )
 from tests.support.domain.random_commands import UNTIL_EVENT_END_S
@@ -48,7 +48,7 @@ from veltrix.domain.rules.legacy import limits as legacy_limits
 @pytest.fixture(params=[1, limits.NEWEST_RULES], ids="rules-{}".format)
 def partition(request: pytest.FixtureRequest) -> Partition:
     """An empty partition, under the first rules and under the current ones."""
-    return under_rules(request.param)
+    return partition_with_rules(request.param)
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_other_organizers_command_is_refused_and_triggers_no_due_promotions(part
     judgement = partition.submit(commands.CloseEvent(), event, organizer="org_2")
     assert judgement.decision.refusal is Refusal.UNKNOWN_EVENT
     assert judgement.facts == []
-    assert not judgement.more
+    assert not judgement.needs_continuation
 
 
 def test_limits_apply_to_an_event_created_in_the_same_batch(partition: Partition):
@@ -95,7 +95,7 @@ def test_deciding_for_a_person_who_was_not_loaded_raises(partition: Partition):
     """Treating that person as a newcomer would bypass the per-person limits."""
     event = partition.create(event_spec(one_per_email=True))
     # Pretend that the event's state was only partly loaded from the database.
-    partition.state_of(event).whole = False
+    partition.state_of(event).is_fully_loaded = False
     with pytest.raises(AssertionError, match="loaded before"):
         partition.register(event, person="ann")
 
@@ -113,9 +113,9 @@ def test_removing_the_waitlist_does_not_let_newcomers_overtake(partition: Partit
     for _ in range(200):
         partition.register(event)
     spec = replace(with_capacity(partition.event(event).spec, main=500), waitlist=None)
-    assert partition.submit(commands.ChangeEvent(spec, if_version=2), event).more
+    assert partition.submit(commands.ChangeEvent(spec, if_version=2), event).needs_continuation
     assert partition.register(event).decision.refusal is Refusal.FULL
-    while partition.submit(commands.ContinuePromotions(), event, actor=Actor.SYSTEM).more:
+    while partition.submit(commands.ContinuePromotions(), event, actor=Actor.SYSTEM).needs_continuation:
         pass
     assert partition.register(event).decision.refusal is None
 
@@ -131,11 +131,11 @@ def test_promotions_beyond_the_per_decision_limit_follow_with_the_next_command(
         partition.register(event)
     assert partition.submit(
         commands.ChangeEvent(with_capacity(partition.event(event).spec, main=3), if_version=2), event
-    ).more
+    ).needs_continuation
     cancelled = partition.submit(commands.Cancel(first), event)
-    assert cancelled.more
-    assert kinds(cancelled) == [FactKind.REGISTRATION_PROMOTED, FactKind.REGISTRATION_CANCELLED]
-    assert kinds(partition.register(event)) == [
+    assert cancelled.needs_continuation
+    assert fact_kinds(cancelled) == [FactKind.REGISTRATION_PROMOTED, FactKind.REGISTRATION_CANCELLED]
+    assert fact_kinds(partition.register(event)) == [
         FactKind.REGISTRATION_PROMOTED,
         FactKind.REGISTRATION_WAITLISTED,
     ]
@@ -146,8 +146,8 @@ def test_a_draft_cannot_end(partition: Partition):
     partition.advance_time(UNTIL_EVENT_END_S)
     assert partition.submit(commands.EndEvent(), event).decision.refusal is Refusal.NOT_OPEN
     partition.submit(commands.OpenEvent(), event)
-    assert kinds(partition.submit(commands.EndEvent(), event)) == [FactKind.EVENT_ENDED]
-    assert kinds(partition.submit(commands.EndEvent(), event)) == []
+    assert fact_kinds(partition.submit(commands.EndEvent(), event)) == [FactKind.EVENT_ENDED]
+    assert fact_kinds(partition.submit(commands.EndEvent(), event)) == []
 
 
 def test_an_event_ends_at_its_end_and_not_a_millisecond_before(partition: Partition):
@@ -166,7 +166,7 @@ def test_cancelled_checked_in_ticket_does_not_block_a_transfer(partition: Partit
     partition.submit(commands.CheckIn(ticket, holder=1, scan_id="scan"), event)
     partition.submit(commands.Cancel(registration, ticket), event)
     transferred = partition.submit(commands.Transfer(registration, "bob", dummy_payload("cmd_1")), event)
-    assert kinds(transferred) == [FactKind.REGISTRATION_TRANSFERRED]
+    assert fact_kinds(transferred) == [FactKind.REGISTRATION_TRANSFERRED]
 
 
 @pytest.mark.parametrize("whole", [True, False])
@@ -204,7 +204,9 @@ def test_extension_never_shortens_a_hold_and_voids_the_earlier_expiry(partition:
     assert partition.registration(registration).hold_deadline_ms == deadline_ms
     partition.advance_time(60)
     assert (
-        kinds(partition.submit(commands.ExpireHold(registration, hold_number=1), event, actor=Actor.SYSTEM))
+        fact_kinds(
+            partition.submit(commands.ExpireHold(registration, hold_number=1), event, actor=Actor.SYSTEM)
+        )
         == []
     )
     assert partition.registration(registration).status is RegistrationStatus.HELD
@@ -218,7 +220,7 @@ def test_hold_can_expire_exactly_from_its_deadline(partition: Partition):
     assert early.decision.refusal is Refusal.HOLD_NOT_DUE
     partition.now_ms += 1
     due = partition.submit(commands.ExpireHold(registration, hold_number=1), event, actor=Actor.SYSTEM)
-    assert kinds(due) == [FactKind.REGISTRATION_EXPIRED]
+    assert fact_kinds(due) == [FactKind.REGISTRATION_EXPIRED]
 
 
 def test_cancelling_frees_the_use_of_an_access_code(partition: Partition):
@@ -260,14 +262,14 @@ def strict_event_with_an_idle_seat(partition: Partition) -> str:
     event = partition.create(event_spec(capacity=3, waitlist=Waitlist(size=5)))
     partition.registered(event, "std", "std", person="ann")
     partition.registered(event, "std", "std", person="bob")
-    assert kinds(partition.register(event, person="cyd")) == [FactKind.REGISTRATION_WAITLISTED]
+    assert fact_kinds(partition.register(event, person="cyd")) == [FactKind.REGISTRATION_WAITLISTED]
     return event
 
 
 def test_strict_waitlist_leaves_a_free_seat_idle(partition: Partition):
     event = strict_event_with_an_idle_seat(partition)
-    assert kinds(partition.register(event, person="dan")) == [FactKind.REGISTRATION_WAITLISTED]
-    assert kinds(partition.submit(commands.ErasePerson("eva"), event)) == [FactKind.PERSON_ERASED]
+    assert fact_kinds(partition.register(event, person="dan")) == [FactKind.REGISTRATION_WAITLISTED]
+    assert fact_kinds(partition.submit(commands.ErasePerson("eva"), event)) == [FactKind.PERSON_ERASED]
     assert partition.statuses(event) == ["confirmed", "waitlisted", "waitlisted", "waitlisted"]
 
 
@@ -288,7 +290,7 @@ def test_strict_waitlist_advances_when_the_blocking_party_leaves(partition: Part
     event = strict_event_with_an_idle_seat(partition)
     [_, bob, cyd] = partition.state_of(event).registrations
     left = partition.submit(commands.Cancel(bob), event)
-    assert kinds(left) == [FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRATION_PROMOTED]
+    assert fact_kinds(left) == [FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRATION_PROMOTED]
     assert partition.registration(cyd).status is RegistrationStatus.CONFIRMED
 
 
@@ -297,8 +299,8 @@ def test_strict_waitlist_does_not_block_other_pools(partition: Partition):
     spec = event_spec(pools=pools, categories=(make_ticket_type("std"), make_ticket_type("on_side", "side")))
     event = partition.create(replace(spec, waitlist=Waitlist(size=5)))
     partition.registered(event, "std")
-    assert kinds(partition.register(event, "std")) == [FactKind.REGISTRATION_WAITLISTED]
-    assert kinds(partition.register(event, "on_side")) == [FactKind.REGISTRATION_CONFIRMED]
+    assert fact_kinds(partition.register(event, "std")) == [FactKind.REGISTRATION_WAITLISTED]
+    assert fact_kinds(partition.register(event, "on_side")) == [FactKind.REGISTRATION_CONFIRMED]
 
 
 def test_ticket_keeps_its_price_until_its_type_changes(partition: Partition):
@@ -346,7 +348,7 @@ def test_unknown_rules_version_raises_instead_of_deciding(partition: Partition):
 def test_adopting_rules_records_a_fact_and_the_version(partition: Partition):
     version = partition.state.rules_version
     judgement = partition.submit(commands.AdoptRules(version))
-    assert kinds(judgement) == [FactKind.RULES_ADOPTED]
+    assert fact_kinds(judgement) == [FactKind.RULES_ADOPTED]
     assert judgement.decision.rules_version == partition.state.rules_version == version
 
 
@@ -393,8 +395,8 @@ def test_slug_is_unique_per_organizer(partition: Partition):
 def test_cancelling_an_event_emits_one_fact_and_blocks_further_changes(partition: Partition):
     event = partition.create(event_spec())
     registrations = [partition.registered(event) for _ in range(5)]
-    assert kinds(partition.submit(commands.CancelEvent(), event)) == [FactKind.EVENT_CANCELLED]
-    assert kinds(partition.submit(commands.CancelEvent(), event)) == []
+    assert fact_kinds(partition.submit(commands.CancelEvent(), event)) == [FactKind.EVENT_CANCELLED]
+    assert fact_kinds(partition.submit(commands.CancelEvent(), event)) == []
     assert partition.statuses(event) == ["confirmed"] * 5
     for body in (
         commands.Cancel(registrations[0]),
@@ -418,7 +420,7 @@ def test_ids_come_from_the_command_and_log_time(partition: Partition):
     """The same command at the same log time makes the same ids on every replay."""
     event_ids = []
     for _ in range(2):
-        replay = under_rules(partition.state.rules_version)
+        replay = partition_with_rules(partition.state.rules_version)
         envelope: Envelope = replay.envelope(commands.CreateEvent(event_spec(), "key_hash"))
         judgement = judge(replay.state, envelope, replay.state.next_offset, replay.now_ms)
         event_ids.append(judgement.decision.event)
@@ -446,7 +448,7 @@ def test_attendee_can_be_removed_from_a_cancelled_registration(partition: Partit
     assert remove_attendee(stored.version - 1).decision.refusal is Refusal.VERSION_CONFLICT
     judgement = remove_attendee(stored.version)
     assert (judgement.decision.person, judgement.decision.key_id) == (stored.person, remaining_data.key_id)
-    assert kinds(judgement) == [FactKind.REGISTRATION_CHANGED]
+    assert fact_kinds(judgement) == [FactKind.REGISTRATION_CHANGED]
     assert addressees(judgement.facts[0]) == []
     assert partition.registration(registration).box == remaining_data
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.domain.conference import conference, registration_after, submit_as_buyer
 from tests.support.domain.online_payments import FIRST_PAYMENT, open_payment, record_provider_payment
-from tests.support.domain.partition import Partition, kinds, under_rules
+from tests.support.domain.partition import Partition, fact_kinds, partition_with_rules
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
@@ -24,7 +24,7 @@ from veltrix.domain.outcomes import Refusal
 @pytest.fixture
 def partition():
     """An empty partition under the current rules."""
-    return under_rules()
+    return partition_with_rules()
 
 
 @pytest.fixture
@@ -103,7 +103,7 @@ def test_ending_test_mode_silently_deletes_test_tickets_and_frees_their_seats(
     waitlisted = registration_after(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
     assert waitlisted.status is RegistrationStatus.WAITLISTED
     judgement = end_test_mode(partition, registration)
-    assert kinds(judgement) == [FactKind.REGISTRATION_DELETED, FactKind.REGISTRATION_PROMOTED]
+    assert fact_kinds(judgement) == [FactKind.REGISTRATION_DELETED, FactKind.REGISTRATION_PROMOTED]
     assert addressees(judgement.facts[0]) == []
     assert partition.registration(waitlisted.id).status is RegistrationStatus.CONFIRMED
     for body in (commands.Cancel(registration.id), commands.EndTestMode(registration.id)):
@@ -166,7 +166,7 @@ def test_test_payment_also_marks_a_ticket_transferred_during_checkout(partition:
 
 def test_real_bank_transfer_turns_a_test_ticket_into_a_real_one():
     """Real money must stay recorded and refundable when test mode ends."""
-    partition = under_rules()
+    partition = partition_with_rules()
     event = partition.create(conference(payment=PaymentTerms(at_door=True, online=OnlinePayment())))
     registration = register_online(partition, event)
     pay_in_test_mode(partition, registration)

@@ -31,9 +31,9 @@ from tests.support.domain.partition import (
     Partition,
     dummy_payload,
     event_spec,
-    kinds,
+    fact_kinds,
     make_ticket_type,
-    under_rules,
+    partition_with_rules,
     with_capacity,
 )
 from tests.support.rules_versions import VERSION_4
@@ -67,7 +67,7 @@ from veltrix.domain.outcomes import Refusal
 @pytest.fixture
 def partition() -> Partition:
     """An empty partition under the current rules."""
-    return under_rules()
+    return partition_with_rules()
 
 
 def ticket_of_type(registration: Registration, key: str) -> Ticket:
@@ -135,9 +135,9 @@ def test_newcomer_does_not_overtake_pending_promotions(partition: Partition):
         partition.register(event)
     assert partition.submit(
         commands.ChangeEvent(with_capacity(partition.event(event).spec, main=130), if_version=2), event
-    ).more
+    ).needs_continuation
     newcomer = partition.registered(event)
-    while partition.submit(commands.ContinuePromotions(), event, actor=Actor.SYSTEM).more:
+    while partition.submit(commands.ContinuePromotions(), event, actor=Actor.SYSTEM).needs_continuation:
         pass
     assert partition.statuses(event) == [*["confirmed"] * 130, "waitlisted", "waitlisted"]
     assert partition.registration(newcomer).status is RegistrationStatus.WAITLISTED
@@ -146,7 +146,7 @@ def test_newcomer_does_not_overtake_pending_promotions(partition: Partition):
 def test_full_workshop_blocks_the_conference_only_under_old_rules():
     """Logs decided before rules version 4 must replay unchanged."""
     spec = conference(categories=(make_ticket_type("std"), make_ticket_type("both", "main", "rust")))
-    rules_3, rules_4 = under_rules(3), under_rules(VERSION_4)
+    rules_3, rules_4 = partition_with_rules(3), partition_with_rules(VERSION_4)
     for partition in (rules_3, rules_4):
         event = partition.create(spec)
         for ticket_type in ("both", "both", "std"):
@@ -157,7 +157,7 @@ def test_full_workshop_blocks_the_conference_only_under_old_rules():
 
 
 def test_first_command_after_an_upgrade_promotes_parties_blocked_by_old_rules():
-    partition = under_rules(3)
+    partition = partition_with_rules(3)
     event = partition.create(
         conference(categories=(make_ticket_type("std"), make_ticket_type("both", "main", "rust")))
     )
@@ -190,13 +190,17 @@ def test_addon_waitlist_position_dates_from_the_request(partition: Partition):
 @pytest.mark.parametrize(("rules", "later_facts"), [(12, [FactKind.ADDON_PROMOTED]), (13, [])])
 def test_an_addon_is_given_only_once_its_ticket_has_a_seat(rules, later_facts):
     """From rules 13, one fact gives both, so that the buyer gets one amount to pay and one invoice."""
-    partition = under_rules(rules)
+    partition = partition_with_rules(rules)
     event = partition.create(conference(seats=1, places=2))
     first = partition.registered(event)
     waiting = with_workshop(partition, event)
     assert partition.state_of(event).pools["rust"].taken == 0
     cancelled = partition.submit(commands.Cancel(first), event)
-    assert kinds(cancelled) == [FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRATION_PROMOTED, *later_facts]
+    assert fact_kinds(cancelled) == [
+        FactKind.REGISTRATION_CANCELLED,
+        FactKind.REGISTRATION_PROMOTED,
+        *later_facts,
+    ]
     assert addons(partition.registration(waiting.id)) == {"rust": AddOnStatus.GIVEN}
 
 
@@ -235,7 +239,7 @@ def test_waitlisted_addon_counts_as_the_one_choice_of_its_group(partition: Parti
     both = submit_as_buyer(partition, waiting, commands.ChooseAddOn(waiting.id, ticket.number, "cook"))
     assert both.decision.refusal is Refusal.ADDON_NOT_ALLOWED
     moved = submit_as_buyer(partition, waiting, commands.Move(waiting.id, workshop.number, "cook"))
-    assert kinds(moved) == [FactKind.REGISTRATION_MOVED, FactKind.ADDON_PROMOTED]
+    assert fact_kinds(moved) == [FactKind.REGISTRATION_MOVED, FactKind.ADDON_PROMOTED]
     assert addons(partition.registration(waiting.id)) == {"cook": AddOnStatus.GIVEN}
 
 
@@ -491,7 +495,7 @@ def test_transfer_moves_a_ticket_and_its_addons_to_a_new_registration(partition:
     anna = with_workshop(partition, event, "rust", "dinner", person="anna")
     transfer = commands.Transfer(anna.id, "cleo", dummy_payload("cmd_" + "1" * 32), anna.seats[0].number)
     judgement = submit_as_buyer(partition, anna, transfer)
-    assert kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED, FactKind.REGISTRATION_RECEIVED]
+    assert fact_kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED, FactKind.REGISTRATION_RECEIVED]
     cleo = registration_after(judgement)
     assert (cleo.person, cleo.box, cleo.status) == ("cleo", transfer.box, RegistrationStatus.CONFIRMED)
     assert addons(cleo) == {"rust": AddOnStatus.WAITING, "dinner": AddOnStatus.GIVEN}
@@ -539,7 +543,7 @@ def test_transfer_within_a_waitlisted_party_changes_only_the_attendee(partition:
     judgement = partition.submit(
         commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), party.seats[1].number), event
     )
-    assert kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED]
+    assert fact_kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED]
     assert [(ticket.person or None, ticket.holder) for ticket in registration_after(judgement).tickets()] == [
         (None, 1),
         ("cleo", 2),
@@ -582,7 +586,7 @@ def test_transfer_respects_one_per_email_unless_it_is_to_oneself(partition: Part
     to_ben = partition.submit(commands.Transfer(anna.id, "ben", dummy_payload("cmd_1"), seat), event)
     assert to_ben.decision.refusal is Refusal.ALREADY_REGISTERED
     to_anna = partition.submit(commands.Transfer(anna.id, "anna", dummy_payload("cmd_1"), seat), event)
-    assert kinds(to_anna) == [FactKind.REGISTRATION_TRANSFERRED]
+    assert fact_kinds(to_anna) == [FactKind.REGISTRATION_TRANSFERRED]
     assert registration_after(to_anna).seats[0].holder == 2
 
 
@@ -617,9 +621,9 @@ def test_only_full_payment_confirms_a_held_ticket(partition: Partition, bank_tra
     by_registrant = submit_as_buyer(partition, held, commands.ConfirmHold(held.id))
     assert by_registrant.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
     part = record_payment(partition, held, 10_000)
-    assert kinds(part) == [FactKind.REGISTRATION_PAYMENT_RECORDED]
+    assert fact_kinds(part) == [FactKind.REGISTRATION_PAYMENT_RECORDED]
     assert registration_after(part).status is RegistrationStatus.HELD
-    assert kinds(record_payment(partition, held, 20_000)) == [FactKind.REGISTRATION_CONFIRMED]
+    assert fact_kinds(record_payment(partition, held, 20_000)) == [FactKind.REGISTRATION_CONFIRMED]
 
 
 def test_registrant_cannot_confirm_an_unpaid_hold_after_payments_are_disabled(
@@ -630,7 +634,7 @@ def test_registrant_cannot_confirm_an_unpaid_hold_after_payments_are_disabled(
     partition.submit(commands.ChangeEvent(spec, if_version=2), bank_transfer_event)
     by_registrant = submit_as_buyer(partition, held, commands.ConfirmHold(held.id))
     assert by_registrant.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
-    assert kinds(partition.submit(commands.ConfirmHold(held.id), bank_transfer_event)) == [
+    assert fact_kinds(partition.submit(commands.ConfirmHold(held.id), bank_transfer_event)) == [
         FactKind.REGISTRATION_CONFIRMED
     ]
 
@@ -659,7 +663,7 @@ def buy_ticket(partition: Partition, event: str) -> Registration:
 
 def test_priced_tickets_are_refused_after_the_bank_transfer_cutoff():
     """Bank transfer is the only method here. Free tickets and organizer registrations still work."""
-    partition = under_rules()
+    partition = partition_with_rules()
     free = replace(make_ticket_type("free"), price_minor=0)
     spec = conference(payment=PaymentTerms(transfer=replace(TRANSFER, ends_days=5)))
     event = partition.create(replace(spec, categories=(*spec.categories, free)))
@@ -687,7 +691,7 @@ def test_unpaid_addon_expires_without_affecting_its_paid_ticket(
     early = partition.submit(expiry, bank_transfer_event, actor=Actor.SYSTEM)
     assert early.decision.refusal is Refusal.HOLD_NOT_DUE
     partition.advance_time(1)
-    assert kinds(partition.submit(expiry, bank_transfer_event, actor=Actor.SYSTEM)) == [
+    assert fact_kinds(partition.submit(expiry, bank_transfer_event, actor=Actor.SYSTEM)) == [
         FactKind.ADDON_EXPIRED
     ]
     after = partition.registration(registration.id)
@@ -769,7 +773,7 @@ def test_cancelling_the_unpaid_ticket_confirms_the_paid_one(partition: Partition
     party = registration_after(partition.register(bank_transfer_event, "std", "std"))
     record_payment(partition, party, 30_000)
     cancelled = submit_as_buyer(partition, party, commands.Cancel(party.id, party.seats[1].number))
-    assert kinds(cancelled) == [FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_CONFIRMED]
+    assert fact_kinds(cancelled) == [FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_CONFIRMED]
 
 
 def test_paid_ticket_is_upgraded_only_by_the_organizer_but_downgraded_by_its_holder(

@@ -15,7 +15,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.domain.partition import NOW_MS, Partition, event_spec, kinds
+from tests.support.domain.partition import NOW_MS, Partition, event_spec, fact_kinds
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import corrected_time
@@ -170,9 +170,9 @@ def test_waitlist_resumes_if_the_event_only_seemed_to_be_over(partition: Partiti
     partition.advance_time(until_end_s)
     partition.submit(commands.Cancel(first), event)
     # `settled` means that no waitlist promotion is pending.
-    assert partition.state_of(event).settled
+    assert partition.state_of(event).is_waitlist_checked
     set_clocks_back(partition, by_s=until_end_s)
-    assert kinds(partition.submit(commands.OpenEvent(), event)) == [FactKind.REGISTRATION_PROMOTED]
+    assert fact_kinds(partition.submit(commands.OpenEvent(), event)) == [FactKind.REGISTRATION_PROMOTED]
     assert partition.registration(second).status is RegistrationStatus.CONFIRMED
 
 

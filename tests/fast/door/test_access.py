@@ -17,14 +17,14 @@ async def test_helper_link_authorizes_devices_until_it_or_they_are_revoked():
             await platform.organizer.post(path, json={"label": "Main entrance", "lists": ["day-1"]})
         ).json()
         access = platform.service.features.door_access
-        cached_event = await platform.service.base.event_cache.find(event)
+        cached_event = await platform.service.foundation.event_cache.find(event)
         secret = created["url"].rpartition("/")[2]
         link = await access.find_link(cached_event, secret)
         assert await access.find_link(cached_event, secret[:-1]) is None
         device_tokens = [await access.join(cached_event, link, name, "Firefox") for name in ("Tom", "Eve")]
         devices = [await access.authenticate_device(cached_event, token) for token in device_tokens]
         assert [device.value.name for device in devices] == ["Tom", "Eve"]
-        other_event = await platform.service.base.event_cache.find(await platform.open_event())
+        other_event = await platform.service.foundation.event_cache.find(await platform.open_event())
         assert await access.authenticate_device(other_event, device_tokens[0]) is None, (
             "a device is bound to its event"
         )

@@ -17,7 +17,7 @@ from tests.support.invoices.business import SELLER, request_invoice
 from tests.support.platform import running_platform
 from tests.support.restores import simulate_restore_and_pause
 from tests.support.site.conference import ACCOUNT
-from tests.support.slots import item
+from tests.support.slots import programme_item
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.limits import NEWEST_RULES
@@ -258,7 +258,7 @@ async def test_sale_is_refused_from_rules_13_if_its_addon_slot_is_full(rules, is
         {"key": "meal", "pools": ["meals"], "addon_to": []},
     ]
     pools = [{"key": key, "capacity": 9} for key in ("main", "meals")]
-    programme = [item("meal", "12:00", "meal", capacity=1)]
+    programme = [programme_item("meal", "12:00", "meal", capacity=1)]
     async with two_tills(rules, pools=pools, categories=categories, programme=programme) as (_, till, _):
         seats = [{"category": "std", "addons": [{"category": "meal", "slot": "meal/1"}]}]
         first, second = [await till.post("door-sales", seats=seats, paid_by="at_door") for _ in range(2)]

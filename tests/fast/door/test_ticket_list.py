@@ -8,7 +8,7 @@ and `ticket` is the signed code in its QR code.
 import hmac
 from unittest.mock import Mock
 
-from tests.support.platform import person, running_platform, until
+from tests.support.platform import order_body, running_platform, until
 from veltrix.domain.credentials import ticket_url
 from veltrix.door.ticket_list import DoorTicketCache
 
@@ -76,7 +76,7 @@ async def test_synced_list_contains_no_ticket_codes_or_email_addresses():
         expected = hmac.digest(bytes.fromhex(key), seat["ticket"].encode(), "sha256").hex()[:24]
         assert ticket["code"] == expected
         assert "example.org" not in str(tickets) and seat["ticket"] not in str(tickets)
-        number, link = seat["number"], (await platform.register(event, person("Eve"))).json()["link"]
+        number, link = seat["number"], (await platform.register(event, order_body("Eve"))).json()["link"]
         await post_scan(door, event, "a", seat=number, holder=1)
         await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
         cached_list = platform.service.features.door_lists._by_event[event]

@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from tests.support.platform import local_today, person, running_platform
+from tests.support.platform import local_today, order_body, running_platform
 from tests.support.series.series import wait_for_series
 from veltrix.events.copies import copy_request_body
 
@@ -37,7 +37,7 @@ async def test_code_is_returned_as_typed_to_the_organizer_but_not_to_the_public(
         await platform.organizer.patch(path, json={"access_codes": [{"id": code["id"], "uses": 5}]})
         assert await codes_of(platform.client(await platform.new_key("read")), event) == [CODE_TEXT]
         assert "Speaker" not in (await platform.client().get(path)).text
-        assert (await platform.register(event, person(access_code=CODE_TEXT))).status_code == 201
+        assert (await platform.register(event, order_body(access_code=CODE_TEXT))).status_code == 201
 
 
 async def test_a_code_is_never_stored_in_clear_text():
@@ -48,7 +48,7 @@ async def test_a_code_is_never_stored_in_clear_text():
         assert b'"encrypted"' in log
         assert facts.status_code == 200
         assert b"peaker" not in log + facts.content
-        stored = (await platform.service.base.ports.queries.event(event)).event.spec.access_codes[0]
+        stored = (await platform.service.foundation.ports.queries.event(event)).event.spec.access_codes[0]
         assert b"peaker" not in stored.encrypted + msgspec.json.encode(stored)
 
 
@@ -58,7 +58,7 @@ async def test_old_rules_store_only_the_hash():
         event = await platform.open_event(access_codes=SPEAKER_CODES)
         assert b'"encrypted"' not in await read_command_log(platform)
         assert await codes_of(platform.organizer, event) == [None]
-        assert (await platform.register(event, person(access_code=CODE_TEXT))).status_code == 201
+        assert (await platform.register(event, order_body(access_code=CODE_TEXT))).status_code == 201
         await platform.adopt_newest_rules()
         await platform.organizer.patch(f"/v1/events/{event}", json={"access_codes": SPEAKER_CODES})
         assert await codes_of(platform.organizer, event) == [CODE_TEXT]
@@ -86,7 +86,7 @@ async def test_copied_event_inherits_working_codes_despite_its_different_key():
         body = copy_request_body((await platform.organizer.get(f"/v1/events/{event}")).json())
         copy = await platform.open_event(**body | {"slug": "copy"})
         assert await codes_of(platform.organizer, copy) == [CODE_TEXT]
-        assert (await platform.register(copy, person(access_code=CODE_TEXT))).status_code == 201
+        assert (await platform.register(copy, order_body(access_code=CODE_TEXT))).status_code == 201
 
 
 async def test_new_code_propagates_through_a_series_that_has_a_hash_only_code():

@@ -12,9 +12,9 @@ from tests.support.invitations import GRACE, PAID, inviting_organizer
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import in_simulated_time
 from tests.support.payments.shop import online_shop
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.series.changes import series_mails
-from tests.support.series.series import create_weekly_series, dates, wait_for_series
+from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 
 JOIN_URL = "https://meet.example.org/secret-room"
 VENUE_CHANGE = {"venue": "Fire Station, Hill Road 9", "change_note": "A pipe\n<burst>."}
@@ -47,7 +47,7 @@ async def test_mail_and_pages_say_what_changed():
         venue="Customs House", starts_at="2031-10-04T19:00", ends_at="2031-10-04T22:00"
     ) as organizer:
         platform, event = organizer.platform, organizer.event
-        link = (await platform.register(event, person("Ada"))).json()["link"]
+        link = (await platform.register(event, order_body("Ada"))).json()["link"]
         await patch_event(platform, event, **VENUE_CHANGE)
         ((_, subject, text),) = await announcement_mails(organizer.mailbox)
         assert subject.startswith("New place: Fire Station – ")
@@ -61,7 +61,7 @@ async def test_mail_and_pages_say_what_changed():
             html = await get_page(platform, path)
             assert "New place: Fire Station · New time" in html and "A pipe &lt;burst&gt;." in html
             assert ("Customs House" in html) == path.startswith("/r/")
-        later = (await platform.register(event, person("Bob"))).json()["link"]
+        later = (await platform.register(event, order_body("Bob"))).json()["link"]
         assert "New place" not in await get_page(platform, f"/r/{later}")
         assert [row["note"] for row in (await patch_event(platform, event, change_note=None))["changes"]] == [
             "",
@@ -79,7 +79,7 @@ async def test_applicants_and_unanswered_invitees_are_notified_without_the_link(
     async with inviting_organizer(venue=JOIN_URL, needs_approval=True) as organizer:
         await organizer.decline(await organizer.invite(GRACE))
         await organizer.invite("Bob <bob@example.org>")
-        link = (await organizer.platform.register(organizer.event, person("Bob"))).json()["link"]
+        link = (await organizer.platform.register(organizer.event, order_body("Bob"))).json()["link"]
         await patch_event(organizer.platform, organizer.event, invited_only=True)
         await organizer.invite()
         await patch_event(
@@ -94,9 +94,9 @@ async def test_applicants_and_unanswered_invitees_are_notified_without_the_link(
         assert sorted(to for to, *_ in mails) == ["ada@example.org", "bob@example.org"]
         for text in (*(text for *_, text in mails), await get_page(organizer.platform, f"/r/{link}")):
             assert "New place: Quay" in text and "Ring twice" in text and "secret-room" not in text
-        for path in (f"/e/{organizer.event}", organizer.base):
+        for path in (f"/e/{organizer.event}", organizer.event_path):
             assert not re.search("Ring twice|secret-room", await get_page(organizer.platform, path))
-        invitations = (await organizer.platform.organizer.get(f"{organizer.base}/invitations")).json()[
+        invitations = (await organizer.platform.organizer.get(f"{organizer.event_path}/invitations")).json()[
             "items"
         ]
         assert not any(invitation["reminders"] for invitation in invitations)
@@ -108,7 +108,7 @@ async def test_a_moved_day_is_announced_with_its_own_times():
         event = await platform.open_event(
             days=days, starts_at=days[0]["starts_at"], ends_at=days[2]["ends_at"]
         )
-        link = (await platform.register(event, person("Ada"))).json()["link"]
+        link = (await platform.register(event, order_body("Ada"))).json()["link"]
         times = {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T21:00"}
         assert (await platform.organizer.post(f"/v1/events/{event}/days/day-2/move", json=times)).is_success
         html = await get_page(platform, f"/r/{link}")
@@ -119,8 +119,8 @@ async def test_change_note_and_notify_flag_apply_to_later_occurrences():
     """A new room in the same building is named in full."""
     async with running_platform() as platform:
         series = await create_weekly_series(platform)
-        events = [date["event"] for date in await dates(platform, series)]
-        await platform.register(events[-1], person("Ada"))
+        events = [date["event"] for date in await fetch_dates(platform, series)]
+        await platform.register(events[-1], order_body("Ada"))
         for patch in (
             {"venue": "School, Room 1", "notify": False},
             VENUE_CHANGE | {"venue": "School, Room 2"},
@@ -147,7 +147,7 @@ async def test_the_console_preselects_refunds_only_for_a_new_start():
     """The dialog shows the previous value, and takes a note or saves silently."""
     async with running_console() as (platform, _, sign_in):
         event, member = await platform.open_event(**PAID, venue="Room 1"), await sign_in()
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         path = f"/console/events/{event}/settings"
         for part, fields in (("time", {"begins": "2030-01-01T10:00"}), ("venue", {"venue": "Room 2"})):
             await member.open(f"{path}/{part}")

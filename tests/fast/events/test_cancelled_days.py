@@ -9,9 +9,9 @@ from __future__ import annotations
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.domain.partition import event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import event_spec, make_ticket_type, partition_with_rules
 from tests.support.payments.shop import eventually
-from tests.support.platform import notices_of, person, running_platform
+from tests.support.platform import notices_of, order_body, running_platform
 from tests.support.slots import EVENING
 from veltrix.domain.commands import Actor, CancelDay, ExpireHold, RecordPayment
 from veltrix.domain.events.event import BankTransfer, Day, PaymentTerms
@@ -36,7 +36,7 @@ FESTIVAL = EVENING | {
 
 async def place_order(platform, event, name, *categories, addons=()):
     seats = [{"category": key, "addons": addons} for key in categories]
-    response = await platform.register(event, person(name) | {"seats": seats})
+    response = await platform.register(event, order_body(name) | {"seats": seats})
     assert response.is_success, response.text
     return response.json()["registration"]
 
@@ -90,7 +90,7 @@ async def test_tickets_without_another_day_are_cancelled(refund, amount_field):
 
 def test_a_late_payment_brings_back_no_ticket_for_a_cancelled_day():
     """The day's refund job skips expired orders, so the payment itself must check the day."""
-    partition = under_rules()
+    partition = partition_with_rules()
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     ticket = make_ticket_type("std", price_minor=3000, valid_days=("day-2",))
     terms = PaymentTerms(transfer=BankTransfer("Club", IBAN, days=1))
@@ -119,7 +119,7 @@ async def test_cancellation_preview_lists_slot_refunds_separately():
         event = await platform.open_event(
             **FESTIVAL | {"categories": [*FESTIVAL["categories"], workshop], "programme": programme}
         )
-        body = person("Ada") | {"seats": [{"category": "pass", "timed_addons": addons}]}
+        body = order_body("Ada") | {"seats": [{"category": "pass", "timed_addons": addons}]}
         ada = (await platform.register(event, body)).json()["registration"]
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 7000})
         impact = (await platform.organizer.get(f"/v1/events/{event}/days/day-2/impact")).json()

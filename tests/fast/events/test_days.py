@@ -17,7 +17,7 @@ from tests.support.clock import wall_clock
 from tests.support.invoices import business
 from tests.support.payments.refunds import BO, buy_online, cancel_as_attendee, wait_for_recorded_refund
 from tests.support.payments.shop import create_held_order, eventually, online_shop
-from tests.support.platform import EVENT, new_idempotency_key, person, running_platform
+from tests.support.platform import EVENT, new_idempotency_key, order_body, running_platform
 from veltrix.domain.notices import addressees, buyer_notices
 from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.texts import texts
@@ -52,7 +52,7 @@ def set_clock(date):
     wall_clock.freeze(now_ms)
 
 
-def faults(response):
+def validation_errors(response):
     """Assert that validation failed, and return the field and fault code of each error."""
     assert response.status_code == 422, response.text
     return [(error["field"], _code_of(error)) for error in response.json()["errors"]]
@@ -82,7 +82,7 @@ async def wait_for_jobs(platform):
     await eventually(are_done)
 
 
-async def balance(platform, registration):
+async def total_and_paid(platform, registration):
     """Return the order's total and the amount paid."""
     response = await platform.organizer.get(f"/v1/registrations/{registration}")
     payment = response.json()["registration"]["payment"]
@@ -117,7 +117,7 @@ async def test_recurrence_rule_expands_to_days_with_the_same_local_times():
         series = await platform.organizer.post(
             "/v1/series", json={"event": copy["id"], "rule": "FREQ=YEARLY"}
         )
-        assert faults(series) == [("/event", "days_in_series")]
+        assert validation_errors(series) == [("/event", "days_in_series")]
 
 
 async def test_invalid_days_report_the_field_and_the_fault():
@@ -145,7 +145,7 @@ async def test_invalid_days_report_the_field_and_the_fault():
     async with running_platform() as platform:
         for changes, pointer, code in cases:
             response = await platform.organizer.post("/v1/events", json=EVENT_WITHOUT_TIMES | changes)
-            assert faults(response)[0] == (pointer, code), changes
+            assert validation_errors(response)[0] == (pointer, code), changes
 
 
 async def test_days_need_the_current_rules():
@@ -169,7 +169,7 @@ async def test_day_can_be_removed_only_before_anyone_registers():
         await change_day(platform, event, "day-2", "cancel", {})
         days = (await platform.organizer.patch(path, json={"venue": "Studio"})).json()["days"]
         assert [day["cancelled"] for day in days] == [False, True, False]
-        assert faults(await platform.organizer.patch(path, json={"days": days[:2]})) == [
+        assert validation_errors(await platform.organizer.patch(path, json={"days": days[:2]})) == [
             ("/days", "day_missing")
         ]
         longer = await platform.organizer.patch(path, json={"days": [evening("03-06"), *days]})
@@ -187,7 +187,7 @@ async def test_moving_and_cancelling_days_update_event_times_and_calendar_feed()
 
         before = await feed()
         overlap = await change_day(platform, event, "day-2", "move", evening("03-27", "19:00", "21:00"))
-        assert faults(overlap) == [("/starts_at", "day_overlap")]
+        assert validation_errors(overlap) == [("/starts_at", "day_overlap")]
         assert "2031-03-27T" not in overlap.text
         assert (await change_day(platform, event, "day-9", "cancel", {})).status_code == 404
         moved = (await change_day(platform, event, "day-2", "move", evening("05-08"))).json()
@@ -197,7 +197,7 @@ async def test_moving_and_cancelling_days_update_event_times_and_calendar_feed()
         assert cancelled["starts_at"] == "2031-03-27T18:00"
         assert cancelled["full_refund_until"]
         late = await change_day(platform, event, "day-1", "cancel", {"refund": True})
-        assert faults(late) == [("/refund", "day_refund_decided")]
+        assert validation_errors(late) == [("/refund", "day_refund_decided")]
         after, uid = await feed(), f"{event}.day-2"
         assert after.keys() == before.keys()
         assert len(after) == 8
@@ -213,7 +213,7 @@ async def test_attendance_is_listed_and_exported_by_day():
         path = f"/v1/events/{event}"
         registration = (await platform.register(event)).json()["registration"]
         ticket = registration["seats"][0]["ticket"]
-        await platform.register(event, person("Bo"))
+        await platform.register(event, order_body("Bo"))
 
         async def scan(**fields):
             body = {"ticket": ticket, "scan_id": new_idempotency_key(), **fields}
@@ -299,7 +299,7 @@ async def test_each_cancelled_day_refunds_its_share_once_with_one_mail():
             await change_day(platform, event, key, "cancel", {"refund": True})
         await wait_for_jobs(platform)
         await wait_for_recorded_refund(platform, provider, payment, 9_000)
-        assert [await balance(platform, buyer) for buyer in (ada, bo, cy)] == [
+        assert [await total_and_paid(platform, buyer) for buyer in (ada, bo, cy)] == [
             (27_000, 27_000),
             (13_500, 0),
             (15_428, 0),
@@ -328,7 +328,7 @@ async def test_the_refund_job_is_not_misled_by_a_stale_read(monkeypatch):
     """A former database primary may still show the day as scheduled, and the job would then do nothing."""
     async with online_shop(**COURSE) as (platform, _, event):
         ada, _ = await create_held_order(platform, event, "Ada")
-        queries = platform.service.base.ports.queries
+        queries = platform.service.foundation.ports.queries
         stale, read_event = [await queries.event(event)], queries.event
 
         async def read_stale_event(event):
@@ -338,10 +338,10 @@ async def test_the_refund_job_is_not_misled_by_a_stale_read(monkeypatch):
             stale.clear()
 
         monkeypatch.setattr(queries, "event", read_stale_event)
-        monkeypatch.setattr(queries, "barrier", barrier)
+        monkeypatch.setattr(queries, "sync_reads", barrier)
         await change_day(platform, event, "day-3", "cancel", {"refund": True})
         await wait_for_jobs(platform)
-        assert await balance(platform, ada) == (15_750, 0)
+        assert await total_and_paid(platform, ada) == (15_750, 0)
 
 
 async def test_page_of_a_started_course_shows_past_and_remaining_days():

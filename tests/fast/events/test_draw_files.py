@@ -15,7 +15,7 @@ import pytest
 
 from tests.support.drand import PUBLIC_KEY, Fault, drand_double
 from tests.support.draws import draw_body, open_draw
-from tests.support.platform import EVENT, fast_settings, person, running_platform
+from tests.support.platform import EVENT, fast_settings, order_body, running_platform
 from veltrix.adapters.drand.relays import DrandRelays
 from veltrix.domain import limits
 from veltrix.domain.draws import protocol
@@ -162,7 +162,7 @@ async def test_files_disclose_removed_entries_and_seats_given_outside_the_draw(t
         draw = await open_draw(platform)
         path = f"/v1/events/{draw.event}"
         ada, bob, _, dan = [await draw.enter(name) for name in NAMES[:4]]
-        await platform.organizer.post(f"{path}/registrations", json=person("Guest"))
+        await platform.organizer.post(f"{path}/registrations", json=order_body("Guest"))
         await draw.make_beacon_overdue()
         response = await platform.organizer.patch(path, json={"pools": [{"key": "main", "capacity": 9}]})
         assert [error["field"] for error in response.json()["errors"]] == ["/pools"]
@@ -173,7 +173,7 @@ async def test_files_disclose_removed_entries_and_seats_given_outside_the_draw(t
         await draw.finish()
         (await platform.public.post(f"/v1/registrations/{dan['link']}/cancel")).raise_for_status()
         result = await verify_published_files(platform, draw.event, tmp_path)
-    assert (result.failures, result.seats, result.outside) == ({}, (2,), (1,))
+    assert (result.failures, result.seats, result.seats_outside_draw) == ({}, (2,), (1,))
     assert result.outcomes[ada["registration"]["entry"]["id"]] == "withdrawn_by_entrant"
     assert sorted(result.outcomes.values()) == sorted([*protocol.SKIPPED, "won"])
     assert Weakness.INTERVENED in result.weaknesses
@@ -189,7 +189,7 @@ async def test_without_a_relay_entries_close_and_the_round_waits(gives_up, tmp_p
             path = f"/v1/events/{draw.event}/draw"
             await draw.enter()
             assert (await platform.organizer.get(f"{path}/beacon")).json() == {"reachable": False}
-            draw.advance_clock((await draw.fix_list()).draw.give_up_from_ms)
+            draw.advance_clock((await draw.freeze_entry_list()).draw.give_up_from_ms)
             proof = (await platform.public.get(path)).json()
             assert (proof["entries"], proof["round"]) == (1, None)
             assert "no_relays" in (await platform.organizer.get("/v1/tasks")).text

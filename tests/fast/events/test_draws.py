@@ -173,13 +173,13 @@ async def test_an_unverified_entry_is_exported_and_erased():
         assert (await platform.organizer.post(f"/v1/events/{draw.event}/erasures", json=address)).is_success
         key = (await draw.stored(entry)).box.key_id
         async with asyncio.timeout(30):
-            while await platform.service.base.ports.vault.keys([key]):  # noqa: ASYNC110 - polls for the erasure
+            while await platform.service.foundation.ports.vault.keys([key]):  # noqa: ASYNC110 - polls for the erasure
                 await asyncio.sleep(POLL_S)
         assert (await draw.verify(entry)).is_error
 
 
 async def scan_by_search(platform, event, _ids):
-    ports = platform.service.base.ports
+    ports = platform.service.foundation.ports
     async for registration, _, _ in find_registrations(ports.queries, ports.vault, Filter(event), bool):
         yield [registration]
 
@@ -189,7 +189,7 @@ def scan_by_export(platform, event, _ids):
 
 
 def scan_by_ids(platform, event, ids):
-    return actions.read_registrations(platform.service.base.ports.queries, event, ids)
+    return actions.read_registrations(platform.service.foundation.ports.queries, event, ids)
 
 
 @pytest.mark.parametrize("scan", [scan_by_search, scan_by_export, scan_by_ids])
@@ -215,7 +215,8 @@ async def test_selected_registrations_keep_their_order_after_a_draw():
         entries = tuple([(await draw.enter(name))["registration"]["id"] for name in NAMES])
         event = await draw.finish()
         assert (
-            await select_registration_ids(platform.service.base.people, platform.signer, event, {}) == entries
+            await select_registration_ids(platform.service.foundation.people, platform.signer, event, {})
+            == entries
         )
 
 

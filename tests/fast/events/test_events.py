@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from tests.support.domain.partition import event_spec
-from tests.support.platform import EVENT, new_idempotency_key, person, running_platform
+from tests.support.platform import EVENT, new_idempotency_key, order_body, running_platform
 from veltrix.domain.identifiers import partition_of
 from veltrix.events.operations import EventOperations
 from veltrix.schemas.plausibility import check_plausible
@@ -233,15 +233,15 @@ async def test_answers_are_validated_against_the_current_form_version_only():
     async with running_platform() as platform:
         questions = [{"key": "diet", "label": "Diet?", "required": True}]
         event = await platform.open_event(form={"version": 1, "questions": questions})
-        assert (await platform.register(event, person())).status_code == 422
-        valid = await platform.register(event, person("Ada", answers={"diet": "none"}, form_version=1))
+        assert (await platform.register(event, order_body())).status_code == 422
+        valid = await platform.register(event, order_body("Ada", answers={"diet": "none"}, form_version=1))
         assert valid.status_code == 201
         questions.append({"key": "size", "label": "Size?", "required": True})
         form = {"version": 2, "min_version": 1, "questions": questions}
         await platform.organizer.patch(f"/v1/events/{event}", json={"form": form})
-        old = await platform.register(event, person("Eve", answers={"diet": "none"}, form_version=1))
+        old = await platform.register(event, order_body("Eve", answers={"diet": "none"}, form_version=1))
         assert old.status_code == 201
-        new = await platform.register(event, person("Eve", answers={"diet": "none"}))
+        new = await platform.register(event, order_body("Eve", answers={"diet": "none"}))
         assert [error["field"] for error in new.json()["errors"]] == ["/answers/size"]
 
 
@@ -249,7 +249,7 @@ async def test_access_codes_are_hidden_from_the_public_and_the_log():
     async with running_platform() as platform:
         codes = [{"code": "Summer-2031", "label": "Friends", "uses": 5}]
         event = await platform.open_event(access_codes=codes)
-        await platform.register(event, person("Ada", access_code="summer-2031"))
+        await platform.register(event, order_body("Ada", access_code="summer-2031"))
         organizer_view = (await platform.organizer.get(f"/v1/events/{event}")).json()
         (code,) = organizer_view["access_codes"]
         assert (code["label"], code["uses"]) == ("Friends", 5)
@@ -262,7 +262,9 @@ async def test_access_codes_are_hidden_from_the_public_and_the_log():
         patch = {"access_codes": [{"id": code["id"], "label": "Family"}, {"code": "winter"}]}
         changed = await platform.organizer.patch(f"/v1/events/{event}", json=patch)
         assert [access_code["label"] for access_code in changed.json()["access_codes"]] == ["Family", ""]
-        assert (await platform.register(event, person("Eve", access_code="SUMMER-2031"))).status_code == 201
+        assert (
+            await platform.register(event, order_body("Eve", access_code="SUMMER-2031"))
+        ).status_code == 201
         unknown_code = {"access_codes": [{"id": "000000000000"}]}
         assert (await platform.organizer.patch(f"/v1/events/{event}", json=unknown_code)).status_code == 422
 
@@ -357,7 +359,7 @@ async def test_valid_traceparent_is_propagated_and_an_invalid_one_is_replaced():
         *_, record = await platform.log.read(partition=0, offset=0, max_records=100, wait_s=0.0)
         assert record.trace.startswith("00-" + "a" * 32)
         assert "b" * 16 not in record.trace
-        hostile = await platform.register(event, person("Eve"), traceparent="00-" + "0" * 32 + "-x\r\ny")
+        hostile = await platform.register(event, order_body("Eve"), traceparent="00-" + "0" * 32 + "-x\r\ny")
         assert hostile.headers["x-trace-id"] != "0" * 32
 
 
@@ -378,7 +380,7 @@ async def test_registrant_can_change_only_to_a_ticket_type_that_their_code_unloc
         codes = [{"code": "public", "categories": ["std"]}, {"code": "staff"}]
         event = await platform.open_event(access_codes=codes)
         for code, status in (("public", 403), ("staff", 200)):
-            created = (await platform.register(event, person(code, access_code=code))).json()
+            created = (await platform.register(event, order_body(code, access_code=code))).json()
             move = {"seat": created["registration"]["seats"][0]["number"], "category": "vip"}
             moved = await platform.public.post(f"/v1/registrations/{created['link']}/move", json=move)
             assert moved.status_code == status
@@ -403,7 +405,7 @@ async def test_a_deleted_draft_is_gone_and_its_slug_is_free():
 async def test_cancelled_event_with_registrations_cannot_be_deleted():
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         await platform.organizer.post(f"/v1/events/{event}/cancel")
         response = await platform.organizer.delete(f"/v1/events/{event}")
         assert (response.status_code, response.json()["refusal"]) == (409, "not_deletable")

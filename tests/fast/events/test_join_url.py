@@ -11,7 +11,7 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.messaging.harness import message_harness
 from tests.support.notification.mails import parse_mail
-from tests.support.platform import EVENT, new_idempotency_key, person, running_platform
+from tests.support.platform import EVENT, new_idempotency_key, order_body, running_platform
 from tests.support.registrations.streams import StreamClient
 
 ROOM_SECRET = "s3cr3tr00m"
@@ -30,7 +30,7 @@ ONLINE_EVENT = {
 
 
 async def register_and_get_link(harness, name, **options):
-    return (await harness.platform.register(harness.event, person(name, **options))).json()["link"]
+    return (await harness.platform.register(harness.event, order_body(name, **options))).json()["link"]
 
 
 async def new_mails(harness):
@@ -70,7 +70,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
         unpaid = await register_and_get_link(harness, "Una", category="paid", seats=2)
         waiting = await register_and_get_link(harness, "Walt")
         await platform.organizer.patch(f"/v1/events/{event}", json={"starts_at": "2031-05-01T11:00"})
-        await harness.write(
+        await harness.create_message(
             texts={"en": {"subject": "News", "text": "At {{ join_url }}"}}, send={"when": "now"}
         )
 
@@ -190,7 +190,7 @@ async def test_the_console_sets_changes_and_removes_the_link():
         await member.send(fields | {"join_url": JOIN_URL})
         event = member.page.url.path.rpartition("/")[2]
         await platform.organizer.post(f"/v1/events/{event}/open")
-        await platform.register(event, person(category="ticket"))
+        await platform.register(event, order_body(category="ticket"))
         assert ROOM_SECRET in await member.open(f"/console/events/{event}/settings")
         for link in ("https://meet.example.org/new", None):
             await member.open(f"/console/events/{event}/settings/venue")
@@ -207,10 +207,10 @@ async def test_payment_at_the_door_is_rejected_for_an_online_event(venue):
         refused = await platform.organizer.post("/v1/events", json=EVENT | at_door | {"venue": venue})
         assert [fault["field"] for fault in refused.json()["errors"]] == ["/payment/at_door"]
         event = await platform.open_event(**at_door, venue="Boathouse")
-        buyer = await platform.register(event, person(category="paid"))
+        buyer = await platform.register(event, order_body(category="paid"))
         guest = await platform.organizer.post(
             f"/v1/events/{event}/registrations",
-            json=person("Bo", category="paid") | {"arrangement": "pay_later"},
+            json=order_body("Bo", category="paid") | {"arrangement": "pay_later"},
             headers={"idempotency-key": new_idempotency_key()},
         )
         pages = [await platform.public.get(f"/r/{response.json()['link']}") for response in (buyer, guest)]
@@ -231,7 +231,7 @@ async def test_the_console_says_why_a_webinar_cannot_be_paid_at_the_door():
 async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
     """The order stays confirmed, and its contact keeps the link."""
     async with message_harness(**ONLINE_EVENT) as harness:
-        platform, order = harness.platform, person("Ada", seats=2)
+        platform, order = harness.platform, order_body("Ada", seats=2)
         order["seats"] = [
             {"category": "std"},
             {"category": "std", "attendee": {"name": "Gus", "email": "gus@example.org"}},

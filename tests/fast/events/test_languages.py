@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 
 TITLE = {"default": "en-US", "values": {"en-US": "Evening", "de-DE": "Abend", "it_CH": "Serata"}}
 
@@ -77,7 +77,7 @@ async def test_imported_guests_get_the_events_language():
 async def test_unknown_and_posix_style_locales_are_accepted(locale, stored):
     async with running_platform() as platform:
         event = await platform.open_event()
-        body = person()
+        body = order_body()
         body["contact"]["locale"] = locale
         created = await platform.register(event, body)
         assert created.status_code == 201

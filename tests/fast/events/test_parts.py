@@ -4,7 +4,7 @@ event.
 
 import asyncio
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.site.camp import faulty_fields
 
 
@@ -36,7 +36,7 @@ async def test_concurrent_changes_of_different_codes_all_succeed():
         )
         assert (renamed.json()["code"], removed.status_code) == ("RENAMED", 204)
         for code, is_valid in {"CODE-0": False, "CODE-1": False, "CODE-2": True, "RENAMED": True}.items():
-            assert (await platform.register(event, person(access_code=code))).is_success == is_valid
+            assert (await platform.register(event, order_body(access_code=code))).is_success == is_valid
         assert (await platform.organizer.get(f"{path}/{renamed.json()['id']}")).json()["used"] == 1
 
 

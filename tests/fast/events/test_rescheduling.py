@@ -18,7 +18,7 @@ from tests.support.rescheduling import (
     open_event_client,
     settle,
 )
-from tests.support.slots import DAY_TICKETS, EVENING, EXAM, item, visit
+from tests.support.slots import DAY_TICKETS, EVENING, EXAM, programme_item, slot_order_body
 
 NEXT_DAY_TIMES = {"starts_at": "2031-10-05T19:00", "ends_at": "2031-10-05T22:00"}
 SECOND_VISIT = [{"category": "std", "slot": "visit/2"}]
@@ -132,7 +132,7 @@ async def test_appointments_follow_a_later_start_with_one_mail():
     """The mail has the old and the new time of each of the reader's appointments."""
     async with event_with_mail(**EXAM) as harness:
         event_client = EventClient(harness.platform, harness.event)
-        await event_client.order(seats=visit("Ada", "", "oral/2", "oral/3")["seats"])
+        await event_client.order(seats=slot_order_body("Ada", "", "oral/2", "oral/3")["seats"])
         text = (
             await mails_after(harness, event_client.call("POST", "/reschedule", starts_at="2031-10-04T20:00"))
         )["ada"]
@@ -159,7 +159,7 @@ async def test_slots_move_if_a_patch_or_moved_day_would_leave_them_outside_the_e
         await event_client.call("PATCH", starts_at="2031-10-04T20:00", ends_at="2031-10-04T23:00")
         assert (await event_client.slot_starts())["visit/2"] == "2031-10-04T20:30"
         event_client = await open_event_client(
-            platform, DAY_TICKETS, programme=[item("visit", "10:00", "sat", day="day-2")]
+            platform, DAY_TICKETS, programme=[programme_item("visit", "10:00", "sat", day="day-2")]
         )
         await event_client.call(
             "POST", "/days/day-2/move", starts_at="2031-04-06T11:00", ends_at="2031-04-06T23:00"
@@ -174,14 +174,14 @@ async def test_slots_can_be_added_before_and_after_without_moving_existing_ones(
         await event_client.order(seats=SECOND_VISIT)
         for time, count in ("18:00", 9), ("18:00", 10), ("17:30", 11):
             before = await event_client.slot_starts()
-            change = event_client.call("PATCH", programme=[item("visit", time, "std", count=count)])
+            change = event_client.call("PATCH", programme=[programme_item("visit", time, "std", count=count)])
             assert await mails_after(harness, change) == {}
             after = await event_client.slot_starts()
             assert before.items() < after.items() and list(after.values()) == sorted(after.values())
         event = await event_client.call("GET")
         assert (event["starts_at"], event["ends_at"]) == ("2031-10-04T17:30", "2031-10-04T23:00")
         mails = await mails_after(
-            harness, event_client.call("PATCH", programme=[item("visit", "18:00", "std", count=11)])
+            harness, event_client.call("PATCH", programme=[programme_item("visit", "18:00", "std", count=11)])
         )
         assert "Visit (20:00 to 20:30) · Instead of Sat 4 Oct 2031, 19:30" in mails["ada"]
 
@@ -191,7 +191,7 @@ async def test_ticket_stays_usable_if_rules_12_put_its_slot_after_the_event_end(
     """Version 12 of the business rules allowed such slots. A pinned installation stays on that version."""
     async with running_platform(rules_version=12) as platform:
         event_client = await open_event_client(
-            platform, EVENING, programme=[item("visit", "19:00", "std") | {"day": 2}]
+            platform, EVENING, programme=[programme_item("visit", "19:00", "std") | {"day": 2}]
         )
         order = await event_client.order(seats=SECOND_VISIT)
         links = platform.service.features.door_access.links
@@ -271,7 +271,7 @@ async def test_rescheduling_conflicts_with_a_concurrent_edit_but_not_with_timers
         async def interfere(*_):
             await (move_clock_to_utc(moment) if moment else event_client.call("PATCH", title="Another film"))
 
-        monkeypatch.setattr(doors, "keep_links", interfere)
+        monkeypatch.setattr(doors, "extend_link_retention", interfere)
         response = await platform.organizer.post(
             f"{event_client.path}/reschedule", json=NEXT_DAY_TIMES | {"revalidate_tickets": True}
         )

@@ -28,7 +28,7 @@ from tests.support.rescheduling import (
     settle,
 )
 from tests.support.site.wallet_settings import settings_with_wallets, wallet_files
-from tests.support.slots import EVENING, item
+from tests.support.slots import EVENING, programme_item
 from veltrix.console.door.slot_settings import slot_settings
 
 ZONE = ZoneInfo("Europe/Berlin")
@@ -81,7 +81,9 @@ class RescheduleScenario:
             ticket["days"] = ["day-2"]
         if self.slot_delay is not None:
             first = last + self.slot_delay
-            row = item("entry", f"{first:%H:%M}", "std", capacity=9, day="day-2" if self.days > 1 else None)
+            row = programme_item(
+                "entry", f"{first:%H:%M}", "std", capacity=9, day="day-2" if self.days > 1 else None
+            )
             body["programme"] = [row | {"next_date": first.date() > last.date()}]
         return body
 

@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from tests.support.platform import EVENT, POLL_S, running_platform
-from tests.support.seats import HALL, THEATRE, moves, party
+from tests.support.seats import HALL, THEATRE, party, seat_change_body
 from veltrix.events.seat_availability import SeatAvailability
 
 
@@ -28,7 +28,9 @@ async def test_buyer_of_taken_seats_gets_the_nearest_free_ones_and_can_change_th
     created = (await platform.register(event, party("Bo", "A/1", "A/2"))).json()
     ticket, path = created["registration"]["seats"][0], f"/v1/registrations/{created['link']}"
     assert (ticket["spot"], ticket["wished_spot"]) == ("Stalls/A/3", "Stalls/A/1")
-    assert (await platform.public.post(f"{path}/spots", json=moves("C/8", first=3))).status_code == 200
+    assert (
+        await platform.public.post(f"{path}/spots", json=seat_change_body("C/8", first=3))
+    ).status_code == 200
     order = (await platform.public.get(path)).json()["registration"]
     assert (order["seated_apart"], order["seats"][0]["ticket"]) == (True, ticket["ticket"])
     assert "wished_spot" not in order["seats"][0]
@@ -77,7 +79,7 @@ async def test_concurrent_readers_share_one_availability_query_per_second(platfo
 
     event = (await platform.ledger.event(await platform.open_event(**THEATRE))).event
     queries, clock = Mock(taken_seats=AsyncMock(side_effect=taken_seats)), Mock()
-    availability = SeatAvailability(queries, clock, platform.service.base.event_cache)
+    availability = SeatAvailability(queries, clock, platform.service.foundation.event_cache)
     for now_s, reads in (0, 1), (0.9, 1), (1, 2):
         clock.monotonic_s.return_value = now_s
         await asyncio.gather(*(availability.taken(event) for _ in range(20)))

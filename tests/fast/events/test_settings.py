@@ -8,7 +8,7 @@ fields, and those fields to an API patch.
 import msgspec
 import pytest
 
-from tests.support.domain.partition import event_spec, under_rules
+from tests.support.domain.partition import event_spec, partition_with_rules
 from tests.support.platform import EVENT, running_platform
 from veltrix.console.setup.event_patches import fields_of, patch_of
 from veltrix.domain.commands import CreateEvent
@@ -60,7 +60,11 @@ async def test_a_number_outside_its_range_is_refused(name):
 @every_setting
 def test_a_setting_needs_its_rules_version(name):
     """Version 11 ignores later settings, as its release does."""
-    setting, spec, partition = SETTINGS[name], event_spec(**{name: non_default_value(name)}), under_rules(11)
+    setting, spec, partition = (
+        SETTINGS[name],
+        event_spec(**{name: non_default_value(name)}),
+        partition_with_rules(11),
+    )
     assert oldest_rules_for(CreateEvent(spec, "")) == setting.since
     stored = partition.event(partition.create(spec, opened=False)).spec
     assert stored == (event_spec() if setting.since > 11 else spec)

@@ -18,8 +18,8 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.payments.refunds import buy_online
 from tests.support.payments.shop import eventually, online_shop
-from tests.support.platform import EVENT, new_idempotency_key, notices_of, person, running_platform
-from tests.support.slots import EVENING, EXAM, MUSEUM, item, visit
+from tests.support.platform import EVENT, new_idempotency_key, notices_of, order_body, running_platform
+from tests.support.slots import EVENING, EXAM, MUSEUM, programme_item, slot_order_body
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.encoding.public_facts import encode_public_fact
 from veltrix.schemas.slots import slots_out
@@ -45,7 +45,7 @@ async def book(platform, event, *choices, **options):
     """Place an order, given the buyer's name, the ticket's slot ("" for none) and the slots of its
     add-ons.
     """
-    response = await platform.register(event, visit(*choices, **options))
+    response = await platform.register(event, slot_order_body(*choices, **options))
     assert response.is_success, response.text
     return response.json()
 
@@ -88,7 +88,9 @@ async def test_only_offered_slots_without_overlaps_are_booked():
             ("entry/1", "roof/1", "roof/3"): "addon_not_allowed",
             ("entry/1", "tour/1", "tour/2"): "ok",
         }.items():
-            assert outcome(await platform.register(event, visit("Ada", *choices))) == expected, choices
+            assert outcome(await platform.register(event, slot_order_body("Ada", *choices))) == expected, (
+                choices
+            )
         slots = (await platform.public.get(f"/v1/events/{event}/slots")).json()["items"]
         assert [slot["free"] for slot in slots] == [2, 3, 3, 0, 0, 1, 1, 1, 1]
         assert len((await platform.public.get(f"/v1/events/{event}/seats")).json()["pools"]) == 1
@@ -147,7 +149,7 @@ async def test_a_cancelled_slot_is_refunded_whatever_the_terms():
             f"/v1/registrations/{ada['registration']['id']}/payments", json={"amount_minor": 1500}
         )
         for row in {"closed": [1]}, {"count": 2}:
-            programme = [*MUSEUM["programme"][::2], item("tour", "19:00", **row)]
+            programme = [*MUSEUM["programme"][::2], programme_item("tour", "19:00", **row)]
             assert (
                 outcome(await platform.organizer.patch(path, json={"programme": programme})) == "invalid_body"
             )
@@ -207,18 +209,21 @@ async def test_import_without_a_time_column_warns_about_slots(body, warning):
 
 async def test_ticket_names_its_programme_item_if_several_share_its_ticket_type():
     async with running_platform() as platform:
-        programme = [item(key, "19:00", "std") for key in ("oral", "written")]
+        programme = [programme_item(key, "19:00", "std") for key in ("oral", "written")]
         ada = await book(platform, await platform.open_event(**EVENING, programme=programme), "Ada", "oral/1")
         assert "std · Oral (19:00" in (await platform.public.get(f"/r/{ada['link']}/tickets")).text
 
 
 async def test_an_online_payment_for_a_cancelled_slot_is_refunded_automatically():
     """A transfer keeps the slot. If a ticket type has only one slot, it is chosen automatically."""
-    programme = [item("entry", "19:00", "std", count=1, capacity=2)]
+    programme = [programme_item("entry", "19:00", "std", count=1, capacity=2)]
     async with online_shop(programme=programme) as (platform, provider, event):
         _, link, *_ = await buy_online(platform, provider, event, "Ada", 2)
         order = {"link": link}
-        assert await post_action(platform, order, "transfer", seat=2, contact=person("Bo")["contact"]) == "ok"
+        assert (
+            await post_action(platform, order, "transfer", seat=2, contact=order_body("Bo")["contact"])
+            == "ok"
+        )
         path = f"/v1/events/{event}"
         bookings = (await platform.organizer.get(f"{path}/slots/bookings")).json()["items"]
         assert [booking["name"].split()[0] for booking in bookings] == ["Ada", "Bo"]
@@ -249,17 +254,23 @@ async def test_programme_item_admits_a_ticket_once_per_booked_slot():
 async def test_a_day_ticket_is_only_for_its_days():
     """The days limit check-in, slot booking and sales. Cancelling a day also cancels its slots."""
     async with running_platform() as platform:
-        programme = [item("tour", "19:00", day="day-1"), item("roof", "19:00", day="day-2")]
+        programme = [
+            programme_item("tour", "19:00", day="day-1"),
+            programme_item("roof", "19:00", day="day-2"),
+        ]
         event = await platform.open_event(**FESTIVAL, programme=programme)
-        assert outcome(await platform.register(event, visit("Ada", "", "tour/1"))) == "addon_not_allowed"
+        assert (
+            outcome(await platform.register(event, slot_order_body("Ada", "", "tour/1")))
+            == "addon_not_allowed"
+        )
         ada = await book(platform, event, "Ada", "", "roof/1")
         assert await scan(platform, event, ada, list="day-1") == "not_on_list"
         assert await scan(platform, event, ada, list="day-2") == "list_not_open"
         seat = {"category": "all", "timed_addons": [{"category": "tour", "slot": "roof/2"}]}
-        cy = (await platform.register(event, person("Cy") | {"seats": [seat]})).json()
+        cy = (await platform.register(event, order_body("Cy") | {"seats": [seat]})).json()
         await platform.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={})
-        assert outcome(await platform.register(event, person("Bo"))) == "category_not_on_sale"
-        assert outcome(await platform.register(event, person("Bo", category="all"))) == "ok"
+        assert outcome(await platform.register(event, order_body("Bo"))) == "category_not_on_sale"
+        assert outcome(await platform.register(event, order_body("Bo", category="all"))) == "ok"
 
         async def is_cancelled():
             return await slots_of(platform, cy) == [(None, "active"), ("roof/2", "cancelled")]
@@ -274,7 +285,7 @@ async def test_a_day_ticket_is_only_for_its_days():
 )
 async def test_invalid_slot_definition_is_rejected_at_its_field(row):
     async with running_platform() as platform:
-        programme = [MUSEUM["programme"][0], item(**{"key": "tour", "time": "19:00"} | row)]
+        programme = [MUSEUM["programme"][0], programme_item(**{"key": "tour", "time": "19:00"} | row)]
         response = await platform.organizer.post("/v1/events", json=EVENT | MUSEUM | {"programme": programme})
         assert response.json()["errors"][-1]["field"] == f"/programme/1/slots/{next(iter(row))}"
 
@@ -297,7 +308,7 @@ async def test_slot_list_is_cached_but_never_stale(seed):
                 assert changed.is_success, changed.text
             for event in events:
                 uncached = msgspec.json.encode(
-                    slots_out(await platform.service.base.ports.queries.event(event))
+                    slots_out(await platform.service.foundation.ports.queries.event(event))
                 )
                 assert (await platform.public.get(f"/v1/events/{event}/slots")).content == uncached
                 with patch("veltrix.schemas.slots.slots_out", side_effect=AssertionError):

@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from tests.support.pasted_values import AMOUNTS, TICKET, decorated, grouped
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.formatting.bank_accounts import parse_bic, parse_iban
 from veltrix.formatting.codes import loose_spellings, parse_colour, parse_secret
@@ -128,7 +128,7 @@ async def test_access_codes_match_however_they_are_pasted():
             "Code: red": 700,
         }
         for number, (text, minor) in enumerate(price_by_input.items()):
-            body = person(f"Ada{number}") | {"access_code": text, "seats": [{"category": "conf"}]}
+            body = order_body(f"Ada{number}") | {"access_code": text, "seats": [{"category": "conf"}]}
             created = (await platform.register(event, body)).json()
             assert created["registration"]["seats"][0]["price"]["amount_minor"] == minor, text
 
@@ -142,7 +142,7 @@ async def test_pasted_codes_find_their_registration():
                 "transfer": {"account_holder": "Club", "iban": f"IBAN: {IBAN}", "bic": "BIC: BYLADEM1001"}
             },
         )
-        orders = [(await platform.register(event, person(name))).json() for name in ("Ada", "Bob")]
+        orders = [(await platform.register(event, order_body(name))).json() for name in ("Ada", "Bob")]
         registration = await platform.externals.ports.queries.registration(orders[0]["registration"]["id"])
         ticket = platform.signer.ticket(event, registration.seats[0].number, 1)
         for code in (payment_reference(registration), ticket, ticket[:12]):

@@ -1,7 +1,8 @@
 """Tests that our table-based QR encoder matches the segno library, scans correctly and is cheap.
 
 The encoder uses segno only to prepare shared tables for each size, with a fixed error correction level
-(`ERROR`) and mask pattern (`MASK`). In QR terms, a module is one square and a version is a size.
+(`ERROR_CORRECTION_LEVEL`) and mask pattern (`MASK`). In QR terms, a module is one square and a version is a
+size.
 """
 
 from __future__ import annotations
@@ -24,12 +25,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from PIL import Image
 
-from tests.support.platform import fast_settings, person, running_platform
+from tests.support.platform import fast_settings, order_body, running_platform
 from veltrix.domain.credentials import Signer, ticket_url
 from veltrix.domain.events.event import BankTransfer
 from veltrix.domain.money.payment_reference import transfer_code
 from veltrix.formatting.qr_codes import (
-    ERROR,
+    ERROR_CORRECTION_LEVEL,
     MASK,
     MODULE_PIXELS,
     QUIET_MODULES,
@@ -58,7 +59,7 @@ BASE_URLS = (
 def test_ticket_code_matches_segno_at_every_size(host, seat, secret):
     ticket = Signer(secret).ticket(EVENT, seat, holder=1)
     text = ticket_url(host, EVENT, ticket)
-    code = segno.make_qr(text, error=ERROR, mask=MASK, boost_error=False)
+    code = segno.make_qr(text, error=ERROR_CORRECTION_LEVEL, mask=MASK, boost_error=False)
     assert ticket_qr_code(host, EVENT, ticket) == QrCode.from_matrix(code.matrix)
 
 
@@ -82,7 +83,7 @@ def test_code_matches_segno_at_each_version_boundary(characters, longest):
     boundaries = [index for index in range(1, len(texts)) if sizes[index] != sizes[index - 1]]
     assert len(boundaries) == 10
     for text in (text for index in boundaries for text in texts[index - 2 : index + 1]):
-        code = segno.make_qr(text, error=ERROR, mask=MASK, boost_error=False)
+        code = segno.make_qr(text, error=ERROR_CORRECTION_LEVEL, mask=MASK, boost_error=False)
         assert qr_code(text) == QrCode.from_matrix(code.matrix)
 
 
@@ -135,7 +136,7 @@ def test_a_scanner_reads_a_ticket_in_both_formats(base_url):
 @pytest.mark.parametrize("text", ["x" * length for length in (1, 20, 40, 60, 80, 300)], ids=len)
 def test_the_svg_has_exactly_the_modules_of_the_code(text, border):
     """Error correction would hide a few wrong modules from a scanner."""
-    matrix = segno.make_qr(text, error=ERROR, mask=MASK, boost_error=False)
+    matrix = segno.make_qr(text, error=ERROR_CORRECTION_LEVEL, mask=MASK, boost_error=False)
     expected = [255 * (1 - module) for row in matrix.matrix_iter(border=border) for module in row]
     side = len(matrix.matrix) + 2 * border
     picture = Image.open(io.BytesIO(render(qr_code(text).svg(border), side_pixels=side)))
@@ -146,7 +147,7 @@ def test_the_svg_has_exactly_the_modules_of_the_code(text, border):
 async def test_pages_render_ticket_codes_without_calling_segno(base_url):
     async with running_platform(fast_settings(base_url=base_url)) as platform:
         event = await platform.open_event()
-        order = person("Ada", seats=2)
+        order = order_body("Ada", seats=2)
         created = (await platform.register(event, order)).json()
         links = [
             ticket_url(base_url, created["registration"]["event"], seat["ticket"]).encode()

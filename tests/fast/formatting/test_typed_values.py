@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from veltrix.formatting.date_parsing import parse_clock, parse_date
-from veltrix.formatting.number_parsing import answer_number, parse_amount, parse_decimal, unambiguous
+from veltrix.formatting.number_parsing import answer_number, pad_if_ambiguous, parse_amount, parse_decimal
 from veltrix.formatting.phone_numbers import find_phone_number, parse_phone_number
 from veltrix.texts import LANGUAGES
 
@@ -35,7 +35,7 @@ def test_a_stored_number_keeps_its_value_in_a_form(number, language, separator):
     resubmitted.
     """
     stored = f"{number:f}".replace(".", separator)
-    assert answer_number(stored) == parse_decimal(unambiguous(stored), language) == number
+    assert answer_number(stored) == parse_decimal(pad_if_ambiguous(stored), language) == number
 
 
 def test_the_arabic_decimal_separator_begins_the_decimals():

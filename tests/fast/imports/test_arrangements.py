@@ -14,7 +14,7 @@ from datetime import timedelta
 
 import pytest
 
-from tests.support.imports.files import send
+from tests.support.imports.files import import_file
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.money_stories.player import PRICES, Player, Setup
 from tests.support.notification.mails import CONFIRMED, event, mail_text, registration
@@ -32,10 +32,10 @@ async def import_one_person(transport, kind, query):
         "seats": [{"category": "std"}],
         "payment": "transfer",
     }
-    await driver.require(
+    await driver.request_ok(
         "POST", f"/v1/events/{driver.events[0].id}/imports?{query}", json.dumps(row).encode()
     )
-    await driver.observe()
+    await driver.refresh_snapshot()
     return driver
 
 
@@ -54,7 +54,7 @@ def test_silent_import_sends_no_payment_reminder_or_expiry_mail(query, status):
         driver = await import_one_person(transport, "event", f"mail=false{query}")
         for _ in range(8):
             transport.skip(timedelta(days=3))
-            await driver.observe()
+            await driver.refresh_snapshot()
         return [order.data["status"] for order in driver.snapshot.registrations], driver.sightings
 
     assert run_in_process(1, scenario) == ([status], [])
@@ -66,11 +66,11 @@ def test_arrangement_is_kept_when_rebooking(arrangement, due_minor):
     async def scenario(transport):
         driver = await import_one_person(transport, "series", f"arrangement={arrangement}")
         (old,) = driver.snapshot.registrations
-        await driver.require(
+        await driver.request_ok(
             "POST", f"/v1/registrations/{old.id}/other-dates", {"event": driver.events[1].id}
         )
-        (new,) = (order for order in (await driver.observe()).registrations if order.active)
-        return new.event.label, new.data["status"], new.seats[0].get("arrangement"), new.amount("due")
+        (new,) = (order for order in (await driver.refresh_snapshot()).registrations if order.active)
+        return new.event.label, new.data["status"], new.active_items[0].get("arrangement"), new.amount("due")
 
     assert run_in_process(1, scenario) == ("date 2", "confirmed", arrangement, due_minor)
 
@@ -81,7 +81,7 @@ def test_invoice_is_refused_for_a_ticket_paid_elsewhere():
     async def scenario(transport):
         driver = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
         (order,) = driver.snapshot.registrations
-        return (await driver.act(None, f"/v1/registrations/{order.id}/invoices", {})).problem
+        return (await driver.attempt(None, f"/v1/registrations/{order.id}/invoices", {})).problem
 
     assert run_in_process(1, scenario) == "payment_refused"
 
@@ -93,8 +93,8 @@ def test_cancelled_event_refers_people_who_paid_elsewhere_to_the_organizer(kind)
     async def scenario(transport):
         driver = await import_one_person(transport, kind, "arrangement=paid_elsewhere")
         driver.sightings.clear()
-        await driver.require("POST", f"/v1/events/{driver.events[0].id}/cancel", {})
-        await driver.observe()
+        await driver.request_ok("POST", f"/v1/events/{driver.events[0].id}/cancel", {})
+        await driver.refresh_snapshot()
         (person,) = driver.world.people
         await driver.request(person, "GET", f"/r/{person.links[-1]}?lang=en")
         texts = [(bool(sighting.address), " ".join(sighting.text.split())) for sighting in driver.sightings]
@@ -109,8 +109,8 @@ def test_the_mail_about_a_cancelled_order_says_who_refunds():
         driver = await import_one_person(transport, "event", "arrangement=paid_elsewhere")
         driver.sightings.clear()
         (order,) = driver.snapshot.registrations
-        await driver.require("POST", f"/v1/registrations/{order.id}/cancel", {})
-        await driver.observe()
+        await driver.request_ok("POST", f"/v1/registrations/{order.id}/cancel", {})
+        await driver.refresh_snapshot()
         return " ".join(
             word for sighting in driver.sightings if sighting.address for word in sighting.text.split()
         )
@@ -146,6 +146,6 @@ async def test_an_unambiguous_amount_is_recorded_as_paid_elsewhere(headings, row
         ticket = {"key": "std", "price": {"amount_minor": 4000, "currency": "EUR"}}
         event_id = await platform.open_event(categories=[ticket], payment={"at_door": True})
         lines = [f"Name,Email,{headings}", *(f"Ada,a@example.org,{row}" for row in rows)]
-        (report,), _ = await send(platform, event_id, "\n".join(lines))
+        (report,), _ = await import_file(platform, event_id, "\n".join(lines))
         order = await platform.ledger.registration(report["registration"])
-    assert sum(seat.covered_minor for seat in order.seats) == recorded_minor
+    assert sum(seat.covered_minor for seat in order.active_items) == recorded_minor

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.imports.files import preview, report_of, send
+from tests.support.imports.files import import_file, preview, report_of
 from tests.support.imports.sheets import XLSX
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 
 EVENT = {
     "pools": [{"key": "main", "capacity": 40}],
@@ -36,7 +36,7 @@ ANSWERS = {"days": ["sat", "sun"], "born": "1990-12-24", "zip": "01067", "rules"
 async def create_populated_event(platform):
     """Create an event with a family, a single attendee and a cancelled registration."""
     event = await platform.open_event(**EVENT)
-    family = person("Ada", answers=ANSWERS) | {
+    family = order_body("Ada", answers=ANSWERS) | {
         "seats": [
             {"category": "std", "addons": ["dinner"], "answers": {"phone": "+49 170 1"}},
             {"category": "std", "attendee": {"name": "Bo King"}},
@@ -49,8 +49,8 @@ async def create_populated_event(platform):
         "metadata": {"Remark": "needs a wheelchair place"},
     }
     assert (await platform.register(event, family)).status_code == 201
-    assert (await platform.register(event, person("Di", answers={"zip": "1234"}))).status_code == 201
-    link = (await platform.register(event, person("Eve"))).json()["link"]
+    assert (await platform.register(event, order_body("Di", answers={"zip": "1234"}))).status_code == 201
+    link = (await platform.register(event, order_body("Eve"))).json()["link"]
     await platform.public.post(f"/v1/registrations/{link}/cancel")
     return event
 
@@ -61,7 +61,7 @@ async def test_readable_export_by_ticket_imports_with_orders_kept_together():
         path = f"/v1/events/{event}/export?format=readable&by=seat&status=confirmed"
         exported = (await platform.organizer.get(path)).content
         other_event = await platform.open_event(**EVENT, slug="next")
-        rows, _ = await send(platform, other_event, exported, XLSX)
+        rows, _ = await import_file(platform, other_event, exported, XLSX)
         assert [row["result"] for row in rows] == ["accepted", "accepted"], rows
         assert [(name, seats) for name, _, _, seats in await confirmed_orders(platform, other_event)] == [
             (name, seats) for name, _, _, seats in await confirmed_orders(platform, event)
@@ -93,11 +93,11 @@ async def test_reimport_adds_nobody_to_the_same_event_and_everybody_to_another(f
             XLSX if file_format == "xlsx" else "text/csv",
         )
         before = await confirmed_orders(platform, event)
-        rows, last_line = await send(platform, event, exported, media_type)
+        rows, last_line = await import_file(platform, event, exported, media_type)
         assert last_line.get("summary", last_line).get("accepted") == 0, (rows, last_line)
         assert await confirmed_orders(platform, event) == before
         other_event = await platform.open_event(**EVENT, slug="next")
-        rows, last_line = await send(platform, other_event, exported, media_type)
+        rows, last_line = await import_file(platform, other_event, exported, media_type)
         assert [row["result"] for row in rows] == ["accepted", "accepted", "refused"], rows
         after = await confirmed_orders(platform, other_event)
         if by == "seat":
@@ -115,7 +115,7 @@ async def test_the_name_of_an_uploaded_file_does_not_make_a_row_invalid():
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(form={"questions": [question]})
-        (row,), _ = await send(
+        (row,), _ = await import_file(
             platform, event, "name,email,categories,answers.permit\nAda,a@example.org,std,a.pdf"
         )
     assert row["result"] == "accepted", row
@@ -132,7 +132,7 @@ async def test_a_readable_export_keeps_unpaid_orders_and_bills_no_settled_one(by
             await platform.open_event(slug=slug, categories=[ticket], payment={"at_door": True})
             for slug in ("first", "copy")
         ]
-        await send(platform, event, "Name,Email,Paid\nAda,a@example.org,yes\nBo,b@example.org,no\n")
+        await import_file(platform, event, "Name,Email,Paid\nAda,a@example.org,yes\nBo,b@example.org,no\n")
         path = f"/v1/events/{event}/export?format=readable&by={by}"
         exported = (await platform.organizer.get(path, headers={"accept-language": language})).content
         _, job = await preview(platform, copy, exported, XLSX, arrangement="paid_elsewhere")
@@ -157,7 +157,7 @@ async def test_a_readable_export_by_ticket_bills_no_paid_order_again(language, p
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**priced(price_minor))
         copy = await platform.open_event(slug="copy", **priced(5000))
-        order = (await platform.register(event, person(seats=2))).json()["registration"]["id"]
+        order = (await platform.register(event, order_body(seats=2))).json()["registration"]["id"]
         if price_minor:
             await platform.organizer.post(f"/v1/registrations/{order}/payments", json={"amount_minor": 8000})
         path = f"/v1/events/{event}/export?format=readable&by=seat"

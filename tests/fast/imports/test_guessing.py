@@ -11,7 +11,7 @@ import zipfile
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.imports.files import CAPACITY_100, report_of, send
+from tests.support.imports.files import CAPACITY_100, import_file, report_of
 from tests.support.platform import running_platform
 
 PAID_EVENT = {
@@ -50,7 +50,7 @@ async def test_each_row_says_what_was_guessed_or_ignored(content, guess, due):
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**PAID_EVENT)
-        rows, _ = await send(platform, event, content, query=f"?guess={guess}")
+        rows, _ = await import_file(platform, event, content, query=f"?guess={guess}")
         assert await amounts_due(platform, event) == due
         assert rows and all(row.get("warnings") or row.get("errors") for row in rows)
 
@@ -79,7 +79,7 @@ async def test_zipped_form_export_warns_about_contradicting_answers():
         archive.writestr("Dinner.csv", build_csv("RSVP", "Yes", "Yes") + b"\nIna Berg,P0@example.org,No")
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        rows, _ = await send(
+        rows, _ = await import_file(
             platform, await platform.open_event(**PAID_EVENT), packed.getvalue(), query="?guess=cells"
         )
         assert ["'No' in another row" in str(row) for row in rows] == [True, False, False]

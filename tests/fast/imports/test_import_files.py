@@ -12,7 +12,7 @@ import datetime
 import pytest
 
 from tests.support.imports import sheets
-from tests.support.imports.files import people, send
+from tests.support.imports.files import import_file, registered_people
 from tests.support.imports.sheets import ODS, XLSX, delimited, ods, xlsx
 from tests.support.platform import running_platform
 
@@ -63,19 +63,19 @@ async def test_the_same_list_is_read_from_every_kind_of_file(name):
     content, media_type = FILES[name]
     async with running_platform() as platform:
         event = await platform.open_event(**LARGE_EVENT, form={"questions": QUESTIONS})
-        rows, last_line = await send(platform, event, content, media_type)
+        rows, last_line = await import_file(platform, event, content, media_type)
         assert last_line.get("summary", last_line)["accepted"] == 2, (rows, last_line)
-        assert await people(platform, event) == EXPECTED
+        assert await registered_people(platform, event) == EXPECTED
 
 
 async def test_duplicates_are_detected_across_file_formats():
     async with running_platform() as platform:
         event = await platform.open_event(**LARGE_EVENT, form={"questions": QUESTIONS})
-        await send(platform, event, *FILES["google sheets"])
+        await import_file(platform, event, *FILES["google sheets"])
         for content, media_type in FILES.values():
-            rows, _ = await send(platform, event, content, media_type)
+            rows, _ = await import_file(platform, event, content, media_type)
             assert sheets.column(rows, "refusal") == ["already_registered"] * 2
-        assert len(await people(platform, event)) == 2
+        assert len(await registered_people(platform, event)) == 2
 
 
 @pytest.mark.parametrize(
@@ -97,9 +97,9 @@ async def test_code_page_is_detected_from_the_names_and_reported(charset, names)
             ["Name", "Email", "Ticket"],
             *([name, f"p{n}@example.org", "std"] for n, name in enumerate(names)),
         ]
-        _, last_line = await send(platform, event, delimited(table, ";").encode(charset))
+        _, last_line = await import_file(platform, event, delimited(table, ";").encode(charset))
         assert last_line["file"]["charset"] == charset
-        assert [name for name, _, _ in await people(platform, event)] == names
+        assert [name for name, _, _ in await registered_people(platform, event)] == names
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,9 @@ async def test_code_page_is_detected_from_the_names_and_reported(charset, names)
 async def test_common_column_headings_are_recognized(heading):
     async with running_platform() as platform:
         event = await platform.open_event(**LARGE_EVENT)
-        _, last_line = await send(platform, event, f"{heading}\nAda Lovelace,ada@example.org,std\n".encode())
+        _, last_line = await import_file(
+            platform, event, f"{heading}\nAda Lovelace,ada@example.org,std\n".encode()
+        )
         assert last_line["summary"]["accepted"] == 1
 
 
@@ -130,8 +132,8 @@ async def test_first_and_last_name_columns_are_joined(heading, row):
     """Beside a first-name column, German `Name` and French `Nom` mean the last name."""
     async with running_platform() as platform:
         event = await platform.open_event(**LARGE_EVENT)
-        await send(platform, event, f"{heading},Email,Ticket\n{row},ada@example.org,std\n".encode())
-        assert [name for name, _, _ in await people(platform, event)] == ["Ada Lovelace"]
+        await import_file(platform, event, f"{heading},Email,Ticket\n{row},ada@example.org,std\n".encode())
+        assert [name for name, _, _ in await registered_people(platform, event)] == ["Ada Lovelace"]
 
 
 async def test_cells_become_the_text_that_people_see():
@@ -141,8 +143,8 @@ async def test_cells_become_the_text_that_people_see():
         event = await platform.open_event(**LARGE_EVENT, form=form)
         values = [12.0, "01067", datetime.date(2027, 5, 1), 1701234567, 2.5]
         table = [["Name", "Email", "Ticket", *"abcde"], ["Ada", "ada@example.org", "std", *values]]
-        await send(platform, event, xlsx(table), XLSX)
-        ((_, _, answers),) = await people(platform, event)
+        await import_file(platform, event, xlsx(table), XLSX)
+        ((_, _, answers),) = await registered_people(platform, event)
         assert answers == {"a": "12", "b": "01067", "c": "2027-05-01", "d": "1701234567", "e": "2.5"}
 
 
@@ -151,15 +153,15 @@ async def test_unknown_columns_are_ignored_unless_the_file_uses_api_column_names
     async with running_platform() as platform:
         event = await platform.open_event(**LARGE_EVENT)
         row = "Ada,ada@example.org,std,x\n"
-        _, last_line = await send(platform, event, f"Name,Email,Ticket,Remark\n{row}".encode())
+        _, last_line = await import_file(platform, event, f"Name,Email,Ticket,Remark\n{row}".encode())
         assert last_line["file"]["ignored_columns"] == ["Remark"]
         api_style = f"name,email,categories,answer.size\n{row}".encode()
-        _, problem = await send(platform, event, api_style)
+        _, problem = await import_file(platform, event, api_style)
         assert problem["errors"][0]["field"] == "/answer.size"
         assert "unknown_columns=ignore" in problem["errors"][0]["remedy"]
-        _, last_line = await send(platform, event, api_style, query="?unknown_columns=ignore")
+        _, last_line = await import_file(platform, event, api_style, query="?unknown_columns=ignore")
         assert last_line["file"]["ignored_columns"] == ["answer.size"]
-        _, problem = await send(
+        _, problem = await import_file(
             platform, event, f"Name,Email,Ticket,Remark\n{row}".encode(), query="?unknown_columns=refuse"
         )
         assert problem["errors"][0]["field"] == "/Remark"
@@ -174,7 +176,7 @@ async def test_faults_name_row_column_and_remedy():
             ["Ada", "ada", "std"],
             ["Eve", "e@example.org", "Gold"],
         ]
-        rows, _ = await send(platform, event, xlsx(table), XLSX, **{"accept-language": "de"})
+        rows, _ = await import_file(platform, event, xlsx(table), XLSX, **{"accept-language": "de"})
         assert sheets.column(rows, "sheet_row") == [3, 4]
         assert [row["errors"][0]["column"] for row in rows] == ["E-Mail", "Ticket"]
         assert rows[1]["errors"][0]["remedy"] == "möglich sind: Standard, VIP"
@@ -193,6 +195,6 @@ async def test_faults_name_row_column_and_remedy():
 )
 async def test_files_that_cannot_be_read_are_refused_with_a_remedy(content, remedy):
     async with running_platform() as platform:
-        _, problem = await send(platform, await platform.open_event(), content)
+        _, problem = await import_file(platform, await platform.open_event(), content)
         assert problem["status"] == 422
         assert any(remedy in error["remedy"] for error in problem["errors"])

@@ -11,7 +11,7 @@ import asyncio
 import pytest
 
 from tests.support.imports.files import ndjson
-from tests.support.platform import EVENT, fast_settings, lines, person, running_platform
+from tests.support.platform import EVENT, fast_settings, order_body, parse_ndjson, running_platform
 
 THREE_SEATS = {"pools": [{"key": "main", "capacity": 3}], "waitlist": {"size": 1}}
 NDJSON = {"content-type": "application/x-ndjson"}
@@ -25,7 +25,7 @@ async def run_import(platform, event, content, headers=NDJSON, **extra_headers):
     )
     assert response.status_code == 200, response.text
     assert response.headers["content-type"] == "application/x-ndjson"
-    *rows, last_line = lines(response.text)
+    *rows, last_line = parse_ndjson(response.text)
     return rows, last_line
 
 
@@ -36,13 +36,13 @@ async def test_rows_take_seats_in_order_and_each_outcome_is_reported():
             platform,
             event,
             ndjson(
-                person("A", seats=2),
+                order_body("A", seats=2),
                 "not json",
-                person("B"),
+                order_body("B"),
                 {"contact": {"name": "C", "email": "c"}, "seats": [{"category": "std"}]},
                 "",
-                person("D"),
-                person("E"),
+                order_body("D"),
+                order_body("E"),
             ),
         )
         assert [row["row"] for row in rows] == [1, 2, 3, 4, 6, 7]  # the blank line 5 is counted
@@ -63,7 +63,7 @@ async def test_rows_take_seats_in_order_and_each_outcome_is_reported():
 async def test_import_is_replayed_under_the_same_idempotency_key():
     async with running_platform() as platform:
         event = await platform.open_event(**THREE_SEATS)
-        content = ndjson(person("A"), person("B"))
+        content = ndjson(order_body("A"), order_body("B"))
         first, last_line = await run_import(platform, event, content)
         again, _ = await run_import(
             platform, event, content, **{"idempotency-key": last_line["idempotency_key"]}
@@ -71,7 +71,7 @@ async def test_import_is_replayed_under_the_same_idempotency_key():
         assert [row["registration"] for row in first] == [row["registration"] for row in again]
         assert [row["replayed"] for row in again] == [True, True]
         other, _ = await run_import(
-            platform, event, ndjson(person("Z")), **{"idempotency-key": last_line["idempotency_key"]}
+            platform, event, ndjson(order_body("Z")), **{"idempotency-key": last_line["idempotency_key"]}
         )
         assert other[0]["problem"].endswith("key_reused")
 
@@ -198,7 +198,7 @@ async def test_unreadable_or_oversized_import_is_rejected_as_a_whole(content, he
         )
         assert response.json()["type"].endswith(code)
         again = await platform.organizer.post(f"/v1/events/{event}/imports", content=b"", headers=NDJSON)
-        assert lines(again.text)[-1]["summary"]["rows"] == 0
+        assert parse_ndjson(again.text)[-1]["summary"]["rows"] == 0
 
 
 async def test_rows_in_flight_stay_within_the_configured_limit():
@@ -209,15 +209,15 @@ async def test_rows_in_flight_stay_within_the_configured_limit():
     async with running_platform(fast_settings(import_in_flight=3)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 100}])
         peak = 0
-        append_and_wait = platform.service.base.submitter.gateway.append_and_wait
+        append_and_wait = platform.service.foundation.submitter.gateway.append_and_wait
 
         async def counted(*arguments):
             nonlocal peak
-            peak = max(peak, platform.service.base.submitter.gateway.held + 1)
+            peak = max(peak, platform.service.foundation.submitter.gateway.waiting_requests + 1)
             return await append_and_wait(*arguments)
 
-        platform.service.base.submitter.gateway.append_and_wait = counted
-        rows, last_line = await run_import(platform, event, ndjson(*(person(f"P{n}") for n in range(40))))
+        platform.service.foundation.submitter.gateway.append_and_wait = counted
+        rows, last_line = await run_import(platform, event, ndjson(*(order_body(f"P{n}") for n in range(40))))
         assert peak <= 3
         assert last_line["summary"]["accepted"] == 40
         arrivals = [int(row["arrival"].split(".")[1]) for row in rows]
@@ -229,7 +229,7 @@ async def test_row_not_decided_in_time_is_reported_with_a_url_to_poll():
         event = await platform.open_event()
         await platform.stop_processing()
         platform.service.reconfigure(fast_settings(wait_default_s=0.01))
-        rows, last_line = await run_import(platform, event, ndjson(person("A")))
+        rows, last_line = await run_import(platform, event, ndjson(order_body("A")))
         assert (rows[0]["result"], last_line["summary"]["undecided"]) == ("undecided", 1)
         platform.service.reconfigure(fast_settings())
         await platform.start_processing()
@@ -251,7 +251,7 @@ async def test_one_organizer_cannot_occupy_all_import_slots():
 
             async def content():
                 started_or_refused.set()
-                yield ndjson(person(name)).encode()
+                yield ndjson(order_body(name)).encode()
 
             path, headers = f"/v1/events/{event}/imports", {"content-type": "application/x-ndjson"}
             request = asyncio.create_task(client.post(path, content=content(), headers=headers))

@@ -7,9 +7,9 @@ returns the report's rows and summary line.
 
 import pytest
 
-from tests.support.imports.files import preview, report_of, send
+from tests.support.imports.files import import_file, preview, report_of
 from tests.support.imports.sheets import XLSX
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 
 
 def event_on(day="2031-10-04", **changes):
@@ -74,7 +74,7 @@ async def test_an_export_imported_into_a_copy_gives_the_same_tickets(file_format
         await platform.wait_for_rules_adoption()
         event, copy = [await platform.open_event(**event_on(day)) for day in ("2031-10-04", "2031-11-08")]
         for name, seats in ("Ada", family), ("Di", [{"category": "std", "spot": "Circle/A/9"}]):
-            assert (await platform.register(event, person(name) | {"seats": seats})).status_code == 201
+            assert (await platform.register(event, order_body(name) | {"seats": seats})).status_code == 201
         path = f"/v1/events/{event}/export?format={file_format}&by={by}"
         exported = (await platform.organizer.get(path, headers={"accept-language": language})).content
         media_type = XLSX if file_format in ("xlsx", "readable") else "text/csv"
@@ -82,7 +82,7 @@ async def test_an_export_imported_into_a_copy_gives_the_same_tickets(file_format
         suggested = {column["field"]: column["heading"] for column in upload["columns"]}
         assert all(suggested[field] == field for field in ("slot", "spot", "addon_to"))
         assert len(await report_of(platform, job)) == 2
-        rows, summary = await send(platform, copy, exported, media_type)
+        rows, summary = await import_file(platform, copy, exported, media_type)
         assert [(row["result"], row.get("warnings")) for row in rows] == [("accepted", None)] * 2, summary
         assert await tickets_of(platform, copy) == await tickets_of(platform, event)
 
@@ -91,9 +91,9 @@ async def test_a_readable_export_of_a_plain_event_keeps_the_number_of_tickets():
     """The export writes equal tickets as one cell with a count."""
     async with running_platform() as platform:
         event, copy = await platform.open_event(), await platform.open_event(slug="copy")
-        await platform.register(event, person("Ada") | {"seats": [{"category": "std"}] * 2})
+        await platform.register(event, order_body("Ada") | {"seats": [{"category": "std"}] * 2})
         exported = await platform.organizer.get(f"/v1/events/{event}/export?format=readable")
-        await send(platform, copy, exported.content, XLSX)
+        await import_file(platform, copy, exported.content, XLSX)
         assert await tickets_of(platform, copy) == [[("std", None, [])] * 2]
 
 
@@ -114,7 +114,9 @@ async def test_an_ordinary_list_names_seats_and_times(headings, cells, places):
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**event_on())
-        (row,), _ = await send(platform, event, f"Name,Email,Ticket,{headings}\nAda,a@example.org,{cells}\n")
+        (row,), _ = await import_file(
+            platform, event, f"Name,Email,Ticket,{headings}\nAda,a@example.org,{cells}\n"
+        )
         assert "warnings" not in row
         assert [place for _, place, _ in (await tickets_of(platform, event))[0]] == places
 
@@ -129,8 +131,12 @@ async def test_unavailable_seat_or_slot_is_reported_in_preview_and_import(query)
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**event_on(waitlist=None))
-        await platform.register(event, person("Ada") | {"seats": [{"category": "std", "spot": "Circle/B/1"}]})
-        rows, _ = await send(platform, event, "\n".join(["Name,Email,Ticket,Seat,Slot", *lines]), query=query)
+        await platform.register(
+            event, order_body("Ada") | {"seats": [{"category": "std", "spot": "Circle/B/1"}]}
+        )
+        rows, _ = await import_file(
+            platform, event, "\n".join(["Name,Email,Ticket,Seat,Slot", *lines]), query=query
+        )
     warned = [row["warnings"][0]["column"] if "warnings" in row else None for row in rows]
     assert warned[:6] == ["Seat", None, "Seat", "Seat", "Slot", None]
     assert [row["result"] for row in rows] == ["accepted"] * 8 + ["refused"]
@@ -147,7 +153,7 @@ async def test_automatic_seating_avoids_seats_that_later_rows_request():
         )
         _, job = await preview(platform, event, text.encode(), "text/csv")
         previewed = await report_of(platform, job)
-        imported, _ = await send(platform, event, text)
+        imported, _ = await import_file(platform, event, text)
         spots = [seat for ((_, seat, _),) in await tickets_of(platform, event)]
     assert spots[2:] == ["/A/2", "/A/3", "/A/4"]
     for rows, remark in (previewed, "explanation"), (imported, "warnings"):

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from tests.support.platform import running_platform
 from veltrix.domain.seats.hall import parse_hall
-from veltrix.spreadsheets.seat_order import FileSeat, around_table, in_order
+from veltrix.spreadsheets.seat_order import FileSeat, sort_around_table, sort_left_to_right
 
 
 def pretix_row(name, x, y, numbers, category):
@@ -165,10 +165,13 @@ def test_seat_order_is_derived_from_coordinates(order, turn):
             for number, point in zip(order, points, strict=True)
         ]
 
-    ring = [int(seat.text) for seat in around_table(seats(cmath.tau))]
+    ring = [int(seat.text) for seat in sort_around_table(seats(cmath.tau))]
     assert ring == [(order[0] + step) % count for step in range(count)]
-    assert around_table(seats(cmath.pi)) is None
-    assert [int(seat.text) for seat in in_order(seats(cmath.pi))] in (sorted(order), sorted(order)[::-1])
+    assert sort_around_table(seats(cmath.pi)) is None
+    assert [int(seat.text) for seat in sort_left_to_right(seats(cmath.pi))] in (
+        sorted(order),
+        sorted(order)[::-1],
+    )
 
 
 @pytest.mark.parametrize(("settings", "name"), [({}, "#1"), ({"rules_version": 12}, "1")])

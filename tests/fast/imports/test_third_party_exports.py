@@ -13,7 +13,7 @@ from random import Random
 
 import pytest
 
-from tests.support.imports.files import preview, report_of, send
+from tests.support.imports.files import import_file, preview, report_of
 from tests.support.imports.sheets import XLSX, delimited, xlsx
 from tests.support.organizers.bulk_actions import run_bulk_job
 from tests.support.platform import running_platform
@@ -187,7 +187,7 @@ async def test_attendee_number_column_is_not_mistaken_for_a_name():
     async with running_platform() as platform:
         event = await platform.open_event(**PAID_EVENT)
         content = b"Guest #,Ticket #,First Name,Last Name,Email,Ticket\n7,8,Ina,Berg,ina@example.org,VIP\n"
-        (row,), _ = await send(platform, event, content, query="?dry_run=true")
+        (row,), _ = await import_file(platform, event, content, query="?dry_run=true")
         assert row["person"] == {"name": INA[0], "email": INA[1], "tickets": [{"category": "vip"}]}
 
 
@@ -201,7 +201,7 @@ async def test_pretix_workbook_is_imported_from_its_positions_sheet():
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**PAID_EVENT)
-        _, last_line = await send(platform, event, xlsx(orders, positions, fees), XLSX)
+        _, last_line = await import_file(platform, event, xlsx(orders, positions, fees), XLSX)
         assert last_line["file"]["product"] == "pretix"
         registrations = await list_registrations(platform, event)
         assert list(map(summary, registrations)) == SAMPLE_EXPORTS["pretix positions"][1]
@@ -237,7 +237,7 @@ async def test_payment_arrangement_confirms_without_a_hold(arrangement, due_mino
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**PAID_EVENT | {"pools": [{"key": "main", "capacity": 1}]})
-        rows, _ = await send(platform, event, content, query=f"?arrangement={arrangement}")
+        rows, _ = await import_file(platform, event, content, query=f"?arrangement={arrangement}")
         assert [row["status"] for row in rows] == ["confirmed", "waitlisted"]
         first, second = (f"/v1/registrations/{row['registration']}" for row in rows)
         await platform.organizer.post(f"{first}/cancel", json={})
@@ -291,7 +291,7 @@ async def test_each_attending_row_yields_one_ticket_even_if_imported_twice(seed)
         random.shuffle(rows)
         content = delimited([["Order code", "Status", "Email", "Product", "Attendee name"], *rows]).encode()
         for _ in range(2):
-            await send(platform, event, content)
+            await import_file(platform, event, content)
             seats = [
                 seat
                 for registration in await list_registrations(platform, event)

@@ -85,7 +85,9 @@ def test_very_long_line_parses_and_names_stay_within_200_characters(piece):
 
 def invited_addresses(text):
     people = read_people(text)
-    return [email for person in people if not person.left_out and (email := canonical_email(person.address))]
+    return [
+        email for person in people if not person.skip_reason and (email := canonical_email(person.address))
+    ]
 
 
 @pytest.mark.parametrize("form", ["{}", "Ada King {}", "Ada King <{}>", "Ada\t{}", "Name;Email\nAda King;{}"])
@@ -115,7 +117,7 @@ def test_a_part_of_a_mistyped_address_is_never_invited(form, typo):
 )
 def test_a_contact_with_two_addresses_is_invited_once(text):
     """The second address is reported as left out, with the reason "further"."""
-    people = [(person.address, person.left_out) for person in read_people(text)]
+    people = [(person.address, person.skip_reason) for person in read_people(text)]
     assert people == [("ada@example.org", None), ("king@example.com", "further")]
 
 

@@ -13,7 +13,7 @@ import pytest
 from tests.support.invitations import GRACE, PAID, InvitingOrganizer, inviting_organizer
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import in_simulated_time
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.domain import limits
 from veltrix.ports.notification.admin_actions import AdminActionKind
 
@@ -49,7 +49,7 @@ async def test_invitation_link_is_valid_only_for_its_address_and_event_until_rev
             problem_type(await inviter.accept(link[:-1] + ("a" if link[-1] != "a" else "b")))
             == "unknown_invitation"
         )
-        assert (await platform.organizer.delete(f"{inviter.base}/invitations/1")).status_code == 204
+        assert (await platform.organizer.delete(f"{inviter.event_path}/invitations/1")).status_code == 204
         assert (
             problem_type(await inviter.accept(link))
             == problem_type(await inviter.decline(link))
@@ -64,7 +64,9 @@ async def test_revoking_an_unknown_invitation_removes_no_other(number):
     async with inviting_organizer() as inviter:
         await inviter.invite()
         assert (
-            problem_type(await inviter.platform.organizer.delete(f"{inviter.base}/invitations/{number}"))
+            problem_type(
+                await inviter.platform.organizer.delete(f"{inviter.event_path}/invitations/{number}")
+            )
             == "unknown_invitation"
         )
         assert await inviter.answers() == {"ada": "none"}
@@ -74,7 +76,7 @@ async def test_revoking_an_unknown_invitation_removes_no_other(number):
 async def test_registering_without_the_link_counts_as_yes_and_cancelling_as_no():
     async with inviting_organizer() as inviter:
         await inviter.invite(GRACE)
-        link, body = await inviter.invite(), person("Ada", seats=2)
+        link, body = await inviter.invite(), order_body("Ada", seats=2)
         body["seats"][1]["attendee"] = {"name": "Grace", "email": GRACE}
         order = (await inviter.platform.register(inviter.event, body)).json()
         assert await inviter.answers() == {"ada": "yes", "grace": "yes"}
@@ -219,7 +221,7 @@ async def test_accepting_for_a_full_event_fails_and_keeps_the_application():
     async with inviting_organizer(needs_approval=True, waitlist=None) as inviter:
         link, platform = await inviter.invite(), inviter.platform
         application = (await platform.register(inviter.event)).json()["registration"]["id"]
-        await platform.organizer.post(f"{inviter.base}/registrations", json=person("Eve", seats=3))
+        await platform.organizer.post(f"{inviter.event_path}/registrations", json=order_body("Eve", seats=3))
         assert problem_type(await inviter.accept(link)) == "full"
         assert (await platform.ledger.registration(application)).status == "applied"
 

@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock
 from tests.support.invitations import ADA, GRACE, PAID, InvitingOrganizer, inviting_organizer
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import advance_hours, in_simulated_time, simulated_platform
-from tests.support.platform import fast_settings, person
+from tests.support.platform import fast_settings, order_body
 from veltrix.domain import limits
 from veltrix.invitations import sending
 from veltrix.ports.errors import Unavailable
@@ -123,7 +123,7 @@ async def test_people_of_earlier_events_are_invited_only_with_their_consent():
             slug="earlier", form=NEWS_CONSENT_FORM, pools=[{"key": "main", "capacity": 9}]
         )
         for name, agrees in (("Ada", True), ("Bob", False), ("Eve", True), ("Zoe", True)):
-            body = person(name, answers={"news": agrees})
+            body = order_body(name, answers={"news": agrees})
             body["contact"]["locale"] = "fr"
             assert (await platform.register(earlier, body)).status_code == 201
         await platform.organizer.post(
@@ -135,7 +135,7 @@ async def test_people_of_earlier_events_are_invited_only_with_their_consent():
         assert inviter.invitations()[0].message["content-language"] == "fr"
         event_without_consent = await platform.open_event(slug="silent")
         refused = await platform.organizer.post(
-            f"{inviter.base}/invitations", json={"earlier": [event_without_consent]}
+            f"{inviter.event_path}/invitations", json={"earlier": [event_without_consent]}
         )
         assert refused.json()["errors"][0]["field"] == "/earlier/0"
 
@@ -231,7 +231,9 @@ async def test_a_list_that_spans_blocks_and_steps_is_sent_paged_and_exported():
             "Ada Lovelace"
         ]
         assert (await inviter.list_invitations(answer="yes"))["items"] == []
-        lines = (await inviter.platform.organizer.get(f"{inviter.base}/invitation-export")).text.splitlines()
+        lines = (
+            await inviter.platform.organizer.get(f"{inviter.event_path}/invitation-export")
+        ).text.splitlines()
         assert len(lines) == 263
         assert lines[1].startswith("511,'+SUM+A1,grace@example.org,none,,0,")
 
@@ -241,7 +243,7 @@ async def test_request_accepts_at_most_5000_addresses():
     async with inviting_organizer(sending=False) as inviter:
         platform = inviter.platform
         too_many = await platform.organizer.post(
-            f"{inviter.base}/invitations", json={"addresses": guest_addresses(5_001)}
+            f"{inviter.event_path}/invitations", json={"addresses": guest_addresses(5_001)}
         )
         assert too_many.json()["errors"][0]["fault"].startswith("has more than 5")
         await inviter.start_inviting(guest_addresses(5_000))
@@ -256,8 +258,8 @@ async def test_closed_event_rejects_invitations_and_invited_only_event_rejects_s
             "/v1/series", json={"event": inviter.event, "rule": "FREQ=WEEKLY;COUNT=2"}
         )
         assert series.json()["errors"][0]["field"] == "/event/invited_only"
-        await platform.organizer.post(f"{inviter.base}/close")
-        refused = await platform.organizer.post(f"{inviter.base}/invitations", json={"addresses": ADA})
+        await platform.organizer.post(f"{inviter.event_path}/close")
+        refused = await platform.organizer.post(f"{inviter.event_path}/invitations", json={"addresses": ADA})
         assert refused.json()["type"].endswith(":not_open")
 
 
@@ -267,7 +269,7 @@ async def test_read_only_key_cannot_see_invitation_links():
     async with inviting_organizer() as inviter:
         await inviter.invite()
         reader = inviter.platform.client(await inviter.platform.new_key("read"))
-        assert "/i/" not in (await reader.get(f"{inviter.base}/invitations")).text
+        assert "/i/" not in (await reader.get(f"{inviter.event_path}/invitations")).text
 
 
 @in_simulated_time
@@ -283,7 +285,7 @@ async def test_unregistered_invitee_is_covered_by_data_export_and_erasure():
             (event_data["event"], event_data["invitation"]["message"]) for event_data in export["events"]
         ] == [(inviter.event, "Dear Countess")]
         assert len(export["mails"]) == 1
-        await platform.organizer.post(f"{inviter.base}/erasures", json={"email": "ada@example.org"})
+        await platform.organizer.post(f"{inviter.event_path}/erasures", json={"email": "ada@example.org"})
         export = (
             await platform.organizer.get("/v1/people/export", params={"email": "ada@example.org"})
         ).json()
@@ -294,7 +296,7 @@ async def test_unregistered_invitee_is_covered_by_data_export_and_erasure():
         assert (await platform.public.get(f"/v1/invitations/{link}")).status_code == 404
         assert await inviter.answers() == {"grace": "none"}
         assert "Countess" not in repr(
-            await platform.service.base.stores.invitations.block_of("acme", inviter.event, number=1)
+            await platform.service.foundation.stores.invitations.block_of("acme", inviter.event, number=1)
         )
 
 
@@ -303,15 +305,15 @@ async def test_invitations_are_deleted_only_when_event_deletion_succeeds():
     async with inviting_organizer() as inviter:
         platform, runner = inviter.platform, inviter.platform.service.features.jobs.runner
         await inviter.invite()
-        assert (await platform.organizer.delete(inviter.base)).status_code == 409
+        assert (await platform.organizer.delete(inviter.event_path)).status_code == 409
         (job, _) = await runner.records.page("acme", limit=5)
         await runner.run_now(job, wait_s=10)
         assert await inviter.answers() == {"ada": "none"}
-        await platform.organizer.post(f"{inviter.base}/cancel")
-        assert (await platform.organizer.delete(inviter.base)).status_code == 204
+        await platform.organizer.post(f"{inviter.event_path}/cancel")
+        assert (await platform.organizer.delete(inviter.event_path)).status_code == 204
 
         async def is_gone():
-            return not await platform.service.base.stores.invitations.last_number("acme", inviter.event)
+            return not await platform.service.foundation.stores.invitations.last_number("acme", inviter.event)
 
         await inviter.until(is_gone)
         assert [
@@ -325,7 +327,7 @@ async def test_waiting_mails_are_not_sent_once_registration_is_over():
         job = await inviter.start_inviting(guest_addresses(2))
         await asyncio.sleep(10)
         closed_window = {"windows": [{"closes_at": "2020-01-01T00:00:00Z"}]}
-        assert (await inviter.platform.organizer.patch(inviter.base, json=closed_window)).is_success
+        assert (await inviter.platform.organizer.patch(inviter.event_path, json=closed_window)).is_success
         await advance_hours(hours=25)
         assert ((await inviter.job(job))["status"], len(inviter.invitations())) == ("done", 1)
 
@@ -349,7 +351,7 @@ async def test_reminder_job_sends_no_second_mail_for_a_still_unsent_invitation()
         await inviter.accept(await inviter.invite(GRACE), "Grace")
         jobs = [await inviter.start_inviting("bob@example.org")]
         jobs.append(
-            (await inviter.platform.organizer.post(f"{inviter.base}/invitation-reminders")).json()["id"]
+            (await inviter.platform.organizer.post(f"{inviter.event_path}/invitation-reminders")).json()["id"]
         )
         await asyncio.sleep(10)
         await advance_hours(hours=50)
@@ -365,11 +367,13 @@ async def test_a_request_that_failed_after_starting_its_job_can_be_repeated(monk
         with monkeypatch.context() as patch:
             patch.setattr(InvitationStore, "add", AsyncMock(side_effect=Unavailable("down")))
             assert (
-                await inviter.platform.organizer.post(f"{inviter.base}/invitations", **request)
+                await inviter.platform.organizer.post(f"{inviter.event_path}/invitations", **request)
             ).status_code == 503
         await asyncio.sleep(2 * limits.INVITATION_JOB_DELAY_MS / 1000)
         await inviter.wait_for_job(
-            (await inviter.platform.organizer.post(f"{inviter.base}/invitations", **request)).json()["id"]
+            (await inviter.platform.organizer.post(f"{inviter.event_path}/invitations", **request)).json()[
+                "id"
+            ]
         )
         assert len(inviter.invitations()) == 1
 
@@ -397,7 +401,7 @@ async def test_event_cancellation_is_mailed_to_invitees_who_have_not_answered():
         await inviter.accept(await inviter.invite("Bob <bob@example.org>"), "Bob")
         await inviter.invite()
         await inviter.start_inviting("eve@example.org")
-        await inviter.platform.organizer.post(f"{inviter.base}/cancel")
+        await inviter.platform.organizer.post(f"{inviter.event_path}/cancel")
         await asyncio.sleep(60)
         mails = [(mail.recipient, parse_mail(mail.content).message) for mail in inviter.mailbox.sent.values()]
         cancelled = [to for to, message in mails if str(message["subject"]).startswith("Cancelled")]
@@ -421,18 +425,18 @@ async def test_sending_pauses_during_a_registration_rush_for_another_event():
     async with inviting_organizer(sending=False) as inviter:
         platform = inviter.platform
         gateway, other_event = (
-            platform.service.base.submitter.gateway,
+            platform.service.foundation.submitter.gateway,
             await platform.open_event(slug="other"),
         )
         await platform.stop_processing()
         orders = [
-            asyncio.create_task(platform.register(other_event, person(f"P{number}")))
-            for number in range(limits.CROWD_HELD)
+            asyncio.create_task(platform.register(other_event, order_body(f"P{number}")))
+            for number in range(limits.RUSH_OPEN_REQUESTS)
         ]
-        while gateway.held < len(orders):  # noqa: ASYNC110 - no event signals the number of requests
+        while gateway.waiting_requests < len(orders):  # noqa: ASYNC110 - no event signals the number of requests
             await asyncio.sleep(0.01)
         job = await inviter.start_inviting(guest_addresses(5_000))
-        await asyncio.sleep(limits.CROWD_FIRST_S / 2)
+        await asyncio.sleep(limits.RUSH_YIELD_MAX_S / 2)
         assert (await inviter.job(job))["status"] == "running"
         assert (await inviter.job(job))["done"] == 0
         await platform.start_processing()

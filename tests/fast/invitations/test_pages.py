@@ -35,7 +35,7 @@ async def test_opening_invitation_links_changes_nothing_and_is_not_cached(method
     async with inviting_organizer(invited_only=True) as inviter:
         link, platform = await inviter.invite(), inviter.platform
         for answer in ("none", "yes"):
-            command_count = await platform.appended()
+            command_count = await platform.log_length()
             for path in ("", "?answer=no", "/order", "/order?step=details&js=1"):
                 page = await platform.public.request(method, f"/i/{link}{path}")
                 assert page.status_code == 200
@@ -44,7 +44,7 @@ async def test_opening_invitation_links_changes_nothing_and_is_not_cached(method
                     "noindex",
                     "no-referrer",
                 )
-            assert (await inviter.answers(), await platform.appended()) == ({"ada": answer}, command_count)
+            assert (await inviter.answers(), await platform.log_length()) == ({"ada": answer}, command_count)
             await inviter.accept(link)
         public_page = await platform.public.get(f"/e/{inviter.event}?step=details&js=1")
         assert "ada@" not in public_page.text
@@ -148,11 +148,11 @@ async def test_invited_only_event_is_unlisted_and_rejects_public_registration():
 async def test_page_explains_a_revoked_invitation_or_cancelled_event():
     async with inviting_organizer() as inviter:
         revoked_link, link, platform = await inviter.invite(GRACE), await inviter.invite(), inviter.platform
-        await platform.organizer.delete(f"{inviter.base}/invitations/1")
+        await platform.organizer.delete(f"{inviter.event_path}/invitations/1")
         page = await platform.public.get(f"/i/{revoked_link}")
         assert page.status_code == 404
         assert "This invitation is not valid" in page.text
-        await platform.organizer.post(f"{inviter.base}/cancel")
+        await platform.organizer.post(f"{inviter.event_path}/cancel")
         page = await platform.public.get(f"/i/{link}")
         assert "cancelled" in heading(page)
         assert "<form" not in page.text

@@ -11,7 +11,7 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.invitations import FREE, PAID, inviting_organizer
 from tests.support.outages import in_simulated_time
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 
 
 def problem_type(response):
@@ -24,7 +24,7 @@ async def add_ticket(platform, link):
 
 async def submit_application(platform, event, name="Ada", **order_fields):
     """Apply for the event, and return the application's API path."""
-    response = await platform.register(event, person(name, **order_fields))
+    response = await platform.register(event, order_body(name, **order_fields))
     return f"/v1/registrations/{response.json()['registration']['id']}"
 
 
@@ -42,7 +42,7 @@ async def test_guest_can_add_companions_only_up_to_the_invitation_limit():
         tickets = (await public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"]
         assert tickets[1]["claim_link"] in page.text, "the page asks for the missing name"
         assert "Add a companion" not in page.text
-        friend = {"seat": 2, "contact": person("Ben")["contact"]}
+        friend = {"seat": 2, "contact": order_body("Ben")["contact"]}
         assert (await public.post(f"/v1/registrations/{link}/transfer", json=friend)).is_success
         assert problem_type(await add_ticket(inviter.platform, link)) == "party_too_large"
 
@@ -53,11 +53,11 @@ async def test_a_companion_needs_an_invitation_a_seat_and_an_open_sale():
     async with inviting_organizer(**PAID) as inviter:
         platform = inviter.platform
         link = (await inviter.accept(await inviter.invite(companions=3))).json()["link"]
-        uninvited_link = (await platform.register(inviter.event, person("Eve"))).json()["link"]
+        uninvited_link = (await platform.register(inviter.event, order_body("Eve"))).json()["link"]
         assert problem_type(await add_ticket(platform, uninvited_link)) == "organizers_only"
         assert (await add_ticket(platform, link)).json()["registration"]["payment"]["due_minor"] == 13_000
         assert problem_type(await add_ticket(platform, link)) == "full"
-        await platform.organizer.post(f"{inviter.base}/close")
+        await platform.organizer.post(f"{inviter.event_path}/close")
         assert problem_type(await add_ticket(platform, link)) == "not_open"
 
 
@@ -67,7 +67,9 @@ async def test_a_declined_application_can_be_approved(taken, status):
         event, member = await platform.open_event(needs_approval=True, categories=[FREE]), await sign_in()
         path = await submit_application(platform, event)
         await platform.organizer.post(f"{path}/decline", json={"note": "Sorry."})
-        await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=taken))
+        await platform.organizer.post(
+            f"/v1/events/{event}/registrations", json=order_body("Eve", seats=taken)
+        )
         page = await member.open(f"/console/events/{event}/people/{path.rpartition('/')[2]}")
         assert "You can still approve" in page
         await member.send({"action": "approve"})
@@ -88,7 +90,7 @@ async def test_reapplying_and_late_approval_respect_registration_limits(settings
     async with running_platform() as platform:
         event = await platform.open_event(needs_approval=True, **settings)
         first = await submit_application(platform, event, **order_fields)
-        assert problem_type(await platform.register(event, person("Ada", **order_fields))) == refusal
+        assert problem_type(await platform.register(event, order_body("Ada", **order_fields))) == refusal
         await platform.organizer.post(f"{first}/decline")
         await submit_application(platform, event, **order_fields)
         assert problem_type(await platform.organizer.post(f"{first}/approve")) == refusal
@@ -121,13 +123,13 @@ async def test_only_invited_people_read_hidden_details(hides):
     async with inviting_organizer(invited_only=True, hides_details=hides, **details) as inviter:
         link, event, public = await inviter.invite(), inviter.event, inviter.platform.public
         order_link = (await inviter.accept(link)).json()["link"]
-        await inviter.platform.organizer.patch(inviter.base, json={"venue": "Secret Road"})
+        await inviter.platform.organizer.patch(inviter.event_path, json={"venue": "Secret Road"})
         for path in (
             f"/e/{event}",
             f"/e/{event}?step=details",
             f"/e/{event}/calendar.ics",
             f"/embed/{event}",
-            inviter.base,
+            inviter.event_path,
         ):
             assert ("Secret" in (await public.get(path)).text) is not hides, path
         assert "Secret" not in (await public.get(f"/tickets/{event}")).text

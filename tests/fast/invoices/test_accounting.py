@@ -11,8 +11,8 @@ import pytest
 
 from tests.support.invoices.business import ADDRESS, SELLER, TAXED_EVENT, sheets_of_month
 from tests.support.payments.shop import eventually
-from tests.support.platform import new_idempotency_key, person, running_platform
-from tests.support.series.bookings import book, booking
+from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.series.bookings import book, booking_body
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.money.orders import order_of
@@ -32,7 +32,7 @@ class RandomOrganizer:
 
     async def registrations(self):
         """Return the registrations of all events."""
-        queries = self.platform.service.base.ports.queries
+        queries = self.platform.service.foundation.ports.queries
         return [
             registration
             for event in self.events
@@ -51,7 +51,7 @@ class RandomOrganizer:
     async def due_minor(self, registration):
         """Return the amount due, which is negative for a refund and never positive for a cancelled event."""
         due_minor = registration.total_minor() - registration.payment.paid_minor
-        event = (await self.platform.service.base.event_cache.latest(registration.event)).event
+        event = (await self.platform.service.foundation.event_cache.latest(registration.event)).event
         return min(0, due_minor) if event.status is EventStatus.CANCELLED else due_minor
 
     async def step(self, number):
@@ -85,7 +85,7 @@ class RandomOrganizer:
         for registration in await self.registrations():
             await self.post(registration, "money-returns")
         for listed in await self.registrations():
-            registration = await self.platform.service.base.ports.queries.registration(listed.id)
+            registration = await self.platform.service.foundation.ports.queries.registration(listed.id)
             await self.post(registration, "payments", amount_minor=await self.due_minor(registration))
 
     async def difference_minor(self):
@@ -106,8 +106,8 @@ class RandomOrganizer:
 @pytest.mark.parametrize("dates", [1, 3])
 @pytest.mark.parametrize("seed", range(SEED_COUNT))
 async def test_invoices_equal_payments_after_random_actions_are_settled(monkeypatch, seed, dates):
-    """`INVOICE_QUIET_S` is the delay before an outdated invoice is corrected."""
-    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
+    """`INVOICE_DEBOUNCE_S` is the delay before an outdated invoice is corrected."""
+    monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 0.0)
     async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         events = [
@@ -115,9 +115,9 @@ async def test_invoices_equal_payments_after_random_actions_are_settled(monkeypa
             for number in range(dates)
         ]
         if dates == 1:
-            await platform.register(events[0], person("Ada", seats=3) | {"invoice": ADDRESS})
+            await platform.register(events[0], order_body("Ada", seats=3) | {"invoice": ADDRESS})
         else:
-            body = booking(events, payment="at_door", invoice=ADDRESS)
+            body = booking_body(events, payment="at_door", invoice=ADDRESS)
             await book(
                 platform,
                 body

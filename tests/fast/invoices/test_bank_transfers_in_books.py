@@ -5,7 +5,7 @@ from tests.support.invoices.business import workbook_rows
 from tests.support.payments.questions import StatementImporter
 from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.shop import eventually
-from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
 from tests.support.series.series import advance_clock_to
 
@@ -14,12 +14,12 @@ async def test_payment_rows_show_the_statement_payer_and_payment_reference():
     """Ada's mother pays €25, which is refunded through a file of bank transfers that is marked as sent."""
     async with running_platform() as platform:
         advance_clock_to(platform, "2031-01-02T12:00")
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
         await refund_client.import_transfer(ada, IBAN, euros=25, payer="Her Mother")
         await refund_client.refund(ada)
         await platform.organizer.post(
-            f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}/sent"
+            f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}/sent"
         )
         _, payments, *_ = await workbook_rows(platform, "2031-01")
         reference = ada["payment"]["reference"]
@@ -32,7 +32,7 @@ async def test_payment_rows_show_the_statement_payer_and_payment_reference():
 async def test_console_and_job_report_unmatched_payments_of_the_exported_month():
     """Two transfers match no order ("open questions" in the API), and only one of them is from April."""
     async with running_console() as (platform, _, sign_in):
-        await platform.open_event(**TERMS)
+        await platform.open_event(**TRANSFER_PAYMENT)
         await StatementImporter(platform).results(
             *(f"2026-{day},9.00,Kim,{IBAN},Gift" for day in ("04-20", "05-21"))
         )

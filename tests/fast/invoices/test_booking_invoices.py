@@ -1,7 +1,7 @@
 """API tests of the single invoice that covers a booking of several dates, and of its corrections.
 
 A booking has one registration for each date (occurrence) of a repeating event, usually three here. After a
-change, a background check waits for a quiet period (`INVOICE_QUIET_S`), then cancels and reissues the
+change, a background check waits for a quiet period (`INVOICE_DEBOUNCE_S`), then cancels and reissues the
 invoice. `invoices()` returns an (is cancellation, total) pair for each document. The "money-returns" route
 grants a refund, and a negative payment records one.
 """
@@ -15,10 +15,10 @@ from tests.support.invoices.bookings import book_dates_payable_at_door, book_pai
 from tests.support.invoices.business import COMPANY, SELLER, sheets_of_month
 from tests.support.payments.shop import eventually, online_shop, send_payment_webhook, start_online_payment
 from tests.support.platform import new_idempotency_key, running_platform
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series
-from tests.support.series.series import dates as dates_of
+from tests.support.series.series import fetch_dates as dates_of
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
 from veltrix.invoices.layout import render_input_of
@@ -29,7 +29,7 @@ FAR_FUTURE_MS = 2**52
 
 @pytest.fixture(autouse=True)
 def _correct_invoices_immediately(monkeypatch):
-    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
+    monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 0.0)
 
 
 async def differences(platform):
@@ -86,7 +86,7 @@ async def test_invoice_requested_after_rebooking_the_first_date_covers_all_dates
             platform, event=await platform.open_event(**TIMES, **PRICED), changeable_until=24
         )
         dates = [occurrence["event"] for occurrence in await dates_of(platform, series)]
-        booked = (await book(platform, booking(dates[:3], payment="at_door"))).json()
+        booked = (await book(platform, booking_body(dates[:3], payment="at_door"))).json()
         first_link, second_link, _ = (occurrence["link"] for occurrence in booked["dates"])
         await platform.public.post(
             f"/r/{first_link}/date", data={"key": new_idempotency_key(), "date": dates[3]}
@@ -123,7 +123,7 @@ async def test_a_receipt_waits_until_all_dates_are_paid(rebooks):
             platform, event=await platform.open_event(**TIMES, **PRICED), changeable_until=24
         )
         dates = [occurrence["event"] for occurrence in await dates_of(platform, series)]
-        booked = (await book(platform, booking(dates[:2], invoice=COMPANY, payment="at_door"))).json()
+        booked = (await book(platform, booking_body(dates[:2], invoice=COMPANY, payment="at_door"))).json()
         first_link, second_link = (occurrence["link"] for occurrence in booked["dates"])
 
         async def pay(link):
@@ -160,7 +160,7 @@ async def test_rebooked_date_stays_on_the_booking_invoice():
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         series = await create_weekly_series(platform, event=event, changeable_until=24)
         dates = [occurrence["event"] for occurrence in await dates_of(platform, series)]
-        booked = (await book(platform, booking(dates[:2], invoice=COMPANY))).json()
+        booked = (await book(platform, booking_body(dates[:2], invoice=COMPANY))).json()
         payment = await start_online_payment(platform, booked["dates"][0]["link"])
         provider.pay(payment["id"])
         await send_payment_webhook(platform, payment["id"])
@@ -189,7 +189,7 @@ async def test_booking_invoice_is_settled_by_one_payment_for_all_dates():
     async with online_shop(partitions=3) as (platform, _, _event):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         events = await open_dates(platform, capacities=[3, 3], **PRICED)
-        booked = (await book(platform, booking(events, payment="at_door", invoice=COMPANY))).json()
+        booked = (await book(platform, booking_body(events, payment="at_door", invoice=COMPANY))).json()
         path = f"/v1/registrations/{booked['dates'][0]['link']}/invoices"
 
         async def settled():
@@ -279,7 +279,7 @@ async def post_and_wait_for_deferred_check(platform, path):
 async def test_cancelling_all_dates_issues_one_cancellation_and_no_interim_invoices(monkeypatch, cancelled):
     async with online_shop(partitions=3) as (platform, _, _event):
         events, (first_id, *_) = await book_dates_payable_at_door(platform)
-        monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
+        monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 60.0)
         paths = [f"/v1/events/{event}/cancel" for event in events]
         for path in paths if cancelled == "events" else [f"/v1/registrations/{first_id}/dates/cancel"]:
             await post_and_wait_for_deferred_check(platform, path)
@@ -292,7 +292,7 @@ async def test_cancelling_all_dates_issues_one_cancellation_and_no_interim_invoi
 async def test_cancelled_paid_date_stays_on_the_invoice_until_refunded(monkeypatch):
     async with online_shop() as (platform, _, _event):
         _, (first_id, second_id, _) = await book_dates_payable_at_door(platform)
-        monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
+        monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 60.0)
         path = f"/v1/registrations/{first_id}"
         await platform.organizer.post(f"{path}/dates/payments", json={"amount_minor": 3 * PRICE_MINOR})
         await platform.organizer.post(f"/v1/registrations/{second_id}/cancel", json={})
@@ -311,7 +311,7 @@ async def test_cancelled_paid_date_stays_on_the_invoice_until_refunded(monkeypat
 async def test_invoice_issued_mid_course_shows_no_due_date_in_the_past():
     async with online_shop() as (platform, _, _event):
         _, (first_id, *_) = await book_dates_payable_at_door(platform)
-        registration = await platform.service.base.ports.queries.registration(first_id)
+        registration = await platform.service.foundation.ports.queries.registration(first_id)
         ((invoice, texts),) = await platform.service.features.invoices.read(registration)
         assert "at the entrance of the event on" in str(render_input_of(invoice, texts).data)
         late = replace(invoice, date="2040-01-01")
@@ -350,7 +350,7 @@ async def test_new_holder_of_a_date_cannot_see_the_booking_invoice():
                 f"/v1/registrations/{registration_id}/transfer", json=transfer
             )
             assert response.status_code == 200, response.text
-            link = platform.service.base.signer.link(registration_id, holder=2)
+            link = platform.service.foundation.signer.link(registration_id, holder=2)
             listing = (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()
             assert (listing["items"], listing["may_ask"]) == ([], False)
 
@@ -358,7 +358,7 @@ async def test_new_holder_of_a_date_cannot_see_the_booking_invoice():
 async def test_transferred_ticket_of_a_later_date_stays_on_the_buyers_invoice():
     async with online_shop() as (platform, _, _event):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        body = booking(
+        body = booking_body(
             await open_dates(platform, capacities=[3, 3], **PRICED), payment="at_door", invoice=COMPANY
         )
         body["dates"][1]["seats"] *= 2
@@ -372,7 +372,7 @@ async def test_transferred_ticket_of_a_later_date_stays_on_the_buyers_invoice():
         assert (
             await platform.organizer.post(f"/v1/registrations/{registration_id}/transfer", json=transfer)
         ).status_code == 200
-        link = platform.service.base.signer.link(received_id(registration_id, 2), holder=1)
+        link = platform.service.foundation.signer.link(received_id(registration_id, 2), holder=1)
         assert not (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"]
         (current_invoice,) = (await platform.public.get(f"/v1/registrations/{first_link}/invoices")).json()[
             "items"
@@ -403,7 +403,7 @@ async def test_books_include_a_pending_credit_note(monkeypatch):
     """Otherwise the books (the monthly accounting export) would count the cancelled booking as a sale."""
     async with online_shop() as (platform, _, _event):
         _, (first_id, *_) = await book_dates_payable_at_door(platform)
-        monkeypatch.setattr(limits, "INVOICE_QUIET_S", 3_600.0)
+        monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 3_600.0)
         await post_and_wait_for_deferred_check(platform, f"/v1/registrations/{first_id}/dates/cancel")
         documents, *_ = await sheets_of_month(platform)
         assert [euros for *_, euros in documents] == [75, -75]

@@ -16,7 +16,7 @@ async def test_seller_country_is_printed_only_for_foreign_buyers():
         for buyer, shows_country in ((ADDRESS, True), (ADDRESS | {"country": "DE"}, False)):
             registration_id, link = await register_buyer(platform, event, buyer["country"])
             await request_invoice(platform, link, buyer)
-            registration = await platform.service.base.ports.queries.registration(registration_id)
+            registration = await platform.service.foundation.ports.queries.registration(registration_id)
             [(invoice, texts)] = await platform.service.features.invoices.read(registration)
             assert ("Germany" in render_input_of(invoice, texts).data["seller"]) == shows_country
             old_texts = msgspec.structs.replace(texts, look=None)
@@ -28,6 +28,6 @@ async def test_printed_country_name_does_not_follow_babel():
     async with invoicing_platform() as (platform, event):
         registration_id, link = await register_buyer(platform, event, "BA")
         await request_invoice(platform, link, ADDRESS | {"country": "BA"})
-        registration = await platform.service.base.ports.queries.registration(registration_id)
+        registration = await platform.service.foundation.ports.queries.registration(registration_id)
         [(invoice, texts)] = await platform.service.features.invoices.read(registration)
         assert "Bosnia and Herzegovina" in render_input_of(invoice, texts).data["buyer"]

@@ -21,8 +21,8 @@ from tests.support.payments.shop import (
     start_online_payment,
     wait_for_status,
 )
-from tests.support.platform import new_idempotency_key, person, running_platform
-from tests.support.series.bookings import book, booking
+from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.date_changes import create_rebookable_series
 from tests.support.series.series import advance_clock_to
 from veltrix.domain import limits
@@ -30,7 +30,7 @@ from veltrix.invoices.accounting_reader import BooksReader
 from veltrix.payments.online.books.statements import ProviderStatements
 
 FEBRUARY, MARCH, APRIL = "2031-02", "2031-03", "2031-04"
-WITH_OLD_RULES_TOO = pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
+WITH_RULES_10_AND_NEWEST = pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 # Columns of the payments sheet. The amount is the last column of every sheet.
 DAY, EVENT_TITLE, PAYER, REFERENCE, AMOUNT = 0, 1, 2, 5, -1
 BOB = {"name": "Bob", "email": "bob@example.org"}
@@ -64,7 +64,7 @@ class Books:
         return {rate: gross for label, _, rate, *_, gross in self.taxes if label == "Together" and gross}
 
     @property
-    def amounts(self):
+    def payment_amounts(self):
         return [row[AMOUNT] for row in self.payments]
 
 
@@ -83,7 +83,7 @@ class Treasurer:
         assert response.is_success, response.text
 
     async def order(self, name="Ada", seats=1):
-        response = await self.platform.register(self.event, person(name, seats, payment="at_door"))
+        response = await self.platform.register(self.event, order_body(name, seats, payment="at_door"))
         return response.json()["registration"]["id"]
 
     async def pay(self, registration, amount_minor, **fields):
@@ -101,7 +101,7 @@ class Treasurer:
                 round(row[AMOUNT] * 100) for row in books.sums
             )
             assert invoices + credited + uninvoiced == paid + refunded + unpaid - overpaid - sum(unrefunded)
-            assert paid + refunded == round(sum(books.amounts) * 100)
+            assert paid + refunded == round(sum(books.payment_amounts) * 100)
         return books
 
     async def close_february(self):
@@ -118,7 +118,7 @@ async def treasurer_in_february(rules=limits.NEWEST_RULES):
         yield Treasurer(platform, await platform.open_event(**EVENT_SETTINGS))
 
 
-@WITH_OLD_RULES_TOO
+@WITH_RULES_10_AND_NEWEST
 async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month(rules):
     """Rules version 10 did not record the payer, so its refund shows the holder instead."""
     async with treasurer_in_february(rules) as treasurer:
@@ -136,7 +136,7 @@ async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month(rules)
         assert lines == [("Ada", 40), ("Bob" if rules == 10 else "Ada", -40)]
 
 
-@WITH_OLD_RULES_TOO
+@WITH_RULES_10_AND_NEWEST
 async def test_later_addon_counts_in_its_own_month_at_its_own_vat_rate(rules):
     async with treasurer_in_february(rules) as treasurer:
         ada = await treasurer.order()
@@ -155,8 +155,8 @@ async def test_instalments_with_one_reference_are_separate_payments():
         await treasurer.pay(ada, 1000, **transfer)
         await treasurer.pay(ada, 1000, **transfer)
         february, march = await treasurer.books(FEBRUARY), await treasurer.books(MARCH)
-        assert (february.amounts, february.sales) == ([20], {19: 20})
-        assert (march.amounts, march.sales) == ([10, 10], {19: 20})
+        assert (february.payment_amounts, february.sales) == ([20], {19: 20})
+        assert (march.payment_amounts, march.sales) == ([10, 10], {19: 20})
 
 
 async def test_failed_refund_is_reversed_in_the_month_of_the_failure():
@@ -172,7 +172,7 @@ async def test_failed_refund_is_reversed_in_the_month_of_the_failure():
         await treasurer.post(ada, "money-returns")
 
         async def has_amounts(month, amounts):
-            return (await treasurer.books(month)).amounts == amounts
+            return (await treasurer.books(month)).payment_amounts == amounts
 
         await eventually(lambda: has_amounts(FEBRUARY, [40, -40]))
         february = await treasurer.close_february()
@@ -184,13 +184,13 @@ async def test_failed_refund_is_reversed_in_the_month_of_the_failure():
         assert (february.sales, (await treasurer.books(MARCH)).sales) == ({}, {19: 40})
 
 
-@WITH_OLD_RULES_TOO
+@WITH_RULES_10_AND_NEWEST
 async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypatch, rules):
-    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
+    monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 0.0)
     async with treasurer_in_february(rules) as treasurer:
         platform = treasurer.platform
         _, events = await create_rebookable_series(platform, **EVENT_SETTINGS, slug="pottery")
-        await book(platform, booking(events[:2], payment="at_door", invoice=ADDRESS))
+        await book(platform, booking_body(events[:2], payment="at_door", invoice=ADDRESS))
         treasurer.event = events[1]
         ada = await treasurer.newest_registration()
         await treasurer.post(ada, "dates/payments", amount_minor=8000)
@@ -208,15 +208,15 @@ async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypa
 
         await eventually(has_no_sales)
         assert await treasurer.books(FEBRUARY) == february
-        assert (february.sales, (await treasurer.books(MARCH)).amounts) == ({19: 80}, [])
+        assert (february.sales, (await treasurer.books(MARCH)).payment_amounts) == ({19: 80}, [])
 
 
-@WITH_OLD_RULES_TOO
+@WITH_RULES_10_AND_NEWEST
 async def test_payment_split_across_registrations_is_one_line(monkeypatch, rules):
     monkeypatch.setattr(limits, "PAGE_MAX_ROWS", 3)
     async with treasurer_in_february(rules) as treasurer:
         events = [treasurer.event, await treasurer.platform.open_event(**EVENT_SETTINGS, slug="again")]
-        body = booking(events, payment="at_door")
+        body = booking_body(events, payment="at_door")
         body["dates"][0]["seats"] *= 2
         booked = await book(treasurer.platform, body)
         assert booked.status_code == 200, booked.text
@@ -224,31 +224,31 @@ async def test_payment_split_across_registrations_is_one_line(monkeypatch, rules
         await treasurer.post(ada, "dates/payments", amount_minor=12000, source="transfer")
         await treasurer.post(ada, "transfer", seat=2, contact=BOB)
         february = await treasurer.books(FEBRUARY)
-        assert (february.amounts, february.sales) == ([120], {19: 120})
+        assert (february.payment_amounts, february.sales) == ([120], {19: 120})
 
 
 async def test_separate_payments_for_one_booking_are_separate_lines():
     async with treasurer_in_february() as treasurer:
         events = [treasurer.event, await treasurer.platform.open_event(**EVENT_SETTINGS, slug="again")]
-        await book(treasurer.platform, booking(events, payment="at_door"))
+        await book(treasurer.platform, booking_body(events, payment="at_door"))
         for event in events:
             treasurer.event = event
             ada = await treasurer.newest_registration()
             await treasurer.pay(ada, 4000)
         await treasurer.post(ada, "dates/cancel")
         await treasurer.post(ada, "dates/payments", amount_minor=-8000)
-        assert (await treasurer.books(FEBRUARY)).amounts == [40, 40, -80]
+        assert (await treasurer.books(FEBRUARY)).payment_amounts == [40, 40, -80]
 
 
-@WITH_OLD_RULES_TOO
+@WITH_RULES_10_AND_NEWEST
 async def test_a_late_payment_counts_in_the_first_open_month(rules):
     async with treasurer_in_february(rules) as treasurer:
         ada, bob = await treasurer.order(), await treasurer.order("Bob")
         await request_invoice(treasurer.platform, bob)
-        assert (await treasurer.books(FEBRUARY)).amounts == []
+        assert (await treasurer.books(FEBRUARY)).payment_amounts == []
         await treasurer.pay(ada, 1000)
         february = await treasurer.close_february()
-        assert (february.amounts, [row[AMOUNT] for row in february.open_invoices]) == ([10], [40])
+        assert (february.payment_amounts, [row[AMOUNT] for row in february.open_invoices]) == ([10], [40])
         await treasurer.pay(ada, 3000, day="2031-02-27")
         await treasurer.pay(bob, 4000, day="2031-02-28")
         march = await treasurer.books(MARCH)
@@ -257,7 +257,7 @@ async def test_a_late_payment_counts_in_the_first_open_month(rules):
         assert (march.sales, march.open_invoices) == ({19: 30}, [])
 
 
-@WITH_OLD_RULES_TOO
+@WITH_RULES_10_AND_NEWEST
 async def test_closed_month_is_unchanged_by_renaming_reversal_invoicing_and_transfer(rules):
     async with treasurer_in_february(rules) as treasurer:
         ada, cleo, dan = [await treasurer.order(name) for name in ("Ada", "Cleo", "Dan")]
@@ -301,7 +301,7 @@ async def test_an_erased_payer_has_no_name_in_a_closed_month():
         assert books == february
 
 
-@WITH_OLD_RULES_TOO
+@WITH_RULES_10_AND_NEWEST
 async def test_a_mistake_that_is_reversed_in_its_month_is_not_listed(rules):
     """A payment recorded by mistake appears on no bank statement."""
     async with treasurer_in_february(rules) as treasurer:
@@ -310,7 +310,7 @@ async def test_a_mistake_that_is_reversed_in_its_month_is_not_listed(rules):
         advance_clock_to(treasurer.platform, "2031-02-12T12:00")
         await treasurer.pay(ada, -4000, mistaken=True)
         february = await treasurer.books(FEBRUARY)
-        assert (february.amounts, february.sales) == ([], {})
+        assert (february.payment_amounts, february.sales) == ([], {})
 
 
 async def test_a_sale_is_taxed_once_if_months_are_closed_out_of_order():
@@ -367,7 +367,7 @@ async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
     Its stale data would move a payment into closed March.
     """
     async with treasurer_in_february() as treasurer:
-        ada, foundation = await treasurer.order(), treasurer.platform.service.base
+        ada, foundation = await treasurer.order(), treasurer.platform.service.foundation
         advance_clock_to(treasurer.platform, "2031-04-02T12:00")
         reading, resumed = asyncio.Event(), asyncio.Event()
 
@@ -392,5 +392,5 @@ async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
         march = await treasurer.books(MARCH)
         resumed.set()
         assert await paused_read is None
-        assert (await treasurer.books(FEBRUARY)).amounts == [40]
+        assert (await treasurer.books(FEBRUARY)).payment_amounts == [40]
         assert await treasurer.books(MARCH) == march

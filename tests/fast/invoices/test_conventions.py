@@ -122,7 +122,7 @@ async def test_issued_invoice_keeps_its_address_layout_when_the_library_changes(
             platform, link, {"name": "Works", "postal_code": "N1 1AA", "city": "London", "country": "GB"}
         )
         registration = await platform.ledger.registration(registration_id)
-        ((texts,),) = await read_texts(platform.service.base.ports.vault, [registration])
+        ((texts,),) = await read_texts(platform.service.foundation.ports.vault, [registration])
     monkeypatch.setattr("veltrix.formatting.postal_addresses._rules", lambda _: {})
     (invoice,), old_texts = registration.invoices, msgspec.structs.replace(texts, conventions=None)
     assert render_input_of(invoice, texts).data["buyer"][1:3] == ["London", "N1 1AA"]

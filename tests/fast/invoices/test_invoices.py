@@ -28,7 +28,7 @@ from tests.support.invoices.business import (
     COMPANY,
     SELLER,
     TAXED_EVENT,
-    books,
+    export_accounting,
     invoicing_platform,
     post_payment,
     register_buyer,
@@ -37,8 +37,8 @@ from tests.support.invoices.business import (
     text_of_pdf,
 )
 from tests.support.payments.shop import eventually, online_shop, start_online_payment
-from tests.support.platform import local_today, new_idempotency_key, person, running_platform
-from tests.support.site.order_page import read
+from tests.support.platform import local_today, new_idempotency_key, order_body, running_platform
+from tests.support.site.order_page import fetch_page_text
 from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
@@ -241,7 +241,7 @@ async def test_an_invoice_is_kept_as_long_as_its_corrections():
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
         await request_invoice(platform, link, ADDRESS)
-        stored = await platform.service.base.ports.queries.registration(registration)
+        stored = await platform.service.foundation.ports.queries.registration(registration)
         original, cancellation, reissued = stored.invoices
         stored.invoices = (
             replace(original, date="2030-12-30"),
@@ -254,14 +254,16 @@ async def test_an_invoice_is_kept_as_long_as_its_corrections():
 
 async def test_invoice_after_the_event_asks_for_a_transfer_instead_of_door_payment(monkeypatch):
     async with invoicing_platform(payment={"at_door": True, "transfer": BANK}) as (platform, event):
-        created = (await platform.register(event, person("Ada") | {"payment": "at_door"})).json()
+        created = (await platform.register(event, order_body("Ada") | {"payment": "at_door"})).json()
         assert "to pay at the door" in (await platform.public.get(f"/r/{created['link']}")).text
-        entry = await platform.service.base.event_cache.latest(event)
+        entry = await platform.service.foundation.event_cache.latest(event)
         later_ms = entry.event.spec.ends_ms() + limits.DAY_MS
         wall_clock.freeze(later_ms)
         assert "to pay at the door" not in (await platform.public.get(f"/r/{created['link']}")).text
         await request_invoice(platform, created["link"])
-        registration = await platform.service.base.ports.queries.registration(created["registration"]["id"])
+        registration = await platform.service.foundation.ports.queries.registration(
+            created["registration"]["id"]
+        )
         ((invoice, texts),) = await platform.service.features.invoices.read(registration)
         printed_text = str(render_input_of(invoice, texts).data)
         assert "Please pay €119.00." in printed_text
@@ -290,7 +292,7 @@ async def test_books_list_deleted_invoices_without_their_files():
         for name in ("Ada", "Bo"):
             registration, link = await register_buyer(platform, event, name)
             await request_invoice(platform, link)
-        foundation = platform.service.base
+        foundation = platform.service.foundation
         stored = await foundation.ports.queries.registration(registration)
         entry = await foundation.event_cache.latest(event)
         await platform.service.features.invoices.keys.destroy(entry, stored.invoices[0].box.key_id)
@@ -302,7 +304,7 @@ async def test_books_list_deleted_invoices_without_their_files():
 
         await eventually(is_gone)
         month = stored.invoices[0].date[:7]
-        with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
+        with zipfile.ZipFile(io.BytesIO(await export_accounting(platform, month))) as archive:
             assert set(archive.namelist()) == {f"{month}.xlsx", "PARTY-0001.pdf", "PARTY-0001.xml"}
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
         assert [row[NUMBER] for row in sheets.get_sheet_by_index(DOCUMENT_SHEET).to_python()[1:]] == [
@@ -323,7 +325,7 @@ async def test_the_books_of_a_month_match_payments_and_refunds():
         )
         await post_payment(platform, ids[1], -900)
         month = local_today().strftime("%Y-%m")
-        with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
+        with zipfile.ZipFile(io.BytesIO(await export_accounting(platform, month))) as archive:
             assert archive.testzip() is None
             names = set(archive.namelist())
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
@@ -448,7 +450,7 @@ async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_up
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         registration, _ = await register_buyer(platform, await platform.open_event(**TAXED_EVENT))
         assert (await request_invoice(platform, registration))["items"][-1]["total_minor"] == 2 * 11900
-        foundation, now_ms = platform.service.base, platform.clock.now_ms
+        foundation, now_ms = platform.service.foundation, platform.clock.now_ms
         adopt = Envelope(
             id="cmd_" + "9" * 32,
             organizer="",
@@ -517,7 +519,7 @@ async def test_data_export_has_issued_and_requested_invoices_even_after_transfer
         _, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
         free_event = await platform.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
-        body = person("Ada") | {"invoice": {"name": "Example Engines Ltd"}}
+        body = order_body("Ada") | {"invoice": {"name": "Example Engines Ltd"}}
         assert (await platform.register(free_event, body)).status_code == 201
 
         async def invoices_of(name):
@@ -547,10 +549,12 @@ async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
     """No legal retention period applies without an invoice."""
     async with invoicing_platform() as (platform, _):
         free_event = await platform.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
-        created = (await platform.register(free_event, person("Ada") | {"invoice": COMPANY})).json()
-        registration = await platform.service.base.ports.queries.registration(created["registration"]["id"])
+        created = (await platform.register(free_event, order_body("Ada") | {"invoice": COMPANY})).json()
+        registration = await platform.service.foundation.ports.queries.registration(
+            created["registration"]["id"]
+        )
         assert (
-            await read_requested_invoice(platform.service.base.ports.vault, registration)
+            await read_requested_invoice(platform.service.foundation.ports.vault, registration)
         ).buyer.name == COMPANY["name"]
         erased = await platform.organizer.post(
             f"/v1/events/{free_event}/erasures",
@@ -560,7 +564,7 @@ async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
         assert erased.status_code == 200, erased.text
 
         async def is_gone():
-            return await read_requested_invoice(platform.service.base.ports.vault, registration) is None
+            return await read_requested_invoice(platform.service.foundation.ports.vault, registration) is None
 
         await eventually(is_gone)
 
@@ -568,7 +572,7 @@ async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
 async def test_invoice_form_is_prefilled_with_the_company_from_the_order():
     async with online_shop() as (platform, _, event):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        link = (await platform.register(event, person("Ada") | {"invoice": COMPANY})).json()["link"]
+        link = (await platform.register(event, order_body("Ada") | {"invoice": COMPANY})).json()["link"]
         page = (await platform.public.get(f"/r/{link}/invoice")).text
         assert f'value="{COMPANY["name"]}"' in page
         assert "comes with the confirmation" in page and "Create invoice" in page
@@ -577,7 +581,7 @@ async def test_invoice_form_is_prefilled_with_the_company_from_the_order():
 async def test_order_in_test_mode_offers_no_invoice_and_is_not_in_the_books():
     async with invoicing_platform(payment={"online": {}}) as (platform, event):
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        body = person("Ada") | {"invoice": COMPANY}
+        body = order_body("Ada") | {"invoice": COMPANY}
         created = (await platform.register(event, body)).json()
         link = created["link"]
         assert 'id="invoice"' not in (await platform.public.get(f"/r/{link}")).text
@@ -586,7 +590,7 @@ async def test_order_in_test_mode_offers_no_invoice_and_is_not_in_the_books():
         assert (await platform.public.post(path, data={"do": "pay"})).status_code == 303
         page = (await platform.public.get(f"/r/{link}/paid", follow_redirects=True)).text
         assert "You’re going" in page
-        dialog = await read(platform, f"/r/{link}/invoice")
+        dialog = await fetch_page_text(platform, f"/r/{link}/invoice")
         assert "comes with the confirmation" not in dialog
         assert "Create invoice" not in dialog
         assert (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"] is False
@@ -599,7 +603,11 @@ async def test_order_in_test_mode_offers_no_invoice_and_is_not_in_the_books():
 async def test_invoice_in_test_mode_is_a_marked_sample_and_uses_no_number(requested_at_checkout):
     async with invoicing_platform(payment={"online": {}, "transfer": BANK}) as (platform, event):
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        body = person("Ada") | {"payment": "online"} | ({"invoice": COMPANY} if requested_at_checkout else {})
+        body = (
+            order_body("Ada")
+            | {"payment": "online"}
+            | ({"invoice": COMPANY} if requested_at_checkout else {})
+        )
         created = (await platform.register(event, body)).json()
         registration, link = created["registration"]["id"], created["link"]
         path, payment = (
@@ -621,7 +629,7 @@ async def test_invoice_in_test_mode_is_a_marked_sample_and_uses_no_number(reques
         assert (await platform.organizer.get(f"{path}/history")).status_code == 200
         documents, payments, sums, _ = await sheets_of_month(platform)
         assert documents == payments == sums == []
-        real_order_link = (await platform.register(event, person("Bo") | {"payment": "transfer"})).json()[
+        real_order_link = (await platform.register(event, order_body("Bo") | {"payment": "transfer"})).json()[
             "link"
         ]
         (invoice,) = (await request_invoice(platform, real_order_link))["items"]
@@ -631,7 +639,7 @@ async def test_invoice_in_test_mode_is_a_marked_sample_and_uses_no_number(reques
 async def test_invoiced_order_is_not_offered_online_payment_in_test_mode():
     async with invoicing_platform(payment={"online": {}, "transfer": BANK}) as (platform, event):
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        created = (await platform.register(event, person("Ada") | {"payment": "transfer"})).json()
+        created = (await platform.register(event, order_body("Ada") | {"payment": "transfer"})).json()
         assert "Pay online" in (await platform.public.get(f"/r/{created['link']}")).text
         await request_invoice(platform, created["link"])
         page = (await platform.public.get(f"/r/{created['link']}")).text
@@ -694,7 +702,7 @@ async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
     ticket_types = [*TAXED_EVENT["categories"], dinner]
     async with invoicing_platform(payment={"transfer": BANK}, categories=ticket_types) as (platform, event):
         tickets = [{"category": "std"}, {"category": "dinner"}]
-        registration = (await platform.register(event, person("Ada") | {"seats": tickets})).json()[
+        registration = (await platform.register(event, order_body("Ada") | {"seats": tickets})).json()[
             "registration"
         ]
         await post_payment(platform, registration["id"], 22600)
@@ -703,7 +711,7 @@ async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
 
         async def taxes():
             """Return the label's first word, the VAT rate, and the net, VAT and gross amounts of each row."""
-            with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
+            with zipfile.ZipFile(io.BytesIO(await export_accounting(platform, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             return [
                 (row[LABEL].split()[0], *row[VAT_RATE:])
@@ -742,7 +750,7 @@ async def test_overpayments_are_not_sales_and_price_reductions_lower_sales():
         async def gross_sales():
             """Check that the sums reconcile, and return the gross sales with and without an invoice."""
             month = local_today().strftime("%Y-%m")
-            with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
+            with zipfile.ZipFile(io.BytesIO(await export_accounting(platform, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             taxes, sums = (
                 sheets.get_sheet_by_index(index).to_python()[1:] for index in (TAX_SHEET, SUM_SHEET)
@@ -794,14 +802,14 @@ async def test_payment_for_a_cancelled_ticket_is_a_sale_only_if_kept():
         async def uninvoiced_sales():
             """Return the gross sales without an invoice, by VAT rate."""
             month = local_today().strftime("%Y-%m")
-            with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
+            with zipfile.ZipFile(io.BytesIO(await export_accounting(platform, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             rows = sheets.get_sheet_by_index(TAX_SHEET).to_python()[1:]
             return {
                 row[VAT_RATE]: row[AMOUNT] for row in rows if row[LABEL].startswith("Without") and row[AMOUNT]
             }
 
-        order = person("Ada") | {"seats": [{"category": "std", "addons": ["dinner"]}]}
+        order = order_body("Ada") | {"seats": [{"category": "std", "addons": ["dinner"]}]}
         ada = (await platform.register(event, order)).json()["registration"]
         await post(f"/v1/registrations/{ada['id']}/cancel", seat=ada["seats"][1]["number"])
         await post_payment(platform, ada["id"], 22600)
@@ -836,7 +844,7 @@ async def test_edit_form_is_prefilled_and_the_replaced_invoice_is_marked_cancell
         for text in ('value="Example Engines Ltd"', 'value="London"', 'value="PO 7781"'):
             assert text in page
         assert '<option value="GB" selected>' in page
-        assert "cancelled" not in await read(platform, f"/r/{link}/invoice")
+        assert "cancelled" not in await fetch_page_text(platform, f"/r/{link}/invoice")
         await request_invoice(platform, link, COMPANY | {"city": "Leeds"})
         page = (await platform.public.get(f"/r/{link}/invoice")).text
         assert page.count(">cancelled<") == 1, "only the replaced invoice is marked"
@@ -865,16 +873,18 @@ async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
         assert page.status_code == 422
         assert message in page.text
         assert 'value="Example Engines Ltd"' in page.text, "the form keeps the input"
-        order = person("Bob", seats=3) | {"invoice": {"city": "London"}}
+        order = order_body("Bob", seats=3) | {"invoice": {"city": "London"}}
         refused = await platform.register(event, order)
         assert [error["field"] for error in refused.json()["errors"]] == [
             "/invoice/street",
             "/invoice/postal_code",
         ]
-        order = person("Bob") | {"invoice": {"vat_id": "none"}}
+        order = order_body("Bob") | {"invoice": {"vat_id": "none"}}
         refused = await platform.register(event, order)
         assert [error["field"] for error in refused.json()["errors"]] == ["/invoice/vat_id"]
-        assert (await platform.register(event, person("Cleo", seats=2) | {"invoice": {}})).status_code == 201
+        assert (
+            await platform.register(event, order_body("Cleo", seats=2) | {"invoice": {}})
+        ).status_code == 201
         without_postcode = {"street": "1 Example Road", "city": "Dubai", "country": "AE"}
         (invoice,) = (await request_invoice(platform, link, without_postcode))["items"]
         assert not invoice["lacks_address"], "the country has no postcodes"
@@ -909,7 +919,7 @@ async def test_order_page_asks_for_the_address_once_the_invoice_exceeds_the_thre
 async def test_free_ticket_adds_no_vat_line():
     free = {"key": "child", "title": "Child"}
     async with invoicing_platform(categories=[*TAXED_EVENT["categories"], free]) as (platform, event):
-        body = person("Ada") | {"seats": [{"category": "std"}, {"category": "child"}]}
+        body = order_body("Ada") | {"seats": [{"category": "std"}, {"category": "child"}]}
         link = (await platform.register(event, body)).json()["link"]
         await request_invoice(platform, link)
         pdf_text = text_of_pdf(
@@ -934,7 +944,7 @@ async def test_invoice_is_reissued_on_request_after_the_event_is_rescheduled():
 
 async def test_invoice_issued_by_the_organizer_uses_the_buyers_language():
     async with invoicing_platform() as (platform, event):
-        ada = person("Ada") | {"contact": {"name": "Ada", "email": "ada@example.org", "locale": "de"}}
+        ada = order_body("Ada") | {"contact": {"name": "Ada", "email": "ada@example.org", "locale": "de"}}
         registration = (await platform.register(event, ada)).json()["registration"]["id"]
         for buyer in ({}, COMPANY):
             [*_, invoice] = (await request_invoice(platform, registration, buyer))["items"]
@@ -948,7 +958,7 @@ async def test_no_invoice_is_issued_in_a_language_that_may_be_unfinished(monkeyp
     """The invoice would change when its labels are translated."""
     monkeypatch.setattr("veltrix.invoices.issuing.written_languages", lambda *_: ("de", "pl"))
     async with invoicing_platform() as (platform, event):
-        ada = person("Ada") | {"contact": {"name": "Ada", "email": "ada@example.org", "locale": "pl"}}
+        ada = order_body("Ada") | {"contact": {"name": "Ada", "email": "ada@example.org", "locale": "pl"}}
         registration = (await platform.register(event, ada)).json()["registration"]["id"]
         [invoice] = (await request_invoice(platform, registration))["items"]
         path = f"/v1/registrations/{registration}/invoices/{invoice['id']}/pdf"
@@ -997,7 +1007,7 @@ async def test_events_with_similar_long_slugs_get_distinct_prefixes(monkeypatch)
             response = await platform.organizer.get(f"/v1/events/{event}/invoice-prefix")
             prefixes.add(response.json()["prefix"])
         assert prefixes == {f"PFB-31030{number}-" for number in range(1, 5)}
-        monkeypatch.setattr(number_prefixes, "_TRIES", 2)
+        monkeypatch.setattr(number_prefixes, "_SUFFIX_LIMIT", 2)
         for slug in ("a-very-long-address-here", "a-very-long-address-there"):
             event = await platform.open_event(**(TAXED_EVENT | {"slug": slug}))
             prefix = (await platform.organizer.get(f"/v1/events/{event}/invoice-prefix")).json()["prefix"]
@@ -1006,7 +1016,7 @@ async def test_events_with_similar_long_slugs_get_distinct_prefixes(monkeypatch)
 
 async def test_only_the_organizer_can_reissue_an_invoice_with_a_new_tax_rate():
     async with invoicing_platform() as (platform, event):
-        created = (await platform.register(event, person("Ada"))).json()
+        created = (await platform.register(event, order_body("Ada"))).json()
         link, registration = created["link"], created["registration"]["id"]
         await request_invoice(platform, link)
         ticket_type = TAXED_EVENT["categories"][0] | {"tax_percent": 7}
@@ -1045,7 +1055,7 @@ async def test_payments_and_refunds_with_equal_timestamps_keep_their_order():
         await post_payment(platform, registration, 11900)
         wall_clock.resume()
         month = local_today().strftime("%Y-%m")
-        with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
+        with zipfile.ZipFile(io.BytesIO(await export_accounting(platform, month))) as archive:
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
         rows = sheets.get_sheet_by_index(TAX_SHEET).to_python()[1:]
         assert [row for row in rows if row[LABEL].startswith("Without") and row[AMOUNT]] == []

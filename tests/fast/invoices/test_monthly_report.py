@@ -17,14 +17,14 @@ from tests.support.invoices.business import (
     BANK,
     SELLER,
     TAXED_EVENT,
-    books,
+    export_accounting,
     invoicing_platform,
     post_payment,
     request_invoice,
     text_of_pdf,
 )
 from tests.support.payments.shop import eventually
-from tests.support.platform import local_today, new_idempotency_key, person
+from tests.support.platform import local_today, new_idempotency_key, order_body
 
 EVENT_SETTINGS = {
     "payment": {"transfer": BANK},
@@ -49,12 +49,12 @@ class Bookkeeper:
 
     def __init__(self, platform):
         self.platform = platform
-        self.money = []
+        self.payments_minor = []
 
     async def order(self, event, name, seats=1, invoice=ADDRESS, dinner=False, **fields):
         """Place an order, and return its registration id and the amount due."""
         ticket = {"category": "std"} | ({"addons": ["dinner"]} if dinner else {})
-        body = person(name) | {"seats": [ticket] * seats} | fields
+        body = order_body(name) | {"seats": [ticket] * seats} | fields
         response = await self.platform.register(
             event, body | ({} if invoice is None else {"invoice": invoice})
         )
@@ -65,7 +65,7 @@ class Bookkeeper:
     async def record_payment(self, registration, amount_minor):
         """Record a payment, or a refund if the amount is negative."""
         await post_payment(self.platform, registration, amount_minor)
-        self.money.append(amount_minor)
+        self.payments_minor.append(amount_minor)
 
     async def post(self, path, **body):
         response = await self.platform.organizer.post(
@@ -132,7 +132,7 @@ async def test_pdfs_xml_workbook_and_payments_agree_to_the_cent():
         bookkeeper, month = Bookkeeper(platform), local_today().strftime("%Y-%m")
         other_event = await platform.open_event(**(TAXED_EVENT | EVENT_SETTINGS | {"slug": "ball"}))
         await place_fifteen_orders(bookkeeper, event, other_event)
-        with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
+        with zipfile.ZipFile(io.BytesIO(await export_accounting(platform, month))) as archive:
             files = {filename: archive.read(filename) for filename in archive.namelist()}
         workbook = CalamineWorkbook.from_filelike(io.BytesIO(files.pop(f"{month}.xlsx")))
         documents, payments, taxes, sums, open_invoices = (
@@ -152,14 +152,14 @@ async def test_pdfs_xml_workbook_and_payments_agree_to_the_cent():
                 root = ElementTree.fromstring(files[f"{number}.xml"])
                 totals = [root.findtext(f".//{{*}}{part}") for part in ("GrandTotalAmount", "TaxTotalAmount")]
                 assert totals == [f"{abs(amount) / 100:.2f}" for amount in (gross_minor, tax[number])], number
-        assert sorted(round(row[-1] * 100) for row in payments) == sorted(bookkeeper.money)
+        assert sorted(round(row[-1] * 100) for row in payments) == sorted(bookkeeper.payments_minor)
 
         totals = {label: round(euros * 100) for label, _, euros in sums}
         invoices, cancelled, received, refunded, uninvoiced, unpaid_minor, overpaid, still_open = (
             totals.values()
         )
         assert (received, refunded) == tuple(
-            sum(amount for amount in bookkeeper.money if (amount > 0) == is_payment)
+            sum(amount for amount in bookkeeper.payments_minor if (amount > 0) == is_payment)
             for is_payment in (True, False)
         )
         assert invoices + cancelled + uninvoiced == received + refunded + unpaid_minor - overpaid
@@ -184,7 +184,7 @@ async def test_an_invoice_that_is_written_later_changes_no_closed_month():
         async def taxes_and_sums(day):
             """Return the amounts of the tax sheet and of the sum sheet for the month of `day`."""
             month = day.strftime("%Y-%m")
-            with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
+            with zipfile.ZipFile(io.BytesIO(await export_accounting(platform, month))) as archive:
                 workbook = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             return [
                 [row[-1] for row in workbook.get_sheet_by_index(index).to_python()[1:]] for index in (2, 3)

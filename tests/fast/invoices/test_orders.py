@@ -14,11 +14,11 @@ import pytest
 from tests.support.invoices.bookings import invoices
 from tests.support.invoices.business import ADDRESS, SELLER, post_payment, request_invoice
 from tests.support.payments.shop import eventually, online_shop
-from tests.support.platform import new_idempotency_key, person, running_platform
-from tests.support.series.bookings import book, booking, paid_dates
+from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.series.bookings import book, booking_body, paid_dates
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series
-from tests.support.series.series import dates as dates_of
+from tests.support.series.series import fetch_dates as dates_of
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.decider import NEWEST_RULES
@@ -27,7 +27,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.invoices.bills import orders_of
 from veltrix.records.bookings import BookingEntry, BookingStage, booking_records
 
-PRICE = 2500
+PRICE_MINOR = 2500
 FAR_FUTURE_MS = 2**52
 BOB = {"name": "Bob", "email": "bob@example.org"}
 OTHER_BUYER = {"name": "Other Ltd"}
@@ -35,7 +35,7 @@ OTHER_BUYER = {"name": "Other Ltd"}
 
 @pytest.fixture(autouse=True)
 def _correct_invoices_immediately(monkeypatch):
-    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
+    monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 0.0)
 
 
 @asynccontextmanager
@@ -59,10 +59,10 @@ async def post(platform, registration, action, **body):
 
 async def create_invoiced_order(platform, event, seats=1, *, pays=True):
     """Create a registration that is invoiced to a company, and return its id."""
-    body = person("Ada", seats, payment="at_door", invoice=ADDRESS)
+    body = order_body("Ada", seats, payment="at_door", invoice=ADDRESS)
     registration = (await platform.register(event, body)).json()["registration"]["id"]
     if pays:
-        await post_payment(platform, registration, seats * PRICE)
+        await post_payment(platform, registration, seats * PRICE_MINOR)
     return registration
 
 
@@ -70,7 +70,7 @@ async def create_invoiced_booking(platform, events):
     """Book the events, wait for the invoice, and return the registration ids."""
     links = [
         entry["link"]
-        for entry in (await book(platform, booking(events, payment="at_door", invoice=ADDRESS))).json()[
+        for entry in (await book(platform, booking_body(events, payment="at_door", invoice=ADDRESS))).json()[
             "dates"
         ]
     ]
@@ -96,7 +96,7 @@ async def rebook(platform, registration, event):
 
 async def cancel_and_refund(platform, registration):
     await post(platform, registration, "cancel")
-    await post_payment(platform, registration, -PRICE)
+    await post_payment(platform, registration, -PRICE_MINOR)
 
 
 async def link_of(platform, registration):
@@ -108,7 +108,10 @@ async def documents(platform, registration):
     """Wait for pending corrections, and return each document's recipient and signed total."""
 
     async def are_correct():
-        stored, bills = await platform.ledger.registration(registration), platform.service.base.billing.bills
+        stored, bills = (
+            await platform.ledger.registration(registration),
+            platform.service.foundation.billing.bills,
+        )
         return not any([(await bills.load(stored, order)).is_outdated() for order in orders_of(stored)])
 
     await eventually(are_correct)
@@ -121,7 +124,7 @@ async def documents(platform, registration):
 
 def company_documents(*ticket_counts):
     """Return the expected `documents()` for these ticket counts. A negative count is a credit note."""
-    return [(ADDRESS["name"], count * PRICE) for count in ticket_counts]
+    return [(ADDRESS["name"], count * PRICE_MINOR) for count in ticket_counts]
 
 
 async def adopt_newest_rules(platform):
@@ -134,7 +137,7 @@ async def adopt_newest_rules(platform):
         stamp_ms=platform.clock.now_ms(),
         fingerprint="",
     )
-    await platform.service.base.submitter.gateway.append_and_wait(
+    await platform.service.foundation.submitter.gateway.append_and_wait(
         adopt, partition=0, wait_s=limits.WAIT_MAX_S, trace=""
     )
 
@@ -163,7 +166,7 @@ async def test_buyer_and_new_holder_each_have_their_own_invoice():
             platform.signer.order_link(registration, holder=1),
         )
         [holder_invoice] = (await request_invoice(platform, link, {}))["items"]
-        assert (holder_invoice["buyer"]["name"], holder_invoice["total_minor"]) == ("Bob", PRICE)
+        assert (holder_invoice["buyer"]["name"], holder_invoice["total_minor"]) == ("Bob", PRICE_MINOR)
         for reader, statuses in ((link, [404, 200]), (order_link, [200, 404])):
             path = f"/v1/registrations/{reader}/invoices"
             assert [
@@ -172,12 +175,16 @@ async def test_buyer_and_new_holder_each_have_their_own_invoice():
         await request_invoice(platform, order_link, {})
         await post(platform, registration, "invoices", buyer=ADDRESS, order=order)
         assert await documents(platform, registration) == [
-            *company_documents(1, -1), ("Ada", PRICE), ("Ada", -PRICE), *company_documents(1), ("Bob", PRICE),
-        ]  # fmt: skip
+            *company_documents(1, -1),
+            ("Ada", PRICE_MINOR),
+            ("Ada", -PRICE_MINOR),
+            *company_documents(1),
+            ("Bob", PRICE_MINOR),
+        ]
 
 
 async def test_a_new_holder_who_rebooks_leaves_the_invoice_with_its_buyer(monkeypatch):
-    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 3_600.0)
+    monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 3_600.0)
     async with platform_with_series() as (platform, events):
         registration = await create_invoiced_order(platform, events[0])
         transferred = await transfer_ticket(platform, registration)
@@ -190,7 +197,7 @@ async def test_a_new_holder_who_rebooks_leaves_the_invoice_with_its_buyer(monkey
             await platform.ledger.registration(registration)
         )
         [line], day = invoice.lines, (await platform.ledger.event(events[1])).event.spec.starts_local[:10]
-        assert (line.day, invoice.starts, invoice.paid_minor) == (day, day, PRICE)
+        assert (line.day, invoice.starts, invoice.paid_minor) == (day, day, PRICE_MINOR)
         assert texts.names[line.seats[0]] == "Ada"
 
 
@@ -211,7 +218,7 @@ async def test_a_corrected_address_reaches_the_registration_that_issues_the_invo
 async def test_a_date_of_a_booking_that_is_transferred_and_rebooked_stays_invoiced(monkeypatch):
     async with platform_with_series(partitions=3) as (platform, events):
         first, second = await create_invoiced_booking(platform, events[:2])
-        monkeypatch.setattr(limits, "INVOICE_QUIET_S", 3_600.0)
+        monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 3_600.0)
         new_registration = await rebook(platform, await transfer_ticket(platform, second), events[2])
         assert (
             await documents(platform, first)
@@ -228,8 +235,8 @@ async def test_a_receipt_that_was_asked_for_is_issued_after_a_rebooking():
         )
         link = await link_of(platform, new_registration)
         assert await invoices(platform, link) == []
-        await post_payment(platform, new_registration, PRICE)
-        assert await eventually(lambda: invoices(platform, link)) == [(False, PRICE)]
+        await post_payment(platform, new_registration, PRICE_MINOR)
+        assert await eventually(lambda: invoices(platform, link)) == [(False, PRICE_MINOR)]
 
 
 async def test_stale_read_from_a_former_primary_does_not_suppress_a_credit_note():
@@ -252,7 +259,7 @@ async def test_stale_read_from_a_former_primary_does_not_suppress_a_credit_note(
             if (await read_registration(ticket)).version > stale_ticket.version:
                 platform.ledger.registration = read_registration
 
-        platform.ledger.registration, platform.ledger.barrier = stale_read, barrier
+        platform.ledger.registration, platform.ledger.sync_reads = stale_read, barrier
         (await platform.organizer.post(f"/v1/registrations/{ticket}/cancel")).raise_for_status()
 
         async def is_credited():
@@ -267,7 +274,7 @@ async def test_each_credit_note_names_the_invoice_that_was_open():
         transferred = await transfer_ticket(platform, registration)
         await request_invoice(platform, await link_of(platform, registration), OTHER_BUYER)
         await cancel_and_refund(platform, transferred)
-        renamed = [(OTHER_BUYER["name"], count * PRICE) for count in (2, -2, 1)]
+        renamed = [(OTHER_BUYER["name"], count * PRICE_MINOR) for count in (2, -2, 1)]
         assert await documents(platform, registration) == [*company_documents(2, -2), *renamed]
         stored = (await platform.ledger.registration(registration)).invoices
         first_invoice, first_credit, second_invoice, second_credit, _ = stored
@@ -277,7 +284,9 @@ async def test_each_credit_note_names_the_invoice_that_was_open():
 async def test_the_invoice_of_a_booking_that_is_still_held_is_corrected():
     async with online_shop() as (platform, _, _event):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        created = (await book(platform, booking(await paid_dates(platform, capacities=[3, 3, 3])))).json()
+        created = (
+            await book(platform, booking_body(await paid_dates(platform, capacities=[3, 3, 3])))
+        ).json()
         await request_invoice(platform, created["dates"][0]["link"], ADDRESS)
         last = (await platform.public.get(f"/v1/registrations/{created['dates'][2]['link']}")).json()[
             "registration"
@@ -293,9 +302,9 @@ async def test_invoice_is_corrected_even_if_the_published_fact_was_missed():
         first, second = await create_invoiced_booking(platform, events[:2])
 
         async def drop_received_facts():
-            platform.service.base.billing.reconciler._changed_orders.clear()
+            platform.service.foundation.billing.reconciler._changed_orders.clear()
 
-        platform.service.base.billing.reconciler._review_changed_orders = drop_received_facts
+        platform.service.foundation.billing.reconciler._review_changed_orders = drop_received_facts
         await post(platform, second, "cancel")
         assert await documents(platform, first) == company_documents(2, -2, 1)
 
@@ -303,7 +312,7 @@ async def test_invoice_is_corrected_even_if_the_published_fact_was_missed():
 async def test_rules_upgrade_issues_no_documents_and_old_invoices_stay_correctable():
     async with platform_with_series(rules_version=10) as (platform, events):
         first, second, third = await create_invoiced_booking(platform, events[:3])
-        await post_payment(platform, third, PRICE)
+        await post_payment(platform, third, PRICE_MINOR)
         await post(platform, third, "cancel")
         buyer = await create_invoiced_order(platform, events[3], seats=2)
         transferred = await transfer_ticket(platform, buyer)
@@ -324,7 +333,7 @@ async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
     """Invoices are credited immediately. Under rules version 10, the charges end only after the upgrade."""
     async with platform_with_series(rules_version=rules_version) as (platform, events):
         with_invoice = await create_invoiced_order(platform, events[0], pays=False)
-        without_invoice = (await platform.register(events[0], person("Bo", payment="at_door"))).json()[
+        without_invoice = (await platform.register(events[0], order_body("Bo", payment="at_door"))).json()[
             "registration"
         ]["id"]
         await platform.organizer.post(f"/v1/events/{events[0]}/cancel")
@@ -335,7 +344,7 @@ async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
             for record in await platform.documents.due("event_settlement", FAR_FUTURE_MS, limit=1):
                 if record.due_ms > platform.clock.now_ms() + 60_000:
                     await platform.documents.change(replace(record, due_ms=1))
-                    platform.service.base.billing.cancelled_events._work.wake()
+                    platform.service.foundation.billing.cancelled_events._work.wake()
             account = (await platform.ledger.registration(without_invoice)).account
             return bool(account) and not account.charges
 
@@ -350,8 +359,8 @@ async def test_a_released_booking_does_not_wait_for_a_hold_that_was_never_decide
     be rechecked for months.
     """
     async with platform_with_series() as (platform, events):
-        booked = (await book(platform, booking(events[:2], payment="at_door"))).json()
-        foundation, link = platform.service.base, booked["dates"][0]["link"]
+        booked = (await book(platform, booking_body(events[:2], payment="at_door"))).json()
+        foundation, link = platform.service.foundation, booked["dates"][0]["link"]
         first = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["id"]
         registration = await foundation.ports.queries.registration(first)
         records = booking_records(foundation.ports.documents, foundation.signer, foundation.ports.entropy)
@@ -368,7 +377,7 @@ async def test_a_requested_invoice_covers_a_ticket_that_is_transferred_before_it
         registration = await create_invoiced_order(platform, events[0], seats=2, pays=False)
         await transfer_ticket(platform, registration)
         assert await documents(platform, registration) == []
-        await post_payment(platform, registration, 2 * PRICE)
+        await post_payment(platform, registration, 2 * PRICE_MINOR)
         assert await eventually(lambda: documents(platform, registration)) == company_documents(2)
 
 
@@ -398,8 +407,8 @@ async def test_buyer_can_rebook_the_remaining_ticket_after_transferring_another(
         new_registration = await rebook(platform, registration, events[1])
         for registration_id, expected_minor in (
             (registration, 0),
-            (transferred, PRICE),
-            (new_registration, PRICE),
+            (transferred, PRICE_MINOR),
+            (new_registration, PRICE_MINOR),
         ):
             view = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
                 "registration"
@@ -407,7 +416,7 @@ async def test_buyer_can_rebook_the_remaining_ticket_after_transferring_another(
             assert view["payment"]["paid_minor"] == expected_minor
         if is_cancelled:
             await rebook(platform, transferred, events[2])
-        assert sum(total for _, total in await documents(platform, new_registration)) == 2 * PRICE
+        assert sum(total for _, total in await documents(platform, new_registration)) == 2 * PRICE_MINOR
         *_, (invoice, _) = await platform.service.features.invoices.read(
             await platform.ledger.registration(registration)
         )
@@ -417,7 +426,10 @@ async def test_buyer_can_rebook_the_remaining_ticket_after_transferring_another(
         days = [
             (await platform.ledger.event(event)).event.spec.starts_local[:10] for event in invoiced_events
         ]
-        assert (sorted(line.day for line in invoice.lines), invoice.paid_minor) == (days, len(days) * PRICE)
+        assert (sorted(line.day for line in invoice.lines), invoice.paid_minor) == (
+            days,
+            len(days) * PRICE_MINOR,
+        )
 
 
 @pytest.mark.parametrize("upgrades_rules", [False, True])
@@ -436,10 +448,10 @@ async def test_a_new_address_reissues_an_old_invoice_with_its_transferred_ticket
         for _ in range(2):
             assert (await request_invoice(platform, link, ADDRESS | {"street": "2 Road"}))[
                 "total_minor"
-            ] == 3 * PRICE
+            ] == 3 * PRICE_MINOR
         assert await documents(platform, buyer) == company_documents(3, -3, 3)
         invoice = (await platform.ledger.registration(buyer)).invoices[-1]
-        assert invoice.paid_minor == 3 * PRICE and not invoice.partly
+        assert invoice.paid_minor == 3 * PRICE_MINOR and not invoice.partly
         await cancel_and_refund(platform, transferred)
         await request_invoice(platform, link, ADDRESS | {"street": "3 Road"})
         assert await documents(platform, buyer) == company_documents(3, -3, 3, -1, -2, 2)

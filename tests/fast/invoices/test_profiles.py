@@ -24,7 +24,7 @@ from tests.support.invoices.electronic import (
     values,
     xml_documents,
 )
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.profiles import siren_of
 from veltrix.records.store import RecordStore
@@ -68,7 +68,7 @@ def test_siren_is_extracted_from_valid_company_identifiers(field, text, siren):
 async def test_a_leitweg_id_needs_its_check_digits_and_an_address():
     async with invoicing_platform(GERMAN_SELLER) as (platform, event):
         wrong = {"name": "Stadt Beispiel", "leitweg_id": "991-12354-73"}
-        refused = (await platform.register(event, person() | {"invoice": wrong})).json()
+        refused = (await platform.register(event, order_body() | {"invoice": wrong})).json()
         names = ["leitweg_id", "postal_code", "city"]
         assert [error["field"] for error in refused["errors"]] == [f"/invoice/{name}" for name in names]
         registration, link = await register_buyer(platform, event)
@@ -115,7 +115,11 @@ async def test_the_stored_details_have_only_the_released_fields():
     """Release 0.7.0 rejects unknown fields."""
     async with invoicing_platform(GERMAN_SELLER, rules_version=10) as (platform, event):
         records = RecordStore(
-            platform.service.base.ports.documents, platform.signer, platform.entropy, "invoice_details", dict
+            platform.service.foundation.ports.documents,
+            platform.signer,
+            platform.entropy,
+            "invoice_details",
+            dict,
         )
         released = {*SELLER, "tax_number", "registration", "email", "exempt", "receipts", "deductible"}
         assert set((await records.get("acme", "details")).value) == released
@@ -132,7 +136,7 @@ async def test_a_french_invoice_stores_the_email_address_only_without_a_siren():
         await request_invoice(platform, registration, {})
         await request_invoice(platform, registration, FRENCH_COMPANY)
         private, credit_note, company = await xml_documents(platform, registration)
-        email, address = person()["contact"]["email"], "BuyerTradeParty/URIUniversalCommunication/URIID"
+        email, address = order_body()["contact"]["email"], "BuyerTradeParty/URIUniversalCommunication/URIID"
         assert values(private, address) == [email]
         assert (
             values(company, address)

@@ -1,4 +1,4 @@
-"""Unit tests of `SalesFold`, which derives sales by VAT rate from the rows of the money journal.
+"""Unit tests of `SalesAccumulator`, which derives sales by VAT rate from the rows of the money journal.
 
 A charge records what a buyer owes. An entry moves money between pots (accounts), written here as (pot, ticket
 number): `OUTSIDE` is the payer, `PRICE` pays for a ticket, `OWED` awaits a refund, `FEE` is kept after a
@@ -7,7 +7,7 @@ cancellation, and `UNDECIDED` awaits the organizer's decision. Amounts are in ce
 
 from veltrix.domain.accounts.account import MoneySource, Pot
 from veltrix.domain.accounts.journal import Charge, Entry, EntryKind
-from veltrix.invoices.uninvoiced_sales import SalesFold
+from veltrix.invoices.uninvoiced_sales import SalesAccumulator
 
 DAY = "2031-03-04"
 OUTSIDE, PRICE, OWED, FEE = (Pot.OUTSIDE, 0), (Pot.PRICE, 1), (Pot.OWED, 1), (Pot.FEE, 1)
@@ -23,7 +23,7 @@ def entry(amount_minor, origin, target, kind=EntryKind.ALLOCATION):
 
 def sales_per_step(*steps):
     """Apply each list of rows in turn, and return the change in sales by VAT rate for each list."""
-    fold, changes = SalesFold(), []
+    fold, changes = SalesAccumulator(), []
     for rows in steps:
         charges, entries = ([row for row in rows if isinstance(row, kind)] for kind in (Charge, Entry))
         changes.append({sale.tax_bp: sale.amount_minor for sale in fold.apply("reg_1", charges, entries)})

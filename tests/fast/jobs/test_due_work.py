@@ -9,13 +9,13 @@ from itertools import pairwise
 
 import pytest
 
-from tests.support.outages import RESUMES_S, in_simulated_time, simulated_platform, stalled_kinds
+from tests.support.outages import RECOVERY_S, in_simulated_time, simulated_platform, stalled_kinds
 from tests.support.payments.shop import (
-    TERMS,
+    ONLINE_PAYMENT,
     create_held_order,
+    fetch_status,
     send_payment_webhook,
     start_online_payment,
-    status,
 )
 from veltrix.domain import limits
 from veltrix.jobs.due_work import DueWork
@@ -42,7 +42,9 @@ async def test_failing_record_is_retried_with_backoff_without_blocking_others():
             records.new("acme", "bad", value=0, created_ms=1, due_ms=1),
             records.new("acme", "good", value=0, created_ms=1, due_ms=2),
         )
-        work = DueWork(WorkKind.BOOKING, records, step, platform.service.base.stores.retries, at_once=1)
+        work = DueWork(
+            WorkKind.BOOKING, records, step, platform.service.foundation.stores.retries, concurrency=1
+        )
         await platform.service.stop()
         await platform.stop_processing()
         worker = asyncio.create_task(work.run())
@@ -70,7 +72,7 @@ async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**ONLINE_PAYMENT)
         (ada, ada_link), (bob, bob_link) = (
             await create_held_order(platform, event),
             await create_held_order(platform, event, "Bob"),
@@ -94,8 +96,8 @@ async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
         assert len(failed_calls) < 2 * 30
 
         del provider._raise_if_busy
-        await asyncio.sleep(RESUMES_S)
-        assert (await status(platform, ada), provider.page_of(bob_payment).refunded_minor) == (
+        await asyncio.sleep(RECOVERY_S)
+        assert (await fetch_status(platform, ada), provider.page_of(bob_payment).refunded_minor) == (
             "confirmed",
             2500,
         )

@@ -11,19 +11,19 @@ from dataclasses import replace
 import pytest
 
 from tests.support.outages import (
-    RESUMES_S,
+    RECOVERY_S,
     advance_hours,
     in_simulated_time,
     simulated_platform,
     stalled_kinds,
 )
-from tests.support.payments.shop import TERMS, send_payment_webhook, start_online_payment
-from tests.support.platform import new_idempotency_key, person
-from tests.support.series.bookings import book, booking
-from tests.support.series.date_changes import registration
+from tests.support.payments.shop import ONLINE_PAYMENT, send_payment_webhook, start_online_payment
+from tests.support.platform import new_idempotency_key, order_body
+from tests.support.series.bookings import book, booking_body
+from tests.support.series.date_changes import fetch_registration
 from tests.support.series.passes import OFFER, create_pass_sale
-from tests.support.series.series import create_weekly_series, dates
-from tests.support.slots import MUSEUM, visit
+from tests.support.series.series import create_weekly_series, fetch_dates
+from tests.support.slots import MUSEUM, slot_order_body
 from veltrix.domain import limits
 from veltrix.jobs.runner import JobStatus
 from veltrix.jobs.stalls import WorkKind
@@ -44,13 +44,13 @@ async def create_series_with_dates(platform, *, series=None, **changes):
     series_id = await create_weekly_series(
         platform, event=await platform.open_event(**PAID_EVENING | changes), **series or {}
     )
-    return series_id, [occurrence["event"] for occurrence in await dates(platform, series_id)][:4]
+    return series_id, [occurrence["event"] for occurrence in await fetch_dates(platform, series_id)][:4]
 
 
 async def create_booking(platform, events, method="at_door"):
     """Book the events, and return the link and API path of the first registration."""
-    link = (await book(platform, booking(events, payment=method))).json()["dates"][0]["link"]
-    return link, f"/v1/registrations/{(await registration(platform, link))['id']}"
+    link = (await book(platform, booking_body(events, payment=method))).json()["dates"][0]["link"]
+    return link, f"/v1/registrations/{(await fetch_registration(platform, link))['id']}"
 
 
 async def registrations(platform, events):
@@ -64,7 +64,7 @@ async def balances(platform, events):
 
 
 async def occurrence_statuses(platform, series):
-    return [occurrence["status"] for occurrence in await dates(platform, series)]
+    return [occurrence["status"] for occurrence in await fetch_dates(platform, series)]
 
 
 # There is one case for each kind of job. A case is an async generator that sets up its data, yields the
@@ -74,7 +74,7 @@ async def occurrence_statuses(platform, series):
 async def bulk_action_case(platform):
     event = await platform.open_event(**PAID_EVENING)
     for name in "Ada", "Bob":
-        await platform.register(event, person(name))
+        await platform.register(event, order_body(name))
     job = (await platform.organizer.post(f"/v1/events/{event}/actions", json={"action": "confirm"})).json()
     yield platform.organizer.post(f"/v1/jobs/{job['id']}/begin")
     assert await balances(platform, [event]) == [("confirmed", 2000)] * 2
@@ -100,7 +100,7 @@ async def answer_deletion_case(platform):
     """No request starts this job: the clock advances until the form answers expire."""
     form = {"version": 1, "questions": [{"key": "diet", "label": "Diet", "required": False}]}
     event = await platform.open_event(**PAID_EVENING, form=form, answers_kept_days=1)
-    await platform.register(event, person(answers={"diet": "vegan"}))
+    await platform.register(event, order_body(answers={"diet": "vegan"}))
     yield advance_hours(hours=17 * 24, retries=1)
     assert [row["answers"] for row in await registrations(platform, [event])] == [{}]
 
@@ -108,7 +108,7 @@ async def answer_deletion_case(platform):
 async def slot_cancellation_case(platform):
     event = await platform.open_event(**MUSEUM)
     for name in "Ada", "Bob":
-        await platform.register(event, visit(name, "entry/1"))
+        await platform.register(event, slot_order_body(name, "entry/1"))
     yield platform.organizer.post(f"/v1/events/{event}/slots/cancel", json={"slots": ["entry/1"]})
     assert [row["status"] for row in await registrations(platform, [event])] == ["cancelled"] * 2
 
@@ -117,7 +117,7 @@ async def day_refund_case(platform):
     days = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00", "rule": "FREQ=WEEKLY;COUNT=4"}
     event = await platform.open_event(**PAID_EVENING | {"days": days, "ends_at": "2031-04-08T21:00"})
     for name in "Ada", "Bob":
-        await platform.register(event, person(name))
+        await platform.register(event, order_body(name))
     yield platform.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
     assert [row["payment"]["due_minor"] for row in await registrations(platform, [event])] == [1500] * 2
 
@@ -178,7 +178,7 @@ async def invitation_deletion_case(platform):
     await platform.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": "ada@example.org"})
     await platform.organizer.post(f"/v1/events/{event}/cancel")
     yield platform.organizer.delete(f"/v1/events/{event}")
-    assert await platform.service.base.stores.invitations.last_number("acme", event) == 0
+    assert await platform.service.foundation.stores.invitations.last_number("acme", event) == 0
 
 
 async def new_series_case(platform):
@@ -198,7 +198,7 @@ async def pass_offer_case(platform):
 async def pass_sync_case(platform):
     """Cancelling a series closes the sale of its multi-visit passes."""
     series, pass_event = await create_pass_sale(platform)
-    first_date = (await dates(platform, series))[0]["event"]
+    first_date = (await fetch_dates(platform, series))[0]["event"]
     yield platform.organizer.post(
         f"/v1/series/{series}/changes", json={"event": first_date, "what": "cancel"}
     )
@@ -274,7 +274,7 @@ async def test_every_kind_of_job_outlasts_an_outage(name):
         assert "stalled_since" in job, job
         jobs.register(kind)
         await platform.start_processing()
-        await asyncio.sleep(RESUMES_S + limits.JOB_LEASE_S)
+        await asyncio.sleep(RECOVERY_S + limits.JOB_LEASE_S)
         assert (await jobs.records.get("acme", job_ids[0])).value.status is JobStatus.DONE
         await anext(case, None)
         assert await stalled_kinds(platform) == set()
@@ -292,7 +292,7 @@ async def send_during_outage(platform, client, path, body=None, hours=6):
     await advance_hours(hours)
     assert WorkKind.JOB in await stalled_kinds(platform)
     await platform.start_processing()
-    await asyncio.sleep(RESUMES_S)
+    await asyncio.sleep(RECOVERY_S)
     return send
 
 
@@ -307,7 +307,7 @@ async def test_paid_course_is_fully_cancelled_after_an_outage(hours):
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
-        terms = TERMS | {"refund_steps": steps, "returning_until": 24}
+        terms = ONLINE_PAYMENT | {"refund_steps": steps, "returning_until": 24}
         _, events = await create_series_with_dates(
             platform, series={"only_together": True, "rule": "FREQ=WEEKLY;COUNT=4"}, **terms
         )
@@ -344,7 +344,7 @@ async def test_interrupted_booking_cancellation_completes_after_the_deadline():
         assert (await platform.public.post(f"/v1/registrations/{link}/dates/cancel")).status_code == 503
         await advance_hours(hours=21 * 24)
         del platform.log.append
-        await asyncio.sleep(RESUMES_S)
+        await asyncio.sleep(RECOVERY_S)
         assert [status for status, _ in await balances(platform, events)] == ["cancelled"] * 4
 
 
@@ -371,7 +371,7 @@ async def test_a_payment_that_is_entered_again_during_the_outage_is_refused():
         ]
         await platform.stop_processing()
         assert (await platform.organizer.post(paths[0], json={"amount_minor": 8000})).status_code == 503
-        command_count = await platform.appended()
+        command_count = await platform.log_length()
         await advance_hours(hours=1)
         duplicate = await platform.organizer.post(paths[1], json={"amount_minor": 8000})
         assert (duplicate.status_code, duplicate.json()["type"]) == (
@@ -381,9 +381,9 @@ async def test_a_payment_that_is_entered_again_during_the_outage_is_refused():
         (job,) = (await platform.organizer.get(f"/v1/jobs?event={events[0]}")).json()["items"]
         assert job["indivisible"]
         assert not (await platform.organizer.delete(f"/v1/jobs/{job['id']}")).json()["stopping"]
-        assert await platform.appended() == command_count
+        assert await platform.log_length() == command_count
         await platform.start_processing()
-        await asyncio.sleep(RESUMES_S)
+        await asyncio.sleep(RECOVERY_S)
         assert await balances(platform, events) == [("confirmed", 2000)] * 4
 
 
@@ -436,5 +436,5 @@ async def test_series_is_completed_after_a_crash_before_its_job_starts():
 
         jobs.start = die
         assert (await platform.organizer.post("/v1/series", json=body)).status_code == 503
-        await asyncio.sleep(limits.WORK_LEASE_S + limits.SERIES_LOOK_S + 5)
+        await asyncio.sleep(limits.WORK_LEASE_S + limits.SERIES_POLL_S + 5)
         assert len((await platform.organizer.get("/v1/events")).json()["items"]) == 3

@@ -16,7 +16,7 @@ from veltrix.records.store import RecordStore
 async def test_slow_step_or_failed_poll_does_not_block_other_records():
     """A record's value is its duration. Record 5 never starts, because records 0 and 4 occupy both slots."""
     async with simulated_platform() as platform:
-        foundation, started = platform.service.base, []
+        foundation, started = platform.service.foundation, []
         records = RecordStore(
             foundation.ports.documents, foundation.signer, foundation.ports.entropy, "example", int
         )
@@ -33,7 +33,7 @@ async def test_slow_step_or_failed_poll_does_not_block_other_records():
             raise RuntimeError
 
         records.due = fail_once
-        work = DueWork(WorkKind.PAYMENT, records, step, foundation.stores.retries, at_once=2)
+        work = DueWork(WorkKind.PAYMENT, records, step, foundation.stores.retries, concurrency=2)
         worker = asyncio.create_task(work.run_overlapping(lambda: asyncio.sleep(0)))
         await asyncio.sleep(100)
         worker.cancel()
@@ -45,14 +45,14 @@ async def test_slow_step_or_failed_poll_does_not_block_other_records():
 async def test_start_now_respects_the_concurrency_limit_and_leases_started_records():
     """Nothing starts before the loop runs. A lease is a future `due_ms`, which keeps other processes away."""
     async with simulated_platform() as platform:
-        foundation = platform.service.base
+        foundation = platform.service.foundation
         records = RecordStore(
             foundation.ports.documents, foundation.signer, foundation.ports.entropy, "example", int
         )
         urgent = [records.new("acme", str(number), value=number, created_ms=1) for number in range(3)]
         await records.add(*urgent)
         work = DueWork(
-            WorkKind.PAYMENT, records, lambda _: asyncio.sleep(9), foundation.stores.retries, at_once=2
+            WorkKind.PAYMENT, records, lambda _: asyncio.sleep(9), foundation.stores.retries, concurrency=2
         )
         assert not await work.start_now(urgent[0])
         worker = asyncio.create_task(work.run_overlapping(lambda: asyncio.sleep(0)))

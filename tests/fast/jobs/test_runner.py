@@ -72,22 +72,22 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
     async with running_platform(deciding=False) as platform:
         first_runner, second_runner = (
             JobRunner(
-                platform.service.base.ports.documents,
-                platform.service.base.ports.clock,
-                platform.service.base.ports.entropy,
-                platform.service.base.signer,
-                platform.service.base.submitter.gateway,
-                platform.service.base.stores.retries,
-                platform.service.base.meters,
+                platform.service.foundation.ports.documents,
+                platform.service.foundation.ports.clock,
+                platform.service.foundation.ports.entropy,
+                platform.service.foundation.signer,
+                platform.service.foundation.submitter.gateway,
+                platform.service.foundation.stores.retries,
+                platform.service.foundation.meters,
             ),
             JobRunner(
-                platform.service.base.ports.documents,
-                platform.service.base.ports.clock,
-                platform.service.base.ports.entropy,
-                platform.service.base.signer,
-                platform.service.base.submitter.gateway,
-                platform.service.base.stores.retries,
-                platform.service.base.meters,
+                platform.service.foundation.ports.documents,
+                platform.service.foundation.ports.clock,
+                platform.service.foundation.ports.entropy,
+                platform.service.foundation.signer,
+                platform.service.foundation.submitter.gateway,
+                platform.service.foundation.stores.retries,
+                platform.service.foundation.meters,
             ),
         )
         first_runner.register(kind := job_kind_with_step(make_step("first", 2)))
@@ -175,26 +175,26 @@ async def test_transient_errors_are_retried_and_a_client_error_fails_the_job(mon
 async def test_jobs_wait_while_many_requests_are_open():
     """Jobs pause once the number of pending requests reaches a limit, not counting the jobs' own five."""
     async with running_platform(deciding=False) as platform:
-        jobs, gateway = platform.service.jobs, platform.service.base.submitter.gateway
+        jobs, gateway = platform.service.jobs, platform.service.foundation.submitter.gateway
         throttle = jobs.create_throttle()
-        jobs.open_requests = gateway.held = 5
+        jobs.open_requests = gateway.waiting_requests = 5
         await throttle()
-        gateway.held += limits.CROWD_HELD
+        gateway.waiting_requests += limits.RUSH_OPEN_REQUESTS
         waiting = asyncio.create_task(throttle())
         for _ in range(100):
             await asyncio.sleep(0)
         assert not waiting.done()
-        gateway.held = jobs.open_requests = 0
+        gateway.waiting_requests = jobs.open_requests = 0
         await waiting
 
 
 async def test_idempotency_key_returns_the_same_job_and_rejects_other_params():
     async with running_platform(deciding=False) as platform:
         jobs = platform.service.jobs
-        records = [await jobs.start(API_KEY, UNREGISTERED_KIND, Params(1), once="one") for _ in range(2)]
+        records = [await jobs.start(API_KEY, UNREGISTERED_KIND, Params(1), dedup_key="one") for _ in range(2)]
         assert records[0].id == records[1].id
         with pytest.raises(Problem, match="key_reused"):
-            await jobs.start(API_KEY, UNREGISTERED_KIND, Params(2), once="one")
+            await jobs.start(API_KEY, UNREGISTERED_KIND, Params(2), dedup_key="one")
 
 
 async def test_expired_documents_are_deleted():

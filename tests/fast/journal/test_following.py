@@ -105,7 +105,7 @@ async def test_delivered_facts_need_no_ledger_read_and_free_tickets_no_write():
 @pytest.mark.parametrize("lost", [slice(0), slice(0, 3), slice(4, 6), slice(9, None)])
 @pytest.mark.parametrize("buffer_size", [2, 100])
 async def test_missed_or_evicted_facts_are_read_from_the_ledger(lost, buffer_size, monkeypatch):
-    monkeypatch.setattr(limits, "JOURNAL_HEARD_FACTS_MAX", buffer_size)
+    monkeypatch.setattr(limits, "JOURNAL_BUFFERED_FACTS_MAX", buffer_size)
     sale = sell(Sale(), 4)
     journal, delivered = create_journal(sale.ledger, MemoryJournal()), list(sale.ledger.all)
     del delivered[lost]

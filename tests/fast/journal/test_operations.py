@@ -9,8 +9,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import local_today, person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import local_today, order_body, running_platform
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.web.authentication import new_api_key
@@ -19,8 +19,10 @@ from veltrix.web.cursors import encode_cursor
 
 async def register_and_pay(platform, paid_minor, seats=1):
     """Register for a new event at 25.00 per ticket, record a payment, and return the registration."""
-    event = await platform.open_event(**TERMS)
-    created = (await platform.register(event, person(seats=seats, payment="transfer"))).json()["registration"]
+    event = await platform.open_event(**TRANSFER_PAYMENT)
+    created = (await platform.register(event, order_body(seats=seats, payment="transfer"))).json()[
+        "registration"
+    ]
     response = await platform.organizer.post(
         f"/v1/registrations/{created['id']}/payments", json={"amount_minor": paid_minor}
     )
@@ -118,7 +120,7 @@ async def test_a_payment_is_listed_once_with_its_payer():
         listed = page["items"] + await get_items(
             platform.organizer, "/v1/journal/payments", cursor=page["next_cursor"]
         )
-        payer = person()["contact"]["name"]
+        payer = order_body()["contact"]["name"]
         assert [(line["amount_minor"], line["name"]) for line in listed] == [(4000, payer), (5000, payer)]
         assert await get_items(platform.organizer, "/v1/journal/payments", month="2020-01") == []
 

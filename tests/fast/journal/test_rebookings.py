@@ -8,27 +8,27 @@ journal, and used an older kind of rebooking job.
 import pytest
 
 from tests.support.journal import platform_journal_problems
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import person, running_platform
-from tests.support.series.date_changes import create_rebookable_series, registration, submit_date_change
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import order_body, running_platform
+from tests.support.series.date_changes import create_rebookable_series, fetch_registration, submit_date_change
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import RecordPayment
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
-PRICED = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
+TICKET_TYPES = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
 
 
 async def pay_and_rebook(platform, *amounts_minor):
     """Pay these amounts for one date, rebook to another, and return the new registration."""
-    _, events = await create_rebookable_series(platform, categories=PRICED, **TERMS)
-    created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
+    _, events = await create_rebookable_series(platform, categories=TICKET_TYPES, **TRANSFER_PAYMENT)
+    created = (await platform.register(events[0], order_body("Ada", payment="transfer"))).json()
     for amount_minor in amounts_minor:
         path = f"/v1/registrations/{created['registration']['id']}/payments"
         assert (await platform.organizer.post(path, json={"amount_minor": amount_minor})).status_code == 200
     response = await submit_date_change(platform, created["link"], events[1])
     assert response.status_code == 303, response.text
-    return await registration(platform, response.headers["location"].split("/r/")[1].partition("?")[0])
+    return await fetch_registration(platform, response.headers["location"].split("/r/")[1].partition("?")[0])
 
 
 async def sums_by_kind(platform):
@@ -69,7 +69,7 @@ async def test_share_of_a_joint_payment_is_not_recorded_as_a_move():
     """Rules version 10 sets `moved` both on rebooked money and on one date's share of a joint payment."""
     async with running_platform(rules_version=10) as platform:
         rebooked = await platform.ledger.registration((await pay_and_rebook(platform, 1000))["id"])
-        foundation = platform.service.base
+        foundation = platform.service.foundation
         record_share = RecordPayment(
             rebooked.id,
             rebooked.person,

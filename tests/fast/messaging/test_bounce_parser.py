@@ -34,7 +34,7 @@ from veltrix.messaging.bounce_parser import (
 )
 
 SIGNER = Signer(b"s" * 32)
-TOKEN = SIGNER.bounce(NOTICE)
+TOKEN = SIGNER.bounce_token(NOTICE)
 
 
 @pytest.mark.parametrize(
@@ -98,10 +98,10 @@ def test_delivery_status_is_classified_as_hard_soft_or_delivered(recipient_field
 
 def test_bounce_is_hard_only_if_it_is_hard_for_every_recipient():
     """An address that forwards to several mailboxes still works if only one of them is gone."""
-    assert parse_bounce_report(dsn(recipient_status("5.1.1"), recipient_status("5.1.2"))).said is Said.HARD
-    assert parse_bounce_report(dsn(recipient_status("5.1.1"), recipient_status("4.2.2"))).said is Said.SOFT
+    assert parse_bounce_report(dsn(recipient_status("5.1.1"), recipient_status("5.1.2"))).kind is Said.HARD
+    assert parse_bounce_report(dsn(recipient_status("5.1.1"), recipient_status("4.2.2"))).kind is Said.SOFT
     assert (
-        parse_bounce_report(dsn(recipient_status("5.1.1"), recipient_status("2.0.0", "delivered"))).said
+        parse_bounce_report(dsn(recipient_status("5.1.1"), recipient_status("2.0.0", "delivered"))).kind
         is Said.DELIVERED
     )
 
@@ -145,7 +145,7 @@ def test_base64_encoded_delivery_status_is_decoded():
 )
 def test_arf_feedback_type_decides_whether_it_is_a_complaint(kind, bounce_kind):
     report = parse_bounce_report(arf(kind))
-    assert (report.said, report.notices) == (bounce_kind, (NOTICE,))
+    assert (report.kind, report.notices) == (bounce_kind, (NOTICE,))
 
 
 @pytest.mark.parametrize(
@@ -241,9 +241,9 @@ def test_report_is_parsed_whatever_its_diagnostic_text(status, text, notice):
     report = parse_bounce_report(raw)
     assert report.notices == (notice,)
     if status in ("5.1.1", "5.1.2", "5.1.10") and not re.search(r"(?i)[a-z]{3}|\d\.\d", text):
-        assert report.said is Said.HARD
+        assert report.kind is Said.HARD
     if status.startswith(("5.2.2", "5.3.", "5.7.")):
-        assert report.said is Said.SOFT
+        assert report.kind is Said.SOFT
 
 
 def test_report_attached_to_an_ordinary_mail_is_rejected():
@@ -282,7 +282,7 @@ def test_plain_text_bounce_is_classified_without_the_quoted_mail(
         part = b"--b\nContent-Transfer-Encoding: base64\n\n" + base64.encodebytes(body)
         body = b"\nContent-Type: multipart/mixed; boundary=b\n\n" + part + b"--b--\n"
     report = parse_bounce_report(headers.encode() + body)
-    assert (report.said, report.has_failed, report.notices) == (bounce_kind, has_failed, (NOTICE,))
+    assert (report.kind, report.has_failed, report.notices) == (bounce_kind, has_failed, (NOTICE,))
     assert may_be_report(headers.encode())
 
 

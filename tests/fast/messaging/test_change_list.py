@@ -11,10 +11,16 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.api.changes import ROOMY, ChangeReader, assert_complete, dispute, sell_while_reading
+from tests.support.api.changes import (
+    AMPLE_CAPACITY,
+    ChangeReader,
+    assert_complete,
+    report_dispute,
+    sell_while_reading,
+)
 from tests.support.clock import wall_clock
 from tests.support.invoices.business import COMPANY, SELLER
-from tests.support.platform import lines, person, running_platform
+from tests.support.platform import order_body, parse_ndjson, running_platform
 from veltrix.domain.limits import DAY_MS
 from veltrix.encoding.wire import rfc3339
 from veltrix.ports.access import Scope
@@ -24,7 +30,7 @@ from veltrix.web.authentication import new_api_key
 
 async def test_reader_misses_nothing_during_writes_and_a_partition_takeover():
     async with running_platform(partitions=3) as platform:
-        reader, events = ChangeReader(), [await platform.open_event(**ROOMY) for _ in range(5)]
+        reader, events = ChangeReader(), [await platform.open_event(**AMPLE_CAPACITY) for _ in range(5)]
         await sell_while_reading(platform, reader, events, range(15))
         await platform.stop_processing()
         await asyncio.gather(
@@ -40,7 +46,7 @@ async def test_a_late_change_with_an_early_time_is_not_skipped():
         await platform.stop_processing()
         queued = await platform.register(event, prefer="respond-async")
         await asyncio.sleep(1)
-        await dispute(platform, event, "pay_0")
+        await report_dispute(platform, event, "pay_0")
         await reader.catch_up(platform.organizer)
         await platform.start_processing()
         await platform.public.get(queued.headers["location"])
@@ -53,13 +59,13 @@ async def test_the_changes_since_yesterday_include_invoices_refunds_and_disputes
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         event = await platform.open_event(payment={"at_door": True})
         path = f"/v1/registrations/{(await platform.register(event)).json()['registration']['id']}"
-        await dispute(platform, event, "pay_old")
+        await report_dispute(platform, event, "pay_old")
         wall_clock.advance(DAY_MS)
         since = rfc3339(wall_clock.now_ms())
         await platform.organizer.post(f"{path}/invoices", json={"buyer": COMPANY})
         paid = await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2500})
         await platform.organizer.post(f"{path}/refunds", json={"payment": paid.json()["payment"]})
-        await dispute(platform, event, "pay_new")
+        await report_dispute(platform, event, "pay_new")
         recent = await ChangeReader(limit=1).catch_up(platform.organizer, since=since)
         everything = await ChangeReader(limit=500).catch_up(platform.organizer)
         assert recent == [change for change in everything if change["time"] >= since] != everything
@@ -70,11 +76,13 @@ async def test_the_changes_since_yesterday_include_invoices_refunds_and_disputes
 async def test_expanded_registrations_equal_the_export():
     async with running_platform() as platform:
         event = await platform.open_event(payment={"at_door": True})
-        links = [(await platform.register(event, person(f"P{number}"))).json()["link"] for number in range(5)]
+        links = [
+            (await platform.register(event, order_body(f"P{number}"))).json()["link"] for number in range(5)
+        ]
         await platform.public.post(f"/v1/registrations/{links[0]}/cancel")
         page = await platform.organizer.get("/v1/changes?expand=registrations&consistency=strong")
         export = await platform.organizer.get(f"/v1/events/{event}/export?by=registration&format=ndjson")
-        assert page.json()["registrations"] == lines(export.text)
+        assert page.json()["registrations"] == parse_ndjson(export.text)
 
 
 async def test_a_key_sees_only_the_changes_of_its_events():
@@ -95,7 +103,7 @@ async def test_a_cursor_from_before_a_restore_is_refused():
     async with running_platform() as platform:
         reader = ChangeReader()
         await reader.catch_up(platform.organizer)
-        await platform.service.base.stores.restores.save(Restore(backup_ms=1, restored_ms=2))
+        await platform.service.foundation.stores.restores.save(Restore(backup_ms=1, restored_ms=2))
         response = await platform.organizer.get("/v1/changes", params={"cursor": reader.cursor})
         assert response.json()["type"].endswith(":bad_cursor")
 
@@ -106,7 +114,7 @@ async def test_facts_read_per_page_do_not_grow_with_the_number_of_orders(monkeyp
     The SQLite and PostgreSQL tests cover the cost of each read.
     """
     async with running_platform() as platform:
-        event, facts_of, counts = await platform.open_event(**ROOMY), platform.ledger.facts_of, []
+        event, facts_of, counts = await platform.open_event(**AMPLE_CAPACITY), platform.ledger.facts_of, []
 
         async def counting_facts_of(*arguments):
             facts = await facts_of(*arguments)

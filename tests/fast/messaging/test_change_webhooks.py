@@ -28,9 +28,9 @@ from tests.support.payments.shop import (
     start_online_payment,
     wait_for_status,
 )
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.series.passes import book, buy_pass, create_pass_sale
-from tests.support.series.series import create_weekly_series, dates, wait_for_series
+from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from veltrix.adapters.memory import MemoryMailbox
 from veltrix.domain import limits
 from veltrix.encoding.change_webhooks import CHANGE_KINDS
@@ -122,7 +122,7 @@ def data_of(bodies, kind):
 
 
 async def register_and_pay_online(platform, provider, event, **fields):
-    created = (await platform.register(event, person() | fields)).json()
+    created = (await platform.register(event, order_body() | fields)).json()
     payment = (await start_online_payment(platform, created["link"]))["id"]
     provider.pay(payment)
     await send_payment_webhook(platform, payment)
@@ -143,7 +143,7 @@ async def notify_and_wait(platform, payment, condition):
         await send_payment_webhook(platform, payment)
 
     async def is_met():
-        return condition((await platform.service.base.stores.payments.get("acme", payment)).value)
+        return condition((await platform.service.foundation.stores.payments.get("acme", payment)).value)
 
     await eventually(is_met)
 
@@ -277,7 +277,7 @@ async def test_a_series_is_reported_from_its_creation_to_its_end():
         for _ in range(2):
             await platform.organizer.patch(f"/v1/series/{series}", json={"changeable_until": 5})
         await wait_for_series(platform, series)
-        events = {date["event"] for date in await dates(platform, series)}
+        events = {date["event"] for date in await fetch_dates(platform, series)}
         crash_once_after_queueing(platform)
         assert (await platform.organizer.delete(f"/v1/series/{series}")).status_code == 503
         advance_clock(platform, round(limits.WORK_LEASE_S) + 1)
@@ -300,7 +300,7 @@ async def test_a_visit_is_reported_as_a_change_of_its_pass():
         endpoint_id = await subscribe(platform, ["card.changed"])
         series, pass_event = await create_pass_sale(platform)
         link = await buy_pass(platform, pass_event, begin=True)
-        assert (await book(platform, link, (await dates(platform, series))[0]["event"])).is_success
+        assert (await book(platform, link, (await fetch_dates(platform, series))[0]["event"])).is_success
         assert [body["data"]["event"] for body in (await deliver_webhooks(platform))[endpoint_id]] == [
             pass_event
         ]

@@ -16,7 +16,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.wire.examples import FACTS
 from veltrix.domain.facts import FactKind
 from veltrix.domain.limits import FACTS_CURSOR_MAX_CHARS, PARTITIONS_MAX
@@ -62,7 +62,7 @@ async def test_every_fact_is_returned_once_in_partition_order(partitions):
         events = [await platform.open_event() for _ in range(3)]
         for event in events:
             for name in ("Ada", "Grace", "Edith"):
-                await platform.register(event, person(name))
+                await platform.register(event, order_body(name))
         await wait_until_published(platform)
         facts, after = await read_all_facts(platform, platform.organizer)
         by_partition: dict[str, list[int]] = {}
@@ -76,7 +76,7 @@ async def test_every_fact_is_returned_once_in_partition_order(partitions):
         )
         empty_page = (await platform.organizer.get("/v1/facts", params={"after": after})).json()
         assert (empty_page["items"], empty_page["more"]) == ([], False)
-        await platform.register(events[0], person("Mary"))
+        await platform.register(events[0], order_body("Mary"))
         await wait_until_published(platform)
         page = (await platform.organizer.get("/v1/facts", params={"after": after})).json()
         assert [fact["type"] for fact in page["items"]] == ["veltrix.registration.waitlisted.v1"]
@@ -95,13 +95,13 @@ async def test_other_organizers_facts_are_hidden_but_the_cursor_advances():
 async def test_facts_contain_no_personal_data():
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.register(event, person("Zaphod"))
+        await platform.register(event, order_body("Zaphod"))
         await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": "zaphod@example.org"})
         await wait_until_published(platform)
         text = json.dumps((await read_all_facts(platform, platform.organizer))[0]).lower()
         assert "veltrix.registration.confirmed.v1" in text
         assert "veltrix.person.erased.v1" in text
-        entry = await platform.service.base.event_cache.find(event)
+        entry = await platform.service.foundation.event_cache.find(event)
         for secret in ("zaphod", "example.org", entry.hashes.person("zaphod@example.org"), "sealed", "box"):
             assert secret not in text
 
@@ -137,7 +137,7 @@ def test_only_platform_internal_fact_kinds_are_private():
 @given(st.integers(0, PARTITIONS_MAX - 1), st.lists(st.integers(0, 2**63 - 1), max_size=64))
 def test_cursor_round_trips_its_position(turn, seqs):
     position = decode_feed_cursor(encode_feed_cursor(FeedPosition(turn, seqs)))
-    assert (position.turn, position.seqs) == (turn, seqs)
+    assert (position.first_partition, position.seqs) == (turn, seqs)
 
 
 @given(st.one_of(st.text(max_size=200), st.binary(max_size=100).map(lambda raw: raw.hex())))
@@ -155,7 +155,7 @@ async def test_invalid_cursors_return_400():
     async with running_platform(deciding=False) as platform:
         for after in (
             "A" * (FACTS_CURSOR_MAX_CHARS + 1),
-            encode_feed_cursor(FeedPosition(turn=0, seqs=[1] * 9)),
+            encode_feed_cursor(FeedPosition(first_partition=0, seqs=[1] * 9)),
             "!",
             "_w",
         ):

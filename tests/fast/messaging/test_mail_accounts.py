@@ -26,7 +26,7 @@ from tests.support.messaging.microsoft import APP, SECRET, running_token_endpoin
 from tests.support.notification.harness import SIGNER
 from tests.support.notification.mail_server import MailServer, certificate, serving
 from tests.support.notification.smtp import ACCEPTED, plain_mail
-from tests.support.platform import EVENT, fast_settings, new_idempotency_key, person, running_platform
+from tests.support.platform import EVENT, fast_settings, new_idempotency_key, order_body, running_platform
 from veltrix.adapters.webhook.microsoft import MicrosoftTokens
 from veltrix.app.service_settings import notification_config, smtp_of
 from veltrix.config import load
@@ -80,7 +80,7 @@ async def other_organizers_event(platform) -> str:
 async def test_spooled_mail_is_never_shown_as_sent(tmp_path):
     async with mail_account_harness(tmp_path) as harness:
         platform, event = harness.platform, await harness.platform.open_event()
-        registration = (await platform.register(event, person())).json()["registration"]["id"]
+        registration = (await platform.register(event, order_body())).json()["registration"]["id"]
         await until(harness.files)
         path = f"/v1/events/{event}/messages"
         message = (
@@ -113,14 +113,14 @@ async def test_spooled_mail_is_never_shown_as_sent(tmp_path):
 
 async def test_mail_state_follows_the_transport_announced_by_the_notification_service():
     async with running_platform(fast_settings(mail_leaves=False)) as platform:
-        states = platform.service.base.mail_states
-        assert await states.of_deployment() == "not_set_up"
+        states = platform.service.foundation.mail_states
+        assert await states.deployment_state() == "not_set_up"
         await announce_transport(platform.notices, platform.notices, "smtp")
-        assert await states.of_deployment() == "working"
+        assert await states.deployment_state() == "working"
         await platform.notices.change_target(Target("email", TargetState.OPEN))
         assert await states.of("acme") == "failing"
         await announce_transport(platform.notices, platform.notices, "spool")
-        assert await states.of_deployment() == "not_set_up"
+        assert await states.deployment_state() == "not_set_up"
 
 
 async def test_new_account_sends_mail_and_catch_up_resends_spooled_tickets_once(tmp_path):
@@ -131,8 +131,8 @@ async def test_new_account_sends_mail_and_catch_up_resends_spooled_tickets_once(
     async with mail_account_harness(tmp_path) as harness:
         platform, event = harness.platform, await harness.platform.open_event()
         await platform.organizer.put("/v1/branding", json={"name": "Töpferei", "contact": "hi@example.org"})
-        await platform.register(event, person("Ada"))
-        link = (await platform.register(event, person("Bo"))).json()["link"]
+        await platform.register(event, order_body("Ada"))
+        link = (await platform.register(event, order_body("Bo"))).json()["link"]
         await platform.public.post(
             f"/v1/registrations/{link}/cancel", headers={"idempotency-key": new_idempotency_key()}
         )
@@ -141,7 +141,7 @@ async def test_new_account_sends_mail_and_catch_up_resends_spooled_tickets_once(
         assert saved.json()["security"] == "starttls"
         assert "secret" not in saved.text + (await platform.organizer.get("/v1/mail-account")).text
         assert b"secret" not in (await platform.documents.document("acme", "mail_account", "account")).content
-        await platform.register(event, person("Cy"))
+        await platform.register(event, order_body("Cy"))
         await until(harness.sent)
         assert await harness.status() == {"state": "working", "waiting": 1}
         for _ in range(2):
@@ -213,8 +213,8 @@ async def test_mail_accounts_can_reach_only_the_networks_allowed_for_webhooks(tm
         with pytest.raises(NoToken, match="not allowed"):
             await MicrosoftTokens(harness.microsoft.url, (), MicrosoftApp(**APP), SECRET).current()
         assert harness.microsoft.requests == 0
-        await platform.service.base.stores.mail_accounts.save("acme", stored)
-        await platform.register(await platform.open_event(), person())
+        await platform.service.foundation.stores.mail_accounts.save("acme", stored)
+        await platform.register(await platform.open_event(), order_body())
 
         async def is_requeued():
             notices = (await platform.organizer.get("/v1/notices", params={"channel": "email"})).json()[
@@ -233,9 +233,9 @@ async def test_hanging_account_does_not_delay_other_organizers(tmp_path):
         await harness.save()
         harness.server.hang = "MAIL"
         for number in range(12):
-            await platform.register(event, person(f"Ada{number}"))
+            await platform.register(event, order_body(f"Ada{number}"))
         await harness.server.reached.wait()
-        await platform.register(await other_organizers_event(platform), person("Bo"))
+        await platform.register(await other_organizers_event(platform), order_body("Bo"))
         await until(harness.files)
         assert not harness.sent()
         harness.server.release.set()
@@ -249,7 +249,7 @@ async def test_mails_of_a_failing_account_use_the_default_transport_after_its_re
         platform = harness.platform
         await harness.save()
         harness.server.answers["MAIL"] = "535 5.7.8 no"
-        await platform.register(await platform.open_event(), person())
+        await platform.register(await platform.open_event(), order_body())
 
         async def is_failing():
             return (await harness.status())["state"] == "failing"
@@ -297,10 +297,10 @@ async def test_calendar_replies_go_to_the_account(tmp_path):
     """The first registration caches the mail text with the deployment's address, which must not be reused."""
     async with mail_account_harness(tmp_path) as harness:
         event = await harness.platform.open_event()
-        await harness.platform.register(event, person())
+        await harness.platform.register(event, order_body())
         await until(harness.files)
         await harness.save()
-        await harness.platform.register(event, person())
+        await harness.platform.register(event, order_body())
         await until(harness.sent)
         (mail,) = harness.sent()
         (entry,) = icalendar.Calendar.from_ical(next(mail.iter_attachments()).get_content()).events
@@ -469,7 +469,7 @@ async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion
         assert "(10 a day), and tickets go first" in preview.text
         await harness.invite(event, *addresses)
         await harness.until_invitations(event, sent=8, waiting=4)
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         await until(lambda: len(harness.sent()) == 9)
         _, recipients, *_ = harness.server.accepted[-1]
         assert recipients == ["ada@example.org"]
@@ -522,7 +522,7 @@ async def test_ticket_mail_deferred_by_a_provider_limit_is_shown_and_sent_later(
         event, browser = await harness.platform.open_event(), await harness.sign_in()
         await harness.save()
         harness.server.answers[step] = smtp_reply
-        await harness.platform.register(event, person("Ada"))
+        await harness.platform.register(event, order_body("Ada"))
 
         async def is_deferred():
             return (await harness.status()).get("deferred") == 1

@@ -43,7 +43,7 @@ async def test_message_to_the_waitlist_reaches_each_waiting_person_once():
             harness.event, {"contact": {"name": "Zoe", "email": "zoe@example.org", "locale": "de"},
                            "seats": [{"category": "std"}]}
         )  # fmt: skip
-        created = await harness.write(to={"status": "waitlisted"}, send=SEND_NOW)
+        created = await harness.create_message(to={"status": "waitlisted"}, send=SEND_NOW)
         result = await harness.wait_until_ended(created["message"]["id"])
         assert harness.received_texts().keys() == {"zoe"}
         assert result["deliveries"] == {
@@ -57,13 +57,13 @@ async def test_message_to_the_waitlist_reaches_each_waiting_person_once():
 
 
 async def test_recipients_are_selected_at_send_time(monkeypatch):
-    monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
+    monkeypatch.setattr(limits, "MESSAGE_RECHECK_S", 0.01)
     async with message_harness() as harness:
         ada, _ = await harness.register("Ada"), await harness.register("Bob")
         wall_clock.freeze()
         soon = datetime.now(UTC) + timedelta(seconds=0.1)
         time = soon.isoformat(timespec="milliseconds")
-        created = await harness.write(send={"when": "at", "time": time})
+        created = await harness.create_message(send={"when": "at", "time": time})
         assert created["message"]["status"] == "scheduled"
         await harness.platform.organizer.post(f"/v1/registrations/{ada}/cancel")
         await harness.register("Eve")
@@ -83,7 +83,7 @@ async def test_stopping_a_message_suppresses_its_queued_mails(monkeypatch):
     async with message_harness(sending=False) as harness:
         for name in ("Ada", "Bob"):
             await harness.register(name)
-        created = await harness.write(send=SEND_NOW)
+        created = await harness.create_message(send=SEND_NOW)
         path = f"{harness.path}/{created['message']['id']}"
         await harness.until(lambda: _has_queued_actions(harness, 2))
         assert (await harness.platform.organizer.delete(path)).status_code == 204
@@ -104,13 +104,13 @@ async def test_stopping_a_message_suppresses_its_queued_mails(monkeypatch):
 
 
 async def test_scheduled_message_follows_a_moved_event_and_stops_on_cancellation(monkeypatch):
-    monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
+    monkeypatch.setattr(limits, "MESSAGE_RECHECK_S", 0.01)
     async with message_harness() as harness:
         await harness.register("Ada")
         schedule = {"when": "before_start", "hours": 48}
-        created = await harness.write(send=schedule)
+        created = await harness.create_message(send=schedule)
         assert created["message"]["sends_at"] == "2031-04-29T08:00:00.000Z"
-        follow_up = await harness.write(send={"when": "after_end", "hours": 1})
+        follow_up = await harness.create_message(send={"when": "after_end", "hours": 1})
         path = f"/v1/events/{harness.event}"
         tomorrow = (datetime.now(UTC) + timedelta(days=1)).date().isoformat()
         new_times = {"starts_at": f"{tomorrow}T22:00", "ends_at": f"{tomorrow}T23:00"}
@@ -125,13 +125,13 @@ async def test_scheduled_message_follows_a_moved_event_and_stops_on_cancellation
 
 async def test_a_cancellation_stops_only_earlier_messages(monkeypatch):
     """A message that was scheduled after the cancellation is sent, even within the same millisecond."""
-    monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
+    monkeypatch.setattr(limits, "MESSAGE_RECHECK_S", 0.01)
     async with message_harness() as harness:
         await harness.register("Ada")
         wall_clock.freeze()
-        earlier = await harness.write(send={"when": "after_end", "hours": 1})
+        earlier = await harness.create_message(send={"when": "after_end", "hours": 1})
         await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")
-        later = await harness.write(send=SEND_NOW)
+        later = await harness.create_message(send=SEND_NOW)
         wall_clock.resume()
         stopped = (await harness.wait_until_ended(earlier["message"]["id"]))["message"]
         assert (stopped["status"], stopped["reason"]) == ("stopped", "cancelled")
@@ -143,14 +143,14 @@ async def test_message_is_marked_stopped_when_its_job_is_stopped_or_fails():
     diet = {"version": 1, "questions": [{"key": "diet", "label": "Diet", "kind": "text"}]}
     async with message_harness(sending=False, form=diet) as harness:
         organizer = harness.platform.organizer
-        planned = await harness.write(send={"when": "before_start", "hours": 1})
+        planned = await harness.create_message(send={"when": "before_start", "hours": 1})
         (job,) = (await organizer.get("/v1/jobs")).json()["items"]
         await organizer.delete(f"/v1/jobs/{job['id']}")
         result = (await organizer.get(f"{harness.path}/{planned['message']['id']}")).json()["message"]
         assert (result["status"], result["reason"]) == ("stopped", None)
         wall_clock.freeze()
         soon = (datetime.now(UTC) + timedelta(seconds=0.1)).isoformat(timespec="milliseconds")
-        created = await harness.write(to={"answer": "diet:"}, send={"when": "at", "time": soon})
+        created = await harness.create_message(to={"answer": "diet:"}, send={"when": "at", "time": soon})
         empty_form = {"form": {"version": 2, "questions": []}}
         assert (await organizer.patch(f"/v1/events/{harness.event}", json=empty_form)).status_code == 200
         wall_clock.resume()
@@ -161,7 +161,7 @@ async def test_message_is_marked_stopped_when_its_job_is_stopped_or_fails():
 async def test_message_can_be_edited_until_it_is_sent():
     async with message_harness() as harness:
         await harness.register("Ada")
-        draft = await harness.write(to={"status": "waitlisted"})
+        draft = await harness.create_message(to={"status": "waitlisted"})
         assert draft["message"]["status"] == "draft"
         path = f"{harness.path}/{draft['message']['id']}"
         organizer, body = harness.platform.organizer, {"texts": MESSAGE_TEXTS, "send": SEND_NOW}
@@ -212,7 +212,7 @@ async def test_preview_counts_recipients_and_sample_mail_goes_only_to_the_organi
 )
 async def test_invalid_message_is_rejected_with_the_offending_field(body, field):
     async with message_harness(sending=False) as harness:
-        problem = await harness.write(status=422, **body)
+        problem = await harness.create_message(status=422, **body)
         assert [error["field"] for error in problem["errors"]] == [field]
 
 
@@ -221,12 +221,12 @@ async def test_data_export_has_messages_and_erasure_deletes_those_with_the_addre
         organizer = harness.platform.organizer
         await harness.register("Ada")
         with_address = {"en": {"subject": "Hello", "text": "Only for ADA@example.org"}}
-        first = await harness.write(send=SEND_NOW)
-        second = await harness.write(texts=with_address, send=SEND_NOW)
+        first = await harness.create_message(send=SEND_NOW)
+        second = await harness.create_message(texts=with_address, send=SEND_NOW)
         with_similar_addresses = {
             "en": {"subject": "Hello", "text": "Ask grada@example.org.\nOr ada@example.org.uk"}
         }
-        third = await harness.write(texts=with_similar_addresses, send=SEND_NOW)
+        third = await harness.create_message(texts=with_similar_addresses, send=SEND_NOW)
         for item in (first, second, third):
             await harness.wait_until_ended(item["message"]["id"])
         report = (await organizer.get("/v1/people/export?email=ada@example.org")).json()
@@ -271,7 +271,7 @@ async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch
         names = ["Ada", "Bob", "Cem", "Dan", "Eve"]
         for name in names:
             await harness.register(name)
-        created = await harness.write(send=SEND_NOW)
+        created = await harness.create_message(send=SEND_NOW)
         result = await harness.wait_until_ended(created["message"]["id"])
         assert unsaved_steps
         assert list(harness.received_texts()) == [name.lower() for name in names]

@@ -12,12 +12,12 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.messaging.notices import ENDPOINT, EVENT, MS, make_notice
+from tests.support.messaging.notices import BASE_TIME_MS, ENDPOINT, EVENT, make_notice
 from tests.support.platform import running_platform
 from veltrix.ports.notification.admin_actions import AdminActionKind
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
-from veltrix.ports.notification.notices import NoticeStatus, Planned, Result
+from veltrix.ports.notification.notices import NoticeStatus, PlannedNotices, Result
 
 
 @pytest.fixture
@@ -34,28 +34,36 @@ async def platform():
             partition=0,
             after_seq=0,
             upto_seq=6,
-            planned=Planned([*notices, make_notice(6, organizer="other")]),
+            planned=PlannedNotices([*notices, make_notice(6, organizer="other")]),
         )
         claimed = {
             claim.notice.seq: claim
-            for claim in await running.notices.claim(now_ms=MS + 60_000, limit=100, lease_ms=60_000)
+            for claim in await running.notices.claim(now_ms=BASE_TIME_MS + 60_000, limit=100, lease_ms=60_000)
         }
         outcomes = {
-            1: (NoticeStatus.ACCEPTED, Sent.ACCEPTED, 204, "", None),
-            2: (NoticeStatus.REFUSED, Sent.REFUSED, 410, "gone for good", None),
-            3: (NoticeStatus.DEAD, Sent.NOT_SENT, 500, "<b>oops</b>", None),
-            4: (NoticeStatus.UNKNOWN, Sent.UNKNOWN, None, "", None),
-            5: (NoticeStatus.PENDING, Sent.NOT_SENT, 451, "", MS + 90_000),
+            1: (NoticeStatus.ACCEPTED, SendOutcome.ACCEPTED, 204, "", None),
+            2: (NoticeStatus.REFUSED, SendOutcome.REFUSED, 410, "gone for good", None),
+            3: (NoticeStatus.DEAD, SendOutcome.NOT_SENT, 500, "<b>oops</b>", None),
+            4: (NoticeStatus.UNKNOWN, SendOutcome.UNKNOWN, None, "", None),
+            5: (NoticeStatus.PENDING, SendOutcome.NOT_SENT, 451, "", BASE_TIME_MS + 90_000),
         }
         await running.notices.finish(
             [
                 Result(
-                    claimed[seq].notice.id, claimed[seq].fence, status, f"detail {seq}", MS + 60_250, due,
-                    outcome=sent, started_ms=MS + 60_000, code=code, excerpt=excerpt,
+                    claimed[seq].notice.id,
+                    claimed[seq].fence,
+                    status,
+                    f"detail {seq}",
+                    BASE_TIME_MS + 60_250,
+                    due,
+                    outcome=sent,
+                    started_ms=BASE_TIME_MS + 60_000,
+                    code=code,
+                    excerpt=excerpt,
                 )
                 for seq, (status, sent, code, excerpt, due) in outcomes.items()
             ]
-        )  # fmt: skip
+        )
         yield running
 
 
@@ -120,7 +128,7 @@ async def test_cursor_pages_through_notices_and_is_bound_to_its_filter(platform)
 
 async def test_ping_notice_has_no_fact(platform):
     ping = replace(make_notice(1), id="ntc_" + "7" * 32, partition=ACTION_PARTITION, kind="ping")
-    await platform.notices.record(partition=0, after_seq=6, upto_seq=6, planned=Planned([ping]))
+    await platform.notices.record(partition=0, after_seq=6, upto_seq=6, planned=PlannedNotices([ping]))
     body = (await platform.organizer.get(f"/v1/notices/{ping.id}")).json()
     assert (body["notice"]["fact"], body["notice"]["kind"]) == (None, "ping")
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.messaging.harness import SEND_NOW, message_harness
-from tests.support.platform import person
+from tests.support.platform import order_body
 
 pytestmark = pytest.mark.usefixtures("frequent_polls")
 
@@ -35,7 +35,7 @@ async def create_earlier_events(harness):
         title = {"default": "en", "values": {"en": f"Party {year}"}}
         event = await platform.open_event(**EVENT_WITH_CONSENT, **times, slug=f"y{year}", title=title)
         for name, agrees in people.items():
-            response = await platform.register(event, person(name, answers={"news": agrees}))
+            response = await platform.register(event, order_body(name, answers={"news": agrees}))
             assert response.status_code == 201, response.text
         events.append(event)
     return events
@@ -52,7 +52,7 @@ async def test_only_consenting_unregistered_people_get_the_message_until_they_un
         audience = (await platform.organizer.get(f"{path}?events={','.join(earlier)}")).json()
         assert [event["id"] for event in audience["events"]] == earlier[::-1]
         assert (audience["people"], audience["complete"]) == (1, True)
-        created = await harness.write(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
+        created = await harness.create_message(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
         sent = await harness.wait_until_ended(created["message"]["id"])
         assert (sent["message"]["status"], sent["message"]["people"]) == ("sent", 1)
         mails = harness.received_texts()
@@ -65,7 +65,7 @@ async def test_only_consenting_unregistered_people_get_the_message_until_they_un
             link[link.index("/u/") :], content=b"List-Unsubscribe=One-Click", headers=one_click
         )
         assert stopped.status_code == 200
-        again = await harness.write(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
+        again = await harness.create_message(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
         assert (await harness.wait_until_ended(again["message"]["id"]))["deliveries"]["suppressed"] == 1
 
 
@@ -73,7 +73,7 @@ async def test_only_other_events_with_a_consent_question_can_be_selected():
     async with message_harness(sending=False) as harness:
         without_consent_question = await harness.platform.open_event(slug="silent")
         for event_id in (without_consent_question, harness.event, "evt_" + "0" * 32):
-            refused = await harness.write(status=422, earlier=[event_id])
+            refused = await harness.create_message(status=422, earlier=[event_id])
             assert refused["errors"][0]["field"] == "/earlier/0"
             path = f"/v1/events/{harness.event}/earlier-people?events={event_id}"
             uncounted = await harness.platform.organizer.get(path)
@@ -85,5 +85,5 @@ async def test_template_syntax_in_the_event_title_does_not_break_sending():
     """The event's texts are substituted before the message is rendered for each recipient (Ada and Kim)."""
     async with message_harness(title="{{ name }} {% if %}") as harness:
         earlier = await create_earlier_events(harness)
-        created = await harness.write(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
+        created = await harness.create_message(texts=ANNOUNCEMENT_TEXTS, earlier=earlier, send=SEND_NOW)
         assert (await harness.wait_until_ended(created["message"]["id"]))["deliveries"]["delivered"] == 2

@@ -9,9 +9,9 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.messaging.harness import SEND_NOW, message_harness
-from tests.support.platform import person
+from tests.support.platform import order_body
 from tests.support.series.priced_dates import TIMES
-from tests.support.series.series import create_weekly_series, dates
+from tests.support.series.series import create_weekly_series, fetch_dates
 
 pytestmark = pytest.mark.usefixtures("frequent_polls")
 TEXTS = {"en": {"subject": "News", "text": "Hello {{ name }}, bring a **cup**. {{ join_url }}"}}
@@ -30,16 +30,16 @@ async def test_only_recipients_see_a_pinned_message_until_it_is_deleted():
     Waitlisted people see it without the join link.
     """
     async with message_harness(join_url="https://meet.example.org/secret-room") as harness:
-        platform, group_order = harness.platform, person("Ada", seats=3)
+        platform, group_order = harness.platform, order_body("Ada", seats=3)
         group_order["contact"]["name"] = "Ada & *Co*"
         group_order["seats"][1]["attendee"] = {"name": "Grace", "email": "grace@example.org"}
         ada = (await platform.register(harness.event, group_order)).json()
-        waitlisted_link = (await platform.register(harness.event, person("Bob"))).json()["link"]
-        message = (await harness.write(texts=TEXTS, pinned=True, guests=False, send=SEND_NOW))["message"][
-            "id"
-        ]
+        waitlisted_link = (await platform.register(harness.event, order_body("Bob"))).json()["link"]
+        message = (await harness.create_message(texts=TEXTS, pinned=True, guests=False, send=SEND_NOW))[
+            "message"
+        ]["id"]
         await harness.wait_until_ended(message)
-        later_link = (await platform.register(harness.event, person("Eve"))).json()["link"]
+        later_link = (await platform.register(harness.event, order_body("Eve"))).json()["link"]
         registration = await platform.ledger.registration(ada["registration"]["id"])
         guest_link = platform.signer.ticket_link(
             registration.id, registration.seats[1].number, registration.seats[1].holder
@@ -54,7 +54,7 @@ async def test_only_recipients_see_a_pinned_message_until_it_is_deleted():
         await platform.organizer.delete(f"{harness.path}/{message}")
         assert PINNED_HTML not in await order_page(platform, ada["link"])
         await harness.wait_until_ended(
-            (await harness.write(texts=TEXTS, pinned=True, send=SEND_NOW))["message"]["id"]
+            (await harness.create_message(texts=TEXTS, pinned=True, send=SEND_NOW))["message"]["id"]
         )
         assert f"Hello Grace, {PINNED_HTML}" in await order_page(platform, guest_link)
 
@@ -65,16 +65,18 @@ async def test_a_message_to_a_series_is_mailed_once_and_pinned_at_every_date():
         platform = harness.platform
         events = [
             date["event"]
-            for date in await dates(platform, await create_weekly_series(platform, event=harness.event))
+            for date in await fetch_dates(platform, await create_weekly_series(platform, event=harness.event))
         ]
         links = [
-            (await platform.register(events[index], person(name))).json()["link"]
+            (await platform.register(events[index], order_body(name))).json()["link"]
             for index, name in ((0, "Ada"), (2, "Ada"), (3, "Bob"), (4, "Eve"))
         ]
         await platform.organizer.post(f"/v1/events/{events[4]}/cancel")
-        await platform.register(await platform.open_event(slug="other"), person("Zoe"))
+        await platform.register(await platform.open_event(slug="other"), order_body("Zoe"))
         await harness.wait_until_ended(
-            (await harness.write(texts=TEXTS, pinned=True, dates="upcoming", send=SEND_NOW))["message"]["id"]
+            (await harness.create_message(texts=TEXTS, pinned=True, dates="upcoming", send=SEND_NOW))[
+                "message"
+            ]["id"]
         )
         assert harness.received_texts().keys() == {"ada", "bob"}
         assert [PINNED_HTML in await order_page(platform, link) for link in links] == [
@@ -92,11 +94,11 @@ async def test_console_counts_recipients_of_all_dates_and_saves_pin_and_date_opt
     """
     async with running_console() as (platform, _, sign_in):
         events, member = (
-            [date["event"] for date in await dates(platform, await create_weekly_series(platform))],
+            [date["event"] for date in await fetch_dates(platform, await create_weekly_series(platform))],
             await sign_in(),
         )
         for event in events[1:3]:
-            await platform.register(event, person("Ada"))
+            await platform.register(event, order_body("Ada"))
         await member.open(f"/console/events/{events[0]}/messages/new")
         form = {"subject.en": "News", "text.en": "Hello", "pinned": "1", "dates": "all"}
         assert "up to 2 people" in await member.send(form | {"action": "send"})

@@ -13,11 +13,11 @@ from contextlib import asynccontextmanager
 import pytest
 
 from tests.support.messaging.bounces import arf, dsn, recipient_status
-from tests.support.platform import Platform, person, running_platform
+from tests.support.platform import Platform, order_body, running_platform
 from veltrix.domain.identifiers import notice_id
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.ports.notification.admin_actions import AdminActionKind
-from veltrix.ports.notification.notices import Notice, NoticeFilter, Planned
+from veltrix.ports.notification.notices import Notice, NoticeFilter, PlannedNotices
 from veltrix.ports.notification.settings import Reason, Suppression
 
 RFC822_HEADERS = {"content-type": "message/rfc822"}
@@ -36,7 +36,7 @@ async def platform_with_notice(name: str = "Ada"):
     """Yield a platform, the response body of a registration, and the id of its confirmation notice."""
     async with running_platform() as platform:
         event = await platform.open_event()
-        created = (await platform.register(event, person(name))).json()
+        created = (await platform.register(event, order_body(name))).json()
         registration = await platform.ledger.registration(created["registration"]["id"])
         confirmation_id = notice_id(partition=0, seq=1, recipient=registration.person, channel="email")
         notice = Notice(
@@ -52,7 +52,9 @@ async def platform_with_notice(name: str = "Ada"):
             key_id=registration.box.key_id,
             created_ms=1,
         )
-        await platform.notices.record(partition=0, after_seq=0, upto_seq=1, planned=Planned(notices=[notice]))
+        await platform.notices.record(
+            partition=0, after_seq=0, upto_seq=1, planned=PlannedNotices(notices=[notice])
+        )
         yield platform, created, confirmation_id
 
 
@@ -151,7 +153,7 @@ async def test_unsubscribe_under_the_old_spelling_applies_but_a_bounce_does_not(
 async def test_unsubscribe_under_the_old_spelling_is_shown_and_can_be_undone():
     async with running_platform() as platform:
         event = await platform.open_event()
-        body = person() | {"contact": {"name": "Ada", "email": "ada@straße.de"}}
+        body = order_body() | {"contact": {"name": "Ada", "email": "ada@straße.de"}}
         created = (await platform.register(event, body)).json()
         old = Suppression(
             "acme", address_hash(platform, OLD_SPELLING), "reminder", Reason.UNSUBSCRIBE, created_ms=1
@@ -187,7 +189,7 @@ async def test_line_breaks_in_a_name_are_removed_to_prevent_header_injection(nam
     async with running_platform() as platform:
         event = await platform.open_event()
         response = await platform.register(
-            event, person() | {"contact": {"name": name, "email": "a@example.org"}}
+            event, order_body() | {"contact": {"name": name, "email": "a@example.org"}}
         )
         assert response.status_code == 201
         stored = await platform.organizer.get(f"/v1/registrations/{response.json()['registration']['id']}")
@@ -198,7 +200,7 @@ async def test_overlong_address_is_rejected_at_registration():
     async with running_platform() as platform:
         event = await platform.open_event()
         contact = {"name": "Ada", "email": "a" * 388 + "@example.org"}
-        response = await platform.register(event, person() | {"contact": contact})
+        response = await platform.register(event, order_body() | {"contact": contact})
         assert response.status_code == 422
         [error] = response.json()["errors"]
         assert error["field"] == "/contact/email"
@@ -215,7 +217,8 @@ async def test_overlong_address_is_rejected_at_registration():
 )
 async def test_rfc_8058_one_click_post_unsubscribes_idempotently(content, content_type):
     async with running_platform() as platform:
-        path = f"/u/acme/reminder/{platform.signer.choice('acme', address_hash(platform), 'reminder')}"
+        token = platform.signer.unsubscribe_token("acme", address_hash(platform), "reminder")
+        path = f"/u/acme/reminder/{token}"
         headers = {"content-type": content_type} if content_type else {}
         for _ in range(2):
             response = await platform.public.post(path, content=content, headers=headers)
@@ -230,7 +233,8 @@ async def test_rfc_8058_one_click_post_unsubscribes_idempotently(content, conten
 
 async def test_get_and_head_never_unsubscribe():
     async with running_platform() as platform:
-        path = f"/u/acme/reminder/{platform.signer.choice('acme', address_hash(platform), 'reminder')}"
+        token = platform.signer.unsubscribe_token("acme", address_hash(platform), "reminder")
+        path = f"/u/acme/reminder/{token}"
         for query in ("", "?lang=de", "?done=stop", "?List-Unsubscribe=One-Click"):
             for method in ("GET", "HEAD"):
                 response = await platform.public.request(method, path + query)
@@ -240,9 +244,8 @@ async def test_get_and_head_never_unsubscribe():
 
 async def test_page_form_unsubscribes_and_resubscribes():
     async with running_platform() as platform:
-        path = (
-            f"/u/acme/reminder/{platform.signer.choice('acme', address_hash(platform), 'reminder')}?lang=en"
-        )
+        token = platform.signer.unsubscribe_token("acme", address_hash(platform), "reminder")
+        path = f"/u/acme/reminder/{token}?lang=en"
         page = (await platform.public.get(path)).text
         assert "Stop reminders" in page
         assert 'method="post"' in page
@@ -262,14 +265,15 @@ async def test_page_form_unsubscribes_and_resubscribes():
 @pytest.mark.parametrize("data", [{}, {"category": "reminder"}, {"category": "x", "choice": "stop"}])
 async def test_invalid_unsubscribe_form_is_rejected_and_changes_nothing(data):
     async with running_platform() as platform:
-        path = f"/u/acme/reminder/{platform.signer.choice('acme', address_hash(platform), 'reminder')}"
+        token = platform.signer.unsubscribe_token("acme", address_hash(platform), "reminder")
+        path = f"/u/acme/reminder/{token}"
         assert (await platform.public.post(path, data=data)).status_code == 422
         assert await platform.notification_settings.suppressions("acme", after=None, limit=10) == []
 
 
 async def test_token_is_valid_only_for_its_address_organizer_and_category():
     async with running_platform() as platform:
-        token = platform.signer.choice("acme", address_hash(platform), "reminder")
+        token = platform.signer.unsubscribe_token("acme", address_hash(platform), "reminder")
         for path in (
             f"/u/other/reminder/{token}",
             f"/u/acme/*/{token}",
@@ -361,7 +365,7 @@ async def test_registration_filter_finds_people_whose_mail_bounced():
 
 async def test_bounce_is_matched_by_its_envelope_token_unless_forged():
     async with platform_with_notice() as (platform, _, notice):
-        to = f"bounces+{platform.signer.bounce(notice)}@tickets.example"
+        to = f"bounces+{platform.signer.bounce_token(notice)}@tickets.example"
         response = await platform.organizer.post(
             "/v1/bounces", content=dsn(recipient_status(), to=to, back=False)
         )

@@ -13,7 +13,7 @@ from tests.support.manual_clock import ManualClock
 from tests.support.notification.harness import NOW_MS
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.notification.metrics import BacklogGauges, NoMetrics
-from veltrix.ports.notification.notices import Notice, Planned
+from veltrix.ports.notification.notices import Notice, PlannedNotices
 
 
 class CountingNotices(MemoryNotices):
@@ -52,7 +52,7 @@ async def test_held_notices_are_queried_only_if_some_may_exist(held: bool) -> No
         key_id="key_1",
         created_ms=NOW_MS,
     )
-    await notices.record(partition=0, after_seq=0, upto_seq=1, planned=Planned([notice]))
+    await notices.record(partition=0, after_seq=0, upto_seq=1, planned=PlannedNotices([notice]))
     if held:
         await notices.hold(partition=0, upto_seq=1)
     await BacklogGauges(notices, notices, ManualClock(), metrics).update(NOW_MS, None)

@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.notification.provider import create_mail_provider
 from tests.support.notification.smtp import plain_mail
-from veltrix.adapters.smtp.answers import SmtpReply, refusal
+from veltrix.adapters.smtp.answers import SmtpReply, classify_refusal
 
 ACCOUNT_REJECTIONS = [
     "554 5.7.1 <ada@example.org>: Relay access denied",
@@ -138,7 +138,7 @@ async def test_a_rolling_limit_loses_no_mail(gap_s, processes):
 
 @pytest.mark.parametrize("text", ["5.1.1 sender@example.org is unknown", "no such user", "5.1.10 null MX"])
 def test_unknown_mailbox_bounces_immediately(text):
-    attempt = refusal(
+    attempt = classify_refusal(
         "RCPT", SmtpReply(code=550, raw_text=text.encode()), plain_mail(recipient="sender@example.org")
     )
     assert (attempt.bounced, attempt.ambiguous) == (True, False)

@@ -16,10 +16,10 @@ from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.notification.circuit_breaker import CircuitBreakers
 from veltrix.observability.logging import captured
-from veltrix.ports.notification.channel import Attempt, Sent
+from veltrix.ports.notification.channel import Attempt, SendOutcome
 from veltrix.ports.notification.notices import Notice
 
-GONE = Attempt(Sent.REFUSED, "410 Gone", code=410, gone=True)
+GONE = Attempt(SendOutcome.REFUSED, "410 Gone", code=410, gone=True)
 
 
 async def create_webhook_notice() -> Notice:
@@ -60,10 +60,10 @@ async def test_each_breaker_transition_is_logged_once_across_workers():
 class InterleavingNotices(MemoryNotices):
     """A notice store that calls `during_write` once during the next write of a target."""
 
-    meanwhile: Callable[[], None] | None = None
+    during_write: Callable[[], None] | None = None
 
     async def change_target(self, target: Target) -> bool:
-        callback, self.meanwhile = self.meanwhile, None
+        callback, self.during_write = self.during_write, None
         if callback is not None:
             callback()
         return await super().change_target(target)
@@ -73,7 +73,7 @@ async def test_attempt_recorded_during_a_flush_is_stored_by_the_next_flush():
     webhook = await create_webhook_notice()
     store = InterleavingNotices()
     breakers = CircuitBreakers(store, store, ManualClock())
-    store.meanwhile = lambda: breakers.record(webhook, GONE, seconds=0.1)
+    store.during_write = lambda: breakers.record(webhook, GONE, seconds=0.1)
     breakers.record(webhook, DOWN, seconds=0.1)
     await breakers.flush()
     await breakers.flush()

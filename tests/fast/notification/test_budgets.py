@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from tests.support.notification.provider import create_mail_provider
 from veltrix.domain.limits import DAY_MS
-from veltrix.domain.mail.budget import MailBudget, compacted
+from veltrix.domain.mail.budget import MailBudget, compact_usage
 from veltrix.domain.mail.spec import Priority
 
 
@@ -26,7 +26,7 @@ def send_times_ms(budget: MailBudget, priority: Priority, gaps_ms: list[int]) ->
     usage, times_ms, now_ms = [], [], 0
     for gap_ms in gaps_ms:
         now_ms = budget.due_ms(usage, priority, now_ms=now_ms + gap_ms)
-        usage = compacted([*usage, (now_ms, 1)], now_ms)
+        usage = compact_usage([*usage, (now_ms, 1)], now_ms)
         times_ms.append(now_ms)
     return times_ms
 
@@ -82,5 +82,5 @@ async def test_unsent_mails_use_no_budget():
 
 
 def test_future_usage_after_a_clock_correction_blocks_for_only_one_period():
-    usage = compacted([(100 * DAY_MS, 5)], now_ms=0)
+    usage = compact_usage([(100 * DAY_MS, 5)], now_ms=0)
     assert MailBudget(per_minute=5).due_ms(usage, Priority.TICKET, now_ms=0) < 70_000

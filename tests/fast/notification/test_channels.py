@@ -16,13 +16,13 @@ from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.notification.notice_data import NoticeData, NoticeDataLoader
-from veltrix.notification.retry import MAIL, Schedule
+from veltrix.notification.retry import MAIL_SCHEDULE, Schedule
 from veltrix.notification.sender import NoMessage, PreparedMessage
 from veltrix.notification.stores import NotificationStores
-from veltrix.ports.notification.channel import Attempt, Sent
-from veltrix.ports.notification.notices import Claimed, NoticeFilter, NoticeStatus
+from veltrix.ports.notification.channel import Attempt, SendOutcome
+from veltrix.ports.notification.notices import ClaimedNotice, NoticeFilter, NoticeStatus
 
-DOWN = Attempt(Sent.NOT_SENT, "connection refused")
+DOWN = Attempt(SendOutcome.NOT_SENT, "connection refused")
 
 
 @dataclass
@@ -36,7 +36,7 @@ class FakeSmsGateway:
         if self.down:
             return DOWN
         self.sent.append((number, text))
-        return Attempt(Sent.ACCEPTED, code=200)
+        return Attempt(SendOutcome.ACCEPTED, code=200)
 
 
 @dataclass
@@ -45,9 +45,11 @@ class SmsSender:
 
     gateway: FakeSmsGateway
     data_loader: NoticeDataLoader
-    schedule: Schedule = MAIL
+    schedule: Schedule = MAIL_SCHEDULE
 
-    async def prepare(self, claimed: Sequence[Claimed]) -> list[Callable[[], PreparedMessage | NoMessage]]:
+    async def prepare(
+        self, claimed: Sequence[ClaimedNotice]
+    ) -> list[Callable[[], PreparedMessage | NoMessage]]:
         """Load the data of all notices at once."""
         return [partial(self._message, data) for data in await self.data_loader.load(claimed)]
 

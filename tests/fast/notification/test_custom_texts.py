@@ -32,7 +32,7 @@ from veltrix.notification.mail.custom_text_language import (
     render_custom_template,
 )
 from veltrix.notification.mail.custom_texts import TEMPLATE_VOCABULARY, CustomText, CustomTextCache, samples
-from veltrix.notification.mail.messages import MessageTexts, message_text
+from veltrix.notification.mail.messages import MessageTexts, compile_message
 from veltrix.notification.mail.mime import blank
 from veltrix.notification.mail.previews import TemplatePreviews
 from veltrix.notification.mail.renderer import Renderer
@@ -150,7 +150,7 @@ def test_every_variable_can_be_used_in_every_variant():
     )
     for kind in TEMPLATED:
         assert all(TEMPLATE_VOCABULARY.common <= values.keys() for values in samples(kind))
-        CustomText(Draft(kind, "en", "{{ title }}", source, source)).try_out()
+        CustomText(Draft(kind, "en", "{{ title }}", source, source)).render_samples()
 
 
 TEMPLATE_FRAGMENTS = st.sampled_from(
@@ -197,7 +197,7 @@ def test_any_template_is_rejected_or_rendered_quickly(pieces: list[str]):
     began_s = time.process_time()
     try:
         custom = CustomText(Draft("reminder", "en", "Subject", "x" + "".join(pieces), "".join(pieces)))
-        custom.try_out()
+        custom.render_samples()
     except TemplateFault as error:
         assert error.fault.field in ("text", "html")
     assert time.process_time() - began_s < 5.0  # 10⁹ rounds take minutes
@@ -249,7 +249,7 @@ def test_largest_accepted_template_stays_within_the_output_limit():
 def test_custom_template_is_rendered_once_for_all_recipients():
     custom = CustomText(Draft("reminder", "en", "Mine", "{{ name }}{{ seats }}"))
     calls: list[str] = []
-    original_render = custom.rendered
+    original_render = custom.render
 
     def counting_render(values: Any) -> Any:
         calls.append("rendered")
@@ -259,7 +259,7 @@ def test_custom_template_is_rendered_once_for_all_recipients():
         def find(self, *_: str) -> CustomText:
             return custom
 
-    custom.rendered = counting_render  # type: ignore[method-assign] # to count
+    custom.render = counting_render  # type: ignore[method-assign] # to count
     renderer = Renderer(SENDER, SIGNER, TEXTS, custom_texts=SingleTextCache())
     for number in range(5):
         person = replace_locale(ADA, "en")
@@ -300,7 +300,7 @@ def test_paragraphs_of_a_right_to_left_text_have_their_direction(kind):
 
 @pytest.mark.parametrize("source", ["Do not unsubscribe.", "Hi {# unsubscribe #}", "{#top} {{unsubscribe}}"])
 def test_message_has_exactly_one_unsubscribe_link(source):
-    message = message_text(Draft(NoticeKind.MESSAGE, "en", "Hi", source))
+    message = compile_message(Draft(NoticeKind.MESSAGE, "en", "Hi", source))
     _, text, _ = message.with_blanks(next(samples(NoticeKind.MESSAGE)))
     assert text.count(blank("unsubscribe")) == 1
 

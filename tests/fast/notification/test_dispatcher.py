@@ -28,8 +28,8 @@ from veltrix.notification.retry import delay_ms
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
-from veltrix.ports.notification.notices import BOOKED_TOGETHER, NoticeStatus, Planned
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
+from veltrix.ports.notification.notices import BOOKED_TOGETHER, NoticeStatus, PlannedNotices
 
 
 class RecordingMeters:
@@ -98,7 +98,7 @@ async def test_many_notices_are_sent_once_in_throttled_batches(harness):
     assert (await harness.notices.counts())[NoticeStatus.ACCEPTED] == 200
 
 
-@pytest.mark.parametrize("outcome", [Sent.NOT_SENT, Sent.UNKNOWN])
+@pytest.mark.parametrize("outcome", [SendOutcome.NOT_SENT, SendOutcome.UNKNOWN])
 async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(harness, outcome):
     meters = RecordingMeters()
     harness.mailbox.script(outcome)
@@ -108,7 +108,7 @@ async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(harne
     process = harness.new_process(metrics=meters)
     await process.run()
     _, status, attempts, _ = await harness.only_notice(ada)
-    expected_status = NoticeStatus.UNKNOWN if outcome is Sent.UNKNOWN else NoticeStatus.PENDING
+    expected_status = NoticeStatus.UNKNOWN if outcome is SendOutcome.UNKNOWN else NoticeStatus.PENDING
     assert (status, attempts) == (expected_status, 1)
     harness.clock.ms += round(limits.MAIL_RETRY_S[1] * (1 - limits.MAIL_RETRY_JITTER) * 1000) - 1
     await process.dispatch()
@@ -122,7 +122,7 @@ async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(harne
 
 
 async def test_refused_mail_is_not_retried(harness):
-    harness.mailbox.script(Attempt(Sent.REFUSED, "RCPT: 550 5.1.1"))
+    harness.mailbox.script(Attempt(SendOutcome.REFUSED, "RCPT: 550 5.1.1"))
     ada = await harness.register(await harness.event())
     await harness.publish()
     process = harness.new_process()
@@ -134,7 +134,7 @@ async def test_refused_mail_is_not_retried(harness):
 
 
 async def test_notice_is_dead_after_the_last_attempt(harness):
-    harness.mailbox.script(*[Sent.NOT_SENT] * 100)
+    harness.mailbox.script(*[SendOutcome.NOT_SENT] * 100)
     ada = await harness.register(await harness.event())
     await harness.publish()
     process = harness.new_process()
@@ -352,11 +352,11 @@ class BlockingMailbox(MemoryMailbox):
 
     def __init__(self) -> None:
         super().__init__()
-        self.begun = asyncio.Event()
+        self.send_started = asyncio.Event()
         self.release = asyncio.Event()
 
     async def send(self, mail: Mail) -> Attempt:
-        self.begun.set()
+        self.send_started.set()
         await self.release.wait()
         return await super().send(mail)
 
@@ -453,11 +453,11 @@ async def test_a_channel_that_raises_leaves_the_outcome_unknown(harness):
 class FlakyNotices(MemoryNotices):
     """A notice store whose first `finish` call fails."""
 
-    fails = 1
+    failures_left = 1
 
     async def finish(self, results) -> int:
-        if self.fails:
-            self.fails -= 1
+        if self.failures_left:
+            self.failures_left -= 1
             raise Unavailable("no")
         return await super().finish(results)
 
@@ -489,7 +489,7 @@ async def test_missing_registration_or_unknown_kind_does_not_block_other_notices
     unknown_kind = replace(bob_notice, id="ntc_" + "f" * 32, kind="birthday", recipient="other")
     position = harness.facts[-1].seq
     await harness.notices.record(
-        partition=0, after_seq=position, upto_seq=position, planned=Planned([unknown_kind])
+        partition=0, after_seq=position, upto_seq=position, planned=PlannedNotices([unknown_kind])
     )
     read_registration = harness.ledger.registration
 
@@ -519,7 +519,7 @@ async def test_in_flight_limit_also_limits_claims(harness):
         await harness.register(event, f"P{number}")
     await harness.publish()
     process = harness.new_process()
-    process.dispatcher.in_flight = 4
+    process.dispatcher.base_mail_limit = 4
     await process.plan()
     while await process.dispatcher.step():
         pass
@@ -648,7 +648,7 @@ async def dispatch_at_random(data: st.DataObject) -> None:
     people = [await harness.register(event, f"P{number}") for number in range(data.draw(st.integers(1, 5)))]
     await harness.publish()
     await harness.new_process().plan()
-    mailbox.script(*data.draw(st.lists(st.sampled_from(Sent), max_size=25)))
+    mailbox.script(*data.draw(st.lists(st.sampled_from(SendOutcome), max_size=25)))
     for crashes in [*data.draw(st.lists(st.booleans(), max_size=12)), *[False] * limits.MAIL_ATTEMPTS_MAX]:
         process = harness.new_process()
         await process.dispatcher.step()
@@ -718,12 +718,12 @@ class SlowClaimNotices(MemoryNotices):
 
     def __init__(self) -> None:
         super().__init__()
-        self.meanwhile = asyncio.Event()
+        self.claim_started = asyncio.Event()
 
     async def claim(self, *args, **kwargs):
         claimed = await super().claim(*args, **kwargs)
-        if claimed and not self.meanwhile.is_set():
-            self.meanwhile.set()
+        if claimed and not self.claim_started.is_set():
+            self.claim_started.set()
             await asyncio.sleep(0.05)
         return claimed
 
@@ -740,7 +740,7 @@ async def test_notice_planned_during_a_claim_is_sent_without_waiting_for_a_poll(
             await harness.register(event, name)
             await harness.publish()
             await process.plan()
-            await store.meanwhile.wait()
+            await store.claim_started.wait()
         while len(mailbox.sent) < 2:  # noqa: ASYNC110 - a mailbox has no event
             await asyncio.sleep(0.01)
         process.dispatcher.stop()

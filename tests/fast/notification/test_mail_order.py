@@ -17,7 +17,7 @@ from veltrix.domain.notices import thread_of
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 
 
@@ -30,7 +30,7 @@ class GreylistingMailbox(MemoryMailbox):
         if self.has_deferred:
             return await super().send(mail)
         self.has_deferred = True
-        return Attempt(Sent.NOT_SENT, "try again later", own_fault=True, code=451)
+        return Attempt(SendOutcome.NOT_SENT, "try again later", own_fault=True, code=451)
 
 
 async def test_a_cancellation_waits_for_the_deferred_confirmation():
@@ -77,7 +77,9 @@ async def plan_direct_mail_before_confirmation():
     """Plan a direct mail while the order's earlier confirmation is neither published nor planned."""
     harness, actions = await NotificationHarness().begin(), MemoryNotificationSettings()
     process = harness.new_process(
-        NotificationStores(actions, harness.notices, harness.notices, poster=None, secret_key=b"k" * 32)
+        NotificationStores(
+            actions, harness.notices, harness.notices, webhook_transport=None, secret_key=b"k" * 32
+        )
     )
     registration = await harness.register(await harness.event())
     harness.clock.ms += 1_000

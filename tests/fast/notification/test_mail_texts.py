@@ -27,7 +27,7 @@ from tests.support.notification.mails import (
     GUEST_TICKET,
     HELD,
     REGISTRATION,
-    SEATS,
+    SAMPLE_TICKETS,
     WAITLISTED,
     ParsedMail,
     event,
@@ -36,7 +36,14 @@ from tests.support.notification.mails import (
     render_notice,
 )
 from veltrix.domain.colours import shades_of
-from veltrix.domain.events.event import BankTransfer, Holds, OfSeries, PassTerms, PaymentTerms, TicketType
+from veltrix.domain.events.event import (
+    BankTransfer,
+    Holds,
+    PassTerms,
+    PaymentTerms,
+    SeriesMembership,
+    TicketType,
+)
 from veltrix.domain.facts import FactKind
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind, spec_of
 from veltrix.domain.orders.registration import PassVisit, Payment, PaymentMethod, RegistrationStatus, Ticket
@@ -45,14 +52,14 @@ from veltrix.formatting.qr_codes import ticket_qr_code
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.prepared_template import locale_of
-from veltrix.notification.mail.renderer import MailImpossible, Renderer
+from veltrix.notification.mail.renderer import Renderer, UnrenderableMail
 from veltrix.ports.branding import NO_BRANDING, Branding
 
 ADA = Person("Ada Lovelace", "ada@example.org")
 ANNA = Person("Anna Müller", "anna@example.org", "de-AT")
-ORDER_WITH_GUEST = registration(seats=(SEATS[0], GUEST_TICKET))
+ORDER_WITH_GUEST = registration(seats=(SAMPLE_TICKETS[0], GUEST_TICKET))
 ORDER_LINK = f"https://tickets.example/r/{SIGNER.link(REGISTRATION, holder=1)}"
-TICKET_CODES = [SIGNER.ticket(EVENT, ticket.number, ticket.holder) for ticket in SEATS]
+TICKET_CODES = [SIGNER.ticket(EVENT, ticket.number, ticket.holder) for ticket in SAMPLE_TICKETS]
 
 
 @pytest.mark.parametrize("person", [ADA, ANNA], ids=["en", "de"])
@@ -106,7 +113,7 @@ def test_only_optional_mails_have_unsubscribe_headers(kind):
     url = unsubscribe_url(parsed)
     assert url in parsed.text
     assert url in parsed.html
-    address = SIGNER.read_choice(url.rpartition("/")[2], "org_1", spec_of(kind).category)
+    address = SIGNER.read_unsubscribe_token(url.rpartition("/")[2], "org_1", spec_of(kind).category)
     assert address == AddressHashes.from_secret(SIGNER.secret).of("org_1", "ada@example.org")
 
 
@@ -248,7 +255,7 @@ def test_mail_about_a_cancelled_series_date_says_that_other_dates_remain(languag
     """Only the contact is offered rebooking, not a guest."""
     day, other_dates_text, rebooking_text = CANCELLED_DATE_PHRASES[language]
     recipient = Person("Ada", "ada@example.org", language)
-    mail_event = event(series=OfSeries("srs_1"))
+    mail_event = event(series=SeriesMembership("srs_1"))
     parsed = render_notice(notice_data(NoticeKind.EVENT_CANCELLED, recipient, of=mail_event))
     assert day in parsed.message["subject"]
     for body in (parsed.text, parsed.visible_text):
@@ -270,11 +277,11 @@ def test_mail_identifies_a_moved_series_date_by_its_previous_time(language):
     If only the venue changes, the mail names the current day.
     """
     recipient = Person("Ada", "ada@example.org", language)
-    mail_event = event(series=OfSeries("srs_1", moved_from="2027-09-24T10:00"))
+    mail_event = event(series=SeriesMembership("srs_1", moved_from="2027-09-24T10:00"))
     data = notice_data(
         NoticeKind.EVENT_CHANGED,
         recipient,
-        of=event(series=OfSeries("srs_1", told=None, moved_from="2027-09-30T10:00")),
+        of=event(series=SeriesMembership("srs_1", told=None, moved_from="2027-09-30T10:00")),
     )
     for reason, day in (("starts_local,venue", "24"), ("venue", "1")):
         data.fact = replace(data.fact, event_after=mail_event, reason=reason)
@@ -296,7 +303,10 @@ def test_mail_identifies_a_moved_series_date_by_its_previous_time(language):
 )
 def test_cancelled_date_mail_says_that_the_visit_returns_to_the_pass(language, expected, unexpected):
     order = registration(visit=PassVisit("vis_1", "reg_card"))
-    recipient, mail_event = Person("Ada", "ada@example.org", language), event(series=OfSeries("srs_1"))
+    recipient, mail_event = (
+        Person("Ada", "ada@example.org", language),
+        event(series=SeriesMembership("srs_1")),
+    )
     body = " ".join(
         render_notice(notice_data(NoticeKind.EVENT_CANCELLED, recipient, order, of=mail_event)).text.split()
     )
@@ -306,7 +316,7 @@ def test_cancelled_date_mail_says_that_the_visit_returns_to_the_pass(language, e
 
 def series_mail_text(kind, order=None, person=ADA, **changes):
     """Return the text of a mail about a series date, with whitespace collapsed."""
-    mail_event = event(series=OfSeries("srs_1"), **changes)
+    mail_event = event(series=SeriesMembership("srs_1"), **changes)
     return " ".join(render_notice(notice_data(kind, person, order, of=mail_event)).text.split())
 
 
@@ -329,7 +339,7 @@ def test_mails_about_a_pass_visit_mention_the_pass_instead_of_money():
 def test_mails_do_not_mention_a_pass_that_was_transferred(kind):
     status = RegistrationStatus.CANCELLED if kind is NoticeKind.CANCELLED else RegistrationStatus.CONFIRMED
     order = registration(status, visit=PassVisit("vis_1", "reg_card"))
-    data = notice_data(kind, ADA, order, of=event(series=OfSeries("srs_1")))
+    data = notice_data(kind, ADA, order, of=event(series=SeriesMembership("srs_1")))
     mails = [render_notice(replace(data, pass_is_gone=is_gone)).text for is_gone in (False, True)]
     assert ["your pass" in " ".join(mail.split()) for mail in mails] == [True, False]
 
@@ -390,7 +400,7 @@ def test_cancelled_pass_sale_has_no_date_in_the_subject():
         price_minor=9000,
         card=PassTerms(visits=10, months=12, ticket="std"),
     )
-    mail_event = event(series=OfSeries("srs_1"), categories=(pass_type,))
+    mail_event = event(series=SeriesMembership("srs_1"), categories=(pass_type,))
     order = registration(seats=(Ticket(number=1, category="ten", price_minor=9000, currency="EUR"),))
     parsed = render_notice(notice_data(NoticeKind.EVENT_CANCELLED, about=order, of=mail_event))
     assert parsed.message["subject"] == "Cancelled: Autumn Conference & Fair"
@@ -451,7 +461,7 @@ def test_free_tickets_show_no_price_or_total():
 
 
 def test_contact_sees_neither_code_nor_holder_of_a_transferred_ticket():
-    order = registration(seats=(SEATS[0], GUEST_TICKET))
+    order = registration(seats=(SAMPLE_TICKETS[0], GUEST_TICKET))
     person = replace_attendees(ADA, None, "Grace Hopper")
     parsed = render_notice(notice_data(NoticeKind.CONFIRMED, person, order))
     guest_code = SIGNER.ticket(EVENT, 18, holder=2)
@@ -473,7 +483,7 @@ def test_single_ticket_holder_sees_only_their_ticket_and_no_price():
 
 
 def test_cancelled_ticket_is_marked_and_excluded_from_the_total():
-    tickets = (SEATS[0], replace(SEATS[1], active=False))
+    tickets = (SAMPLE_TICKETS[0], replace(SAMPLE_TICKETS[1], active=False))
     data = notice_data(
         NoticeKind.SEAT_CANCELLED,
         about=registration(seats=tickets),
@@ -676,7 +686,7 @@ def test_greeting_falls_back_to_the_address_if_the_name_is_empty():
     ["xyz", "ada@b\r\nBcc: c@d", "a b@example.org", "x" * 388 + "@example.org", "ada@example.org> SIZE=1"],
 )
 def test_invalid_address_raises_an_error_that_omits_the_address(address):
-    with pytest.raises(MailImpossible) as caught:
+    with pytest.raises(UnrenderableMail) as caught:
         render_notice(notice_data(NoticeKind.CONFIRMED, Person("Ada", address)))
     assert str(caught.value) == "invalid e-mail address"
 

@@ -11,7 +11,7 @@ from veltrix.notification.notice_data import RecentFacts
 
 def test_full_cache_evicts_the_oldest_entry():
     """`take` removes "one", so "four" still fits, and "five" evicts "two"."""
-    recent = RecentFacts(most=3)
+    recent = RecentFacts(max_size=3)
     fact: Any = object()
     for notice_id in ("one", "two", "three"):
         recent.put(notice_id, fact, None)

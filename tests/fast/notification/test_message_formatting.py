@@ -11,7 +11,7 @@ import quopri
 
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.notification.mail.custom_texts import samples
-from veltrix.notification.mail.messages import message_text
+from veltrix.notification.mail.messages import compile_message
 from veltrix.notification.mail.mime import encode_quoted_printable
 from veltrix.ports.notification.previews import Draft
 
@@ -22,7 +22,7 @@ def test_markup_and_placeholders_render_in_text_and_html():
     Each placeholder is filled with its name in capitals.
     """
     source = "**{{ name }}** <u>\r\n\uf0b7\tShoes\r\n\r\n\uf0b7\t[Tickets]({{ link }})\n\n{{ seats }}"
-    mail = message_text(Draft(NoticeKind.MESSAGE, "en", "Hi", source)).rendered(
+    mail = compile_message(Draft(NoticeKind.MESSAGE, "en", "Hi", source)).render(
         next(samples(NoticeKind.MESSAGE))
     )
     values = {

@@ -307,13 +307,13 @@ class FlakyMailbox:
 
     def __init__(self, mailbox) -> None:
         self.mailbox = mailbox
-        self.fails = True
+        self.fails_next = True
         self.name = mailbox.name
         self.send = mailbox.send
 
     async def forget(self, notices: list[str]) -> None:
-        if self.fails:
-            self.fails = False
+        if self.fails_next:
+            self.fails_next = False
             raise Unavailable("the disk says no")
         await self.mailbox.forget(notices)
 

@@ -12,10 +12,10 @@ from dataclasses import replace
 import pytest
 
 from tests.support.notification.harness import event_spec
-from veltrix.domain.events.event import Event, EventStatus, OfSeries, SeriesAnnouncement
+from veltrix.domain.events.event import Event, EventStatus, SeriesAnnouncement, SeriesMembership
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.notices import addressees, erased, everyone, fan_out
+from veltrix.domain.notices import addressees, all_addressees, fan_out, person_erased_by
 from veltrix.domain.orders.registration import (
     AddOn,
     AddOnStatus,
@@ -32,7 +32,7 @@ CONTACT = ("key_contact", "contact")
 """The contact's key id and person id."""
 
 
-def box(key_id: str) -> EncryptedPayload:
+def empty_payload(key_id: str) -> EncryptedPayload:
     """Return an empty encrypted payload under this key."""
     return EncryptedPayload(key_id, "cmd_" + "1" * 32, form_version=1, sealed=b"")
 
@@ -45,7 +45,7 @@ def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *sea
         arrival=7,
         status=status,
         person="contact",
-        box=box("key_contact"),
+        box=empty_payload("key_contact"),
         seats=seats or (Ticket(number=1, category="std", price_minor=0, currency="EUR"),),
         decided_ms=0,
         changed_ms=0,
@@ -102,7 +102,7 @@ def test_promotion_to_a_hold_has_its_own_notice_kind():
 
 
 def test_transfer_notifies_the_new_and_the_former_holder():
-    before = replace(registration(), person="former", box=box("key_former"))
+    before = replace(registration(), person="former", box=empty_payload("key_former"))
     source_fact = fact(FactKind.REGISTRATION_TRANSFERRED, registration(), previous=before, person="contact")
     assert notices_for(source_fact) == [("received", *CONTACT), ("handed_over", "key_former", "former")]
 
@@ -110,14 +110,14 @@ def test_transfer_notifies_the_new_and_the_former_holder():
 def test_transfer_to_oneself_gives_one_notice():
     source_fact = fact(
         FactKind.REGISTRATION_TRANSFERRED,
-        replace(registration(), box=box("key_new")),
+        replace(registration(), box=empty_payload("key_new")),
         previous=registration(),
     )
     assert notices_for(source_fact) == [("received", "key_new", "contact")]
 
 
 TRANSFERRED_TICKET = Ticket(
-    number=2, category="std", price_minor=0, currency="EUR", holder=2, box=box("key_guest")
+    number=2, category="std", price_minor=0, currency="EUR", holder=2, box=empty_payload("key_guest")
 )
 
 
@@ -142,7 +142,8 @@ def test_second_ticket_transfer_also_notifies_the_former_guest():
         TRANSFERRED_TICKET,
     )
     after = replace(
-        before, seats=(before.seats[0], replace(TRANSFERRED_TICKET, holder=3, box=box("key_second")))
+        before,
+        seats=(before.seats[0], replace(TRANSFERRED_TICKET, holder=3, box=empty_payload("key_second"))),
     )
     source_fact = fact(FactKind.REGISTRATION_TRANSFERRED, after, seat=2, person="second", previous=before)
     assert notices_for(source_fact) == [
@@ -182,7 +183,7 @@ def test_holder_of_a_transferred_ticket_is_notified_only_about_that_ticket(kind,
 
 
 GUEST_TICKET = Ticket(
-    number=2, category="std", price_minor=0, currency="EUR", box=box("key_guest"), person="guest"
+    number=2, category="std", price_minor=0, currency="EUR", box=empty_payload("key_guest"), person="guest"
 )
 GUEST_ADDON = Ticket(
     number=3,
@@ -239,7 +240,7 @@ def test_expired_addon_notifies_only_the_contact_and_its_attendee():
     expired_addon = replace(
         GUEST_ADDON, active=False, addon=AddOn(ticket=2, arrival=7, status=AddOnStatus.EXPIRED)
     )
-    other_guest_ticket = replace(GUEST_TICKET, number=4, box=box("key_other"), person="other")
+    other_guest_ticket = replace(GUEST_TICKET, number=4, box=empty_payload("key_other"), person="other")
     order = registration(
         RegistrationStatus.CONFIRMED,
         Ticket(number=1, category="std", price_minor=0, currency="EUR"),
@@ -306,13 +307,13 @@ def test_event_cancellation_notifies_everyone():
 def test_change_announced_by_the_series_is_not_announced_again(announced, changed, cancelled):
     """A series sends one mail for a change to many dates."""
     after = event()
-    after = replace(after, spec=replace(after.spec, series=OfSeries("srs_1", announced)))
+    after = replace(after, spec=replace(after.spec, series=SeriesMembership("srs_1", announced)))
     assert fan_out(fact(FactKind.EVENT_CHANGED, event_after=after, reason="venue")) == changed
     assert fan_out(fact(FactKind.EVENT_CANCELLED, event_after=after)) == cancelled
 
 
 def test_fan_out_reaches_the_contact_and_holders_of_active_tickets():
-    cancelled_ticket = replace(TRANSFERRED_TICKET, number=3, active=False, box=box("key_gone"))
+    cancelled_ticket = replace(TRANSFERRED_TICKET, number=3, active=False, box=empty_payload("key_gone"))
     order = registration(
         RegistrationStatus.CONFIRMED,
         Ticket(number=1, category="std", price_minor=0, currency="EUR"),
@@ -320,14 +321,15 @@ def test_fan_out_reaches_the_contact_and_holders_of_active_tickets():
         cancelled_ticket,
     )
     recipients = [
-        (addressee.key_id, addressee.recipient) for addressee in everyone(order, NoticeKind.EVENT_CANCELLED)
+        (addressee.key_id, addressee.recipient)
+        for addressee in all_addressees(order, NoticeKind.EVENT_CANCELLED)
     ]
     assert recipients == [CONTACT, ("key_guest", None)]
 
 
 def test_only_person_erased_facts_count_as_erasures():
-    assert erased(fact(FactKind.PERSON_ERASED, person="p")) == (EVENT, "p")
-    assert erased(fact(FactKind.REGISTRATION_CHANGED, registration(), person="p")) is None
+    assert person_erased_by(fact(FactKind.PERSON_ERASED, person="p")) == (EVENT, "p")
+    assert person_erased_by(fact(FactKind.REGISTRATION_CHANGED, registration(), person="p")) is None
 
 
 @pytest.mark.parametrize("method", [PaymentMethod.ONLINE, PaymentMethod.TRANSFER])

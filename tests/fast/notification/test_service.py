@@ -34,12 +34,12 @@ class SignallingMailbox(MemoryMailbox):
     def __init__(self, expected: int) -> None:
         super().__init__()
         self.expected = expected
-        self.full = asyncio.Event()
+        self.all_sent = asyncio.Event()
 
     async def send(self, mail: Mail) -> Attempt:
         attempt = await super().send(mail)
         if len(self.sent) >= self.expected:
-            self.full.set()
+            self.all_sent.set()
         return attempt
 
 
@@ -78,17 +78,17 @@ async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_pat
     for number in range(30):
         await harness.register(event, f"P{number}")
     await harness.publish()
-    await asyncio.wait_for(mailbox.full.wait(), 10)
+    await asyncio.wait_for(mailbox.all_sent.wait(), 10)
     await first.stop()
     await first.stop()
     assert not _ready(first)
-    mailbox.full.clear()
+    mailbox.all_sent.clear()
     mailbox.expected = 60
     await harness.submit(CancelEvent(), event)
     await harness.publish()
     second = make_service(harness)
     await second.start()
-    await asyncio.wait_for(mailbox.full.wait(), 10)
+    await asyncio.wait_for(mailbox.all_sent.wait(), 10)
     await second.stop()
     assert await second.settled()
     assert len(mailbox.tries) == 60
@@ -106,7 +106,7 @@ async def test_two_services_on_one_store_send_each_mail_once(tmp_path):
     for number in range(100):
         await harness.register(event, f"P{number}")
         await harness.publish(harness.facts[-1:])
-    await asyncio.wait_for(mailbox.full.wait(), 10)
+    await asyncio.wait_for(mailbox.all_sent.wait(), 10)
     for instance in services:
         await instance.stop()
     assert len(mailbox.tries) == 100
@@ -143,7 +143,7 @@ async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeyp
         await asyncio.wait_for(polled.wait(), 10)
         assert await harness.notices.position(0) == before
     is_busy = cache_full
-    await asyncio.wait_for(mailbox.full.wait(), 10)
+    await asyncio.wait_for(mailbox.all_sent.wait(), 10)
     await service.stop()
 
 
@@ -157,7 +157,7 @@ async def test_service_is_not_settled_while_facts_are_unprocessed():
     mailbox = harness.mailbox = SignallingMailbox(expected=1)
     service = make_service(harness)
     await service.start()
-    await asyncio.wait_for(mailbox.full.wait(), 10)
+    await asyncio.wait_for(mailbox.all_sent.wait(), 10)
     await service.stop()
     assert await service.settled()
     await harness.submit(CancelEvent(), event)

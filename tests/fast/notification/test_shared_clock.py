@@ -105,10 +105,10 @@ async def test_clock_pauses_instead_of_following_a_small_step_back():
     back_ms = limits.TIME_BACK_MIN_MS
     store = FakeStore(back_ms)
     await store.clock.synchronize()
-    before_ms, store.clock.set_back = store.clock.now_ms(), False
+    before_ms, store.clock.needs_time_correction = store.clock.now_ms(), False
     store.ahead_ms = 0
     assert await store.error_after_sync_ms() == back_ms - SYNC_INTERVAL_MS
-    assert (store.clock.now_ms(), store.clock.set_back) == (before_ms, False)
+    assert (store.clock.now_ms(), store.clock.needs_time_correction) == (before_ms, False)
     store.local_clock.ms += back_ms
     assert store.clock.now_ms() == store.local_clock.ms
 
@@ -116,13 +116,13 @@ async def test_clock_pauses_instead_of_following_a_small_step_back():
 async def test_clock_follows_a_large_step_back_and_flags_it():
     """The flag tells callers to revisit work that was scheduled by the wrong time."""
     store = FakeStore(24 * 60 * MINUTE_MS)
-    assert store.clock.set_back, "set initially, as the time may have been wrong before startup"
+    assert store.clock.needs_time_correction, "set initially, as the time may have been wrong before startup"
     await store.clock.synchronize()
     assert store.clock.now_ms() == store.local_clock.ms + store.ahead_ms
-    store.clock.set_back = False
+    store.clock.needs_time_correction = False
     store.ahead_ms = 0
     assert await store.error_after_sync_ms() == 0
-    assert store.clock.set_back
+    assert store.clock.needs_time_correction
 
 
 async def test_local_wall_clock_changes_are_ignored():

@@ -29,7 +29,7 @@ from veltrix.adapters.smtp.hello import address_literal
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.encoding.encryption import Person
 from veltrix.notification.mail.renderer import Renderer
-from veltrix.ports.notification.channel import Attempt, Sent
+from veltrix.ports.notification.channel import Attempt, SendOutcome
 
 RECIPIENTS, CONTENT, SESSION = 1, 2, 3  # indexes into an entry of `MailServer.accepted`
 MAIL = Renderer(SENDER, SIGNER, TEXTS).mail(notice_data(NoticeKind.CONFIRMED))
@@ -56,14 +56,14 @@ async def test_mail_arrives_unchanged_with_its_envelope():
 async def test_lines_that_begin_with_a_dot_arrive():
     content = b".first\r\n\r\n.\r\n..\r\n.last"
     async with serving(MailServer()) as server, channel_to(server) as channel:
-        assert (await channel.send(plain_mail(content))).sent is Sent.ACCEPTED
+        assert (await channel.send(plain_mail(content))).sent is SendOutcome.ACCEPTED
         assert server.accepted[0][CONTENT] == content + b"\r\n"
 
 
 async def test_concurrent_mails_share_a_bounded_connection_pool():
     async with serving(MailServer()) as server, channel_to(server, connections=3) as channel:
         attempts = await asyncio.gather(*(channel.send(plain_mail()) for _ in range(50)))
-        assert {attempt.sent for attempt in attempts} == {Sent.ACCEPTED}
+        assert {attempt.sent for attempt in attempts} == {SendOutcome.ACCEPTED}
         assert len(server.accepted) == 50
         assert server.connections <= 3
 
@@ -131,7 +131,7 @@ async def test_untrusted_certificate_prevents_sending(tmp_path):
         channel_to(server, Security.STARTTLS) as channel,
     ):
         attempt = await channel.send(plain_mail())
-        assert attempt.sent is Sent.NOT_SENT
+        assert attempt.sent is SendOutcome.NOT_SENT
         assert "certificate verify failed" in attempt.detail
         assert server.accepted == []
 
@@ -148,14 +148,14 @@ async def test_a_ca_certificate_without_key_usage_is_explained(tmp_path):
         channel_to(server, Security.STARTTLS, tls_context=client_tls) as channel,
     ):
         attempt = await channel.send(plain_mail())
-    assert attempt.sent is Sent.NOT_SENT
+    assert attempt.sent is SendOutcome.NOT_SENT
     assert "key usage extension" in attempt.detail
     assert "keyUsage=critical,keyCertSign,cRLSign" in attempt.detail
 
 
 async def test_missing_starttls_does_not_fall_back_to_plain_text():
     async with serving(MailServer()) as server, channel_to(server, Security.STARTTLS) as channel:
-        assert (await channel.send(plain_mail())).sent is Sent.NOT_SENT
+        assert (await channel.send(plain_mail())).sent is SendOutcome.NOT_SENT
         assert server.accepted == []
 
 
@@ -168,15 +168,15 @@ async def test_failed_or_missing_login_is_not_blamed_on_the_mail(tmp_path):
         ) as channel,
     ):
         attempt = await channel.send(plain_mail())
-        assert attempt.sent is Sent.NOT_SENT
+        assert attempt.sent is SendOutcome.NOT_SENT
         assert attempt.detail.startswith("connect: 535")
-        assert attempt.unreached, "the mail was never offered"
+        assert attempt.is_server_unavailable, "the mail was never offered"
     async with (
         serving(MailServer(), tls=server_tls, login=True) as server,
         channel_to(server, Security.STARTTLS, tls_context=client_tls) as channel,
     ):
         attempt = await channel.send(plain_mail())
-        assert (attempt.sent, attempt.detail) == (Sent.NOT_SENT, "MAIL: 530 5.7.0")
+        assert (attempt.sent, attempt.detail) == (SendOutcome.NOT_SENT, "MAIL: 530 5.7.0")
         assert not attempt.own_fault
 
 
@@ -189,47 +189,51 @@ with_and_without_pipelining = pytest.mark.parametrize(
 @pytest.mark.parametrize(
     ("step", "reply", "expected"),
     [
-        ("MAIL", "552 5.3.4 too big", Attempt(Sent.REFUSED, "MAIL: 552 5.3.4", code=552, own_fault=True)),
+        (
+            "MAIL",
+            "552 5.3.4 too big",
+            Attempt(SendOutcome.REFUSED, "MAIL: 552 5.3.4", code=552, own_fault=True),
+        ),
         (
             "MAIL",
             "550 5.6.7 no such mails",
-            Attempt(Sent.REFUSED, "MAIL: 550 5.6.7", code=550, own_fault=True),
+            Attempt(SendOutcome.REFUSED, "MAIL: 550 5.6.7", code=550, own_fault=True),
         ),
         (
             "MAIL",
             "451 4.3.0 not now",
-            Attempt(Sent.NOT_SENT, "MAIL: 451 4.3.0", code=451, unreached=True),
+            Attempt(SendOutcome.NOT_SENT, "MAIL: 451 4.3.0", code=451, is_server_unavailable=True),
         ),
         (
             "MAIL",
             "550 5.7.1 not your sender",
-            Attempt(Sent.NOT_SENT, "MAIL: 550 5.7.1", code=550, unreached=True),
+            Attempt(SendOutcome.NOT_SENT, "MAIL: 550 5.7.1", code=550, is_server_unavailable=True),
         ),
         (
             "MAIL",
             "421 4.7.0 slow down",
-            Attempt(Sent.NOT_SENT, "MAIL: 421 4.7.0", code=421, unreached=True),
+            Attempt(SendOutcome.NOT_SENT, "MAIL: 421 4.7.0", code=421, is_server_unavailable=True),
         ),
         (
             "RCPT",
             "550 5.1.1 <ada@example.org> is unknown",
-            Attempt(Sent.REFUSED, "RCPT: 550 5.1.1", code=550, bounced=True, own_fault=True),
+            Attempt(SendOutcome.REFUSED, "RCPT: 550 5.1.1", code=550, bounced=True, own_fault=True),
         ),
         (
             "RCPT",
             "550 5.7.1 ada@example.org: not from you",
-            Attempt(Sent.REFUSED, "RCPT: 550 5.7.1", code=550, own_fault=True, ambiguous=True),
+            Attempt(SendOutcome.REFUSED, "RCPT: 550 5.7.1", code=550, own_fault=True, ambiguous=True),
         ),
         (
             "RCPT",
             "552 5.2.2 ada@example.org: full",
-            Attempt(Sent.REFUSED, "RCPT: 552 5.2.2", code=552, own_fault=True),
+            Attempt(SendOutcome.REFUSED, "RCPT: 552 5.2.2", code=552, own_fault=True),
         ),
         (
             "RCPT",
             "450 4.7.1 ada@example.org: greylisted, come back in 5 minutes",
             Attempt(
-                Sent.NOT_SENT,
+                SendOutcome.NOT_SENT,
                 "RCPT: 450 4.7.1",
                 retry_after_s=300.0,
                 code=450,
@@ -241,30 +245,43 @@ with_and_without_pipelining = pytest.mark.parametrize(
             "RCPT",
             "451 4.7.1 too many messages, try again in 60s",
             Attempt(
-                Sent.NOT_SENT, "RCPT: 451 4.7.1", retry_after_s=60.0, code=451, own_fault=True, ambiguous=True
+                SendOutcome.NOT_SENT,
+                "RCPT: 451 4.7.1",
+                retry_after_s=60.0,
+                code=451,
+                own_fault=True,
+                ambiguous=True,
             ),
         ),
-        ("RCPT", "452 4.3.1 no space", Attempt(Sent.NOT_SENT, "RCPT: 452 4.3.1", code=452, unreached=True)),
-        ("RCPT", "421 4.3.2 going down", Attempt(Sent.NOT_SENT, "RCPT: 421 4.3.2", code=421, unreached=True)),
+        (
+            "RCPT",
+            "452 4.3.1 no space",
+            Attempt(SendOutcome.NOT_SENT, "RCPT: 452 4.3.1", code=452, is_server_unavailable=True),
+        ),
+        (
+            "RCPT",
+            "421 4.3.2 going down",
+            Attempt(SendOutcome.NOT_SENT, "RCPT: 421 4.3.2", code=421, is_server_unavailable=True),
+        ),
         (
             "DATA",
             "554 5.7.1 spam",
-            Attempt(Sent.REFUSED, "content: 554 5.7.1", code=554, own_fault=True, ambiguous=True),
+            Attempt(SendOutcome.REFUSED, "content: 554 5.7.1", code=554, own_fault=True, ambiguous=True),
         ),
         (
             "DATA",
             "550 5.1.1 ada@example.org: found out late",
-            Attempt(Sent.REFUSED, "content: 550 5.1.1", code=550, bounced=True, own_fault=True),
+            Attempt(SendOutcome.REFUSED, "content: 550 5.1.1", code=550, bounced=True, own_fault=True),
         ),
         (
             "DATA",
             "452 4.2.2 full",
-            Attempt(Sent.NOT_SENT, "content: 452 4.2.2", code=452, own_fault=True, ambiguous=True),
+            Attempt(SendOutcome.NOT_SENT, "content: 452 4.2.2", code=452, own_fault=True, ambiguous=True),
         ),
         (
             "DATA",
             "421 4.3.2 going down",
-            Attempt(Sent.NOT_SENT, "content: 421 4.3.2", code=421, unreached=True),
+            Attempt(SendOutcome.NOT_SENT, "content: 421 4.3.2", code=421, is_server_unavailable=True),
         ),
     ],
 )
@@ -302,14 +319,15 @@ async def test_per_connection_limit_reconnects_without_a_failed_attempt(step, re
 
 @with_and_without_pipelining
 @pytest.mark.parametrize(
-    ("step", "sent"), [("MAIL", Sent.NOT_SENT), ("RCPT", Sent.NOT_SENT), ("DATA", Sent.UNKNOWN)]
+    ("step", "sent"),
+    [("MAIL", SendOutcome.NOT_SENT), ("RCPT", SendOutcome.NOT_SENT), ("DATA", SendOutcome.UNKNOWN)],
 )
 async def test_lost_connection_gives_unknown_only_after_the_final_dot(step, sent, pipelining):
     mail_server = MailServer(drop=step, pipelining=pipelining)
     async with serving(mail_server) as server, channel_to(server) as channel:
         assert (await channel.send(plain_mail())).sent is sent
         server.drop = ""
-        assert (await channel.send(plain_mail())).sent is Sent.ACCEPTED
+        assert (await channel.send(plain_mail())).sent is SendOutcome.ACCEPTED
 
 
 @pytest.mark.parametrize("implicit", [True, False], ids=["tls", "starttls"])
@@ -333,12 +351,13 @@ async def test_tls_connection_lost_after_the_whole_message_gives_unknown(tmp_pat
         await data_received.wait()  # the reply to MAIL; the other replies arrive together
         server.release.set()
         attempt = await sending
-        assert attempt.sent is Sent.UNKNOWN, attempt.detail
+        assert attempt.sent is SendOutcome.UNKNOWN, attempt.detail
 
 
 @with_and_without_pipelining
 @pytest.mark.parametrize(
-    ("step", "sent"), [("MAIL", Sent.NOT_SENT), ("RCPT", Sent.NOT_SENT), ("DATA", Sent.UNKNOWN)]
+    ("step", "sent"),
+    [("MAIL", SendOutcome.NOT_SENT), ("RCPT", SendOutcome.NOT_SENT), ("DATA", SendOutcome.UNKNOWN)],
 )
 async def test_hanging_server_times_out_with_the_outcome_for_that_step(step, sent, pipelining):
     mail_server = MailServer(hang=step, pipelining=pipelining)
@@ -347,7 +366,7 @@ async def test_hanging_server_times_out_with_the_outcome_for_that_step(step, sen
 
 
 @with_and_without_pipelining
-@pytest.mark.parametrize(("step", "sent"), [("RCPT", Sent.NOT_SENT), ("DATA", Sent.UNKNOWN)])
+@pytest.mark.parametrize(("step", "sent"), [("RCPT", SendOutcome.NOT_SENT), ("DATA", SendOutcome.UNKNOWN)])
 async def test_cancelled_send_does_not_corrupt_the_next_one(step, sent, pipelining):
     mail_server = MailServer(hang=step, pipelining=pipelining)
     async with serving(mail_server) as server, channel_to(server, connections=1) as channel:
@@ -369,16 +388,18 @@ async def test_send_gives_up_after_waiting_half_its_timeout_for_a_connection():
     ):
         first = asyncio.create_task(channel.send(plain_mail()))
         await server.reached.wait()
-        busy = Attempt(Sent.NOT_SENT, "every connection stayed busy", own_fault=True, unreached=True)
+        busy = Attempt(
+            SendOutcome.NOT_SENT, "every connection stayed busy", own_fault=True, is_server_unavailable=True
+        )
         assert await channel.send(plain_mail()) == busy
         server.release.set()
-        assert (await first).sent is Sent.ACCEPTED
+        assert (await first).sent is SendOutcome.ACCEPTED
 
 
 async def test_closed_idle_connection_is_replaced():
     async with serving(MailServer(closes=True)) as server, channel_to(server) as channel:
         for _ in range(5):
-            assert (await channel.send(plain_mail())).sent is Sent.ACCEPTED
+            assert (await channel.send(plain_mail())).sent is SendOutcome.ACCEPTED
         assert len(server.accepted) == 5
 
 
@@ -387,9 +408,9 @@ async def test_refused_connection_gives_not_sent():
         port = server.port
     channel = SmtpChannel("127.0.0.1", port, Security.NONE)
     attempt = await channel.send(plain_mail())
-    assert attempt.sent is Sent.NOT_SENT
+    assert attempt.sent is SendOutcome.NOT_SENT
     assert re.match("cannot connect: .*(refused|Connect call failed)", attempt.detail), attempt.detail
-    assert attempt.unreached
+    assert attempt.is_server_unavailable
 
 
 async def test_server_without_ehlo_gets_helo_and_no_extensions():
@@ -414,7 +435,7 @@ async def test_server_without_ehlo_gets_helo_and_no_extensions():
         attempt = await channel.send(plain_mail())
         await channel.close()
         await ended.wait()
-    assert attempt.sent is Sent.ACCEPTED, attempt
+    assert attempt.sent is SendOutcome.ACCEPTED, attempt
     assert commands[1] == "HELO tickets.example.org"
     assert commands[2] == "MAIL FROM:<no-reply@tickets.example>"
 
@@ -429,7 +450,7 @@ async def test_non_smtp_greeting_gives_not_sent():
     listening = await asyncio.start_server(serve_http, "127.0.0.1", 0)
     async with listening:
         channel = SmtpChannel("127.0.0.1", listening.sockets[0].getsockname()[1], Security.NONE)
-        assert (await channel.send(plain_mail())).sent is Sent.NOT_SENT
+        assert (await channel.send(plain_mail())).sent is SendOutcome.NOT_SENT
 
 
 async def test_non_ascii_address_is_sent_with_smtputf8():
@@ -447,7 +468,7 @@ async def test_non_ascii_address_is_refused_without_smtputf8():
     mail_server = MailServer(withheld=frozenset({"SMTPUTF8"}))
     async with serving(mail_server) as server, channel_to(server) as channel:
         attempt = await channel.send(plain_mail(recipient=recipient))
-        assert (attempt.sent, attempt.own_fault, attempt.bounced) == (Sent.REFUSED, True, False)
+        assert (attempt.sent, attempt.own_fault, attempt.bounced) == (SendOutcome.REFUSED, True, False)
         assert "SMTPUTF8" in attempt.detail
         assert await channel.send(plain_mail()) == ACCEPTED
 
@@ -460,7 +481,10 @@ async def test_non_ascii_header_also_needs_smtputf8():
     mail_server = MailServer(withheld=frozenset({"SMTPUTF8"}))
     async with serving(mail_server) as server, channel_to(server) as channel:
         attempt = await channel.send(plain_mail(content))
-        assert (attempt.sent, attempt.unreached) == (Sent.NOT_SENT, True)  # an operator can fix this
+        assert (attempt.sent, attempt.is_server_unavailable) == (
+            SendOutcome.NOT_SENT,
+            True,
+        )  # an operator can fix this
         assert await channel.send(plain_mail()) == ACCEPTED
 
 
@@ -473,7 +497,7 @@ async def test_8_bit_body_needs_8bitmime():
     mail_server = MailServer(withheld=frozenset({"8BITMIME"}))
     async with serving(mail_server) as server, channel_to(server) as channel:
         attempt = await channel.send(plain_mail(content))
-        assert (attempt.sent, attempt.own_fault) == (Sent.REFUSED, True)
+        assert (attempt.sent, attempt.own_fault) == (SendOutcome.REFUSED, True)
         assert "8BITMIME" in attempt.detail
         assert await channel.send(plain_mail()) == ACCEPTED
         assert "BODY=8BITMIME" not in server.options
@@ -503,7 +527,7 @@ async def test_size_is_declared_only_if_the_server_supports_it():
 async def test_invalid_recipient_is_refused_before_connecting(recipient, reason):
     async with serving(MailServer()) as server, channel_to(server) as channel:
         attempt = await channel.send(plain_mail(recipient=recipient))
-        assert (attempt.sent, attempt.own_fault) == (Sent.REFUSED, True)
+        assert (attempt.sent, attempt.own_fault) == (SendOutcome.REFUSED, True)
         assert attempt.detail == f"the recipient's address {reason}"
         assert server.accepted == []
         assert server.connections == 0
@@ -514,14 +538,14 @@ async def test_bare_cr_or_lf_is_refused_to_prevent_smtp_smuggling(terminator):
     smuggled = b"Subject: x\r\n\r\na" + terminator + b"MAIL FROM:<evil@example.org>\r\n"
     async with serving(MailServer()) as server, channel_to(server) as channel:
         attempt = await channel.send(plain_mail(smuggled))
-        assert (attempt.sent, attempt.own_fault) == (Sent.REFUSED, True)
+        assert (attempt.sent, attempt.own_fault) == (SendOutcome.REFUSED, True)
         assert "CR LF" in attempt.detail
         assert server.connections == 0
 
 
 async def test_a_closed_channel_sends_nothing():
     async with serving(MailServer()) as server, channel_to(server) as channel:
-        assert (await channel.send(plain_mail())).sent is Sent.ACCEPTED
+        assert (await channel.send(plain_mail())).sent is SendOutcome.ACCEPTED
         await channel.close()
         await channel.close()
-        assert (await channel.send(plain_mail())).sent is Sent.NOT_SENT
+        assert (await channel.send(plain_mail())).sent is SendOutcome.NOT_SENT

@@ -15,7 +15,7 @@ import uvloop
 
 from tests.support.notification.smtp import ACCEPTED, plain_mail
 from veltrix.adapters.smtp import Security, SmtpChannel
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 
 Script = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 LARGE_MESSAGE = b"Subject: big\r\n\r\n" + b"x" * 76 + b"\r\n" + (b"y" * 76 + b"\r\n") * 400_000
@@ -112,7 +112,11 @@ async def test_354_after_a_rejected_recipient_gets_an_empty_message():
 
     async with scripted_channel(script, connections=1) as channel:
         attempt = await channel.send(plain_mail())
-        assert (attempt.sent, attempt.detail, attempt.bounced) == (Sent.REFUSED, "RCPT: 550 5.1.1", True)
+        assert (attempt.sent, attempt.detail, attempt.bounced) == (
+            SendOutcome.REFUSED,
+            "RCPT: 550 5.1.1",
+            True,
+        )
         assert await channel.send(plain_mail()) == ACCEPTED
 
 
@@ -135,7 +139,7 @@ def test_partly_transmitted_message_gives_not_sent(failure, loop_factory):
     async def check():
         async with scripted_channel(script, timeout_s=1.0) as channel:
             attempt = await channel.send(plain_mail(LARGE_MESSAGE))
-            assert attempt.sent is Sent.NOT_SENT
+            assert attempt.sent is SendOutcome.NOT_SENT
             assert "before the whole message had left" in attempt.detail
 
     with asyncio.Runner(loop_factory=loop_factory) as runner:
@@ -155,7 +159,7 @@ async def test_rejection_during_the_message_gives_refused():
 
     async with scripted_channel(script) as channel:
         attempt = await channel.send(plain_mail(LARGE_MESSAGE))
-        assert (attempt.sent, attempt.detail) == (Sent.REFUSED, "content: 552 5.3.4")
+        assert (attempt.sent, attempt.detail) == (SendOutcome.REFUSED, "content: 552 5.3.4")
 
 
 async def test_unsolicited_reply_closes_the_idle_connection():
@@ -188,7 +192,7 @@ async def test_oversized_or_malformed_reply_gives_not_sent(reply):
 
     async with scripted_channel(script) as channel:
         attempt = await channel.send(plain_mail())
-        assert attempt.sent is Sent.NOT_SENT
+        assert attempt.sent is SendOutcome.NOT_SENT
 
 
 async def test_malformed_reply_after_the_message_gives_unknown():
@@ -201,7 +205,7 @@ async def test_malformed_reply_after_the_message_gives_unknown():
         await reader.read()
 
     async with scripted_channel(script) as channel:
-        assert (await channel.send(plain_mail())).sent is Sent.UNKNOWN
+        assert (await channel.send(plain_mail())).sent is SendOutcome.UNKNOWN
 
 
 async def test_retries_deliver_every_mail_once_through_a_throttling_relay():
@@ -224,10 +228,12 @@ async def test_retries_deliver_every_mail_once_through_a_throttling_relay():
             rounds += 1
             assert rounds < 40
             attempts = await asyncio.gather(*(channel.send(mail) for mail in waiting))
-            assert {attempt.sent for attempt in attempts} <= {Sent.ACCEPTED, Sent.NOT_SENT}
-            assert not any(attempt.own_fault for attempt in attempts if attempt.sent is Sent.NOT_SENT)
+            assert {attempt.sent for attempt in attempts} <= {SendOutcome.ACCEPTED, SendOutcome.NOT_SENT}
+            assert not any(attempt.own_fault for attempt in attempts if attempt.sent is SendOutcome.NOT_SENT)
             waiting = [
-                mail for mail, attempt in zip(waiting, attempts, strict=True) if attempt.sent is Sent.NOT_SENT
+                mail
+                for mail, attempt in zip(waiting, attempts, strict=True)
+                if attempt.sent is SendOutcome.NOT_SENT
             ]
     assert len(accepted) == 20
     assert len(set(accepted)) == 20

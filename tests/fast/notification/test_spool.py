@@ -13,7 +13,7 @@ import pytest
 
 from veltrix.adapters.spool import Spool
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 
 
 def mail(number: int = 1, content: bytes = b"Subject: x\r\n\r\nbody\r\n") -> Mail:
@@ -29,7 +29,7 @@ async def spool(request, tmp_path):
 
 async def test_each_mail_is_written_to_a_private_file_named_after_its_notice(spool, tmp_path):
     attempts = await asyncio.gather(*(spool.send(mail(number)) for number in range(300)))
-    assert set(attempts) == {Attempt(Sent.ACCEPTED, "not sent: only written to a file")}
+    assert set(attempts) == {Attempt(SendOutcome.ACCEPTED, "not sent: only written to a file")}
     files = list((tmp_path / "deep" / "spool").iterdir())
     assert {file.name for file in files} == {f"ntc_{number:032x}.eml" for number in range(300)}
     assert all(file.read_bytes() == mail().content for file in files)
@@ -68,15 +68,15 @@ async def test_write_error_fails_only_that_mail(spool, tmp_path):
     blocked = directory / f"{mail(2).notice}.eml"
     blocked.mkdir()
     attempt = await spool.send(mail(2))
-    assert attempt.sent in (Sent.NOT_SENT, Sent.UNKNOWN)
-    assert await spool.send(mail(3)) == Attempt(Sent.ACCEPTED, "not sent: only written to a file")
+    assert attempt.sent in (SendOutcome.NOT_SENT, SendOutcome.UNKNOWN)
+    assert await spool.send(mail(3)) == Attempt(SendOutcome.ACCEPTED, "not sent: only written to a file")
 
 
 async def test_deleted_directory_is_recreated(spool, tmp_path):
     await spool.send(mail(1))
     spool.path(mail(1).notice).unlink()
     (tmp_path / "deep" / "spool").rmdir()
-    assert await spool.send(mail(2)) == Attempt(Sent.ACCEPTED, "not sent: only written to a file")
+    assert await spool.send(mail(2)) == Attempt(SendOutcome.ACCEPTED, "not sent: only written to a file")
 
 
 async def test_forget_raises_if_the_file_cannot_be_deleted(spool):
@@ -95,7 +95,7 @@ async def test_partial_files_are_removed_at_startup(tmp_path):
 
 async def test_notice_id_with_a_path_is_refused(spool):
     bad = Mail("../ntc_" + "a" * 32, "x", "y", b"")
-    assert (await spool.send(bad)).sent is Sent.REFUSED
+    assert (await spool.send(bad)).sent is SendOutcome.REFUSED
 
 
 async def test_close_writes_queued_mails_and_rejects_new_ones(spool):
@@ -103,5 +103,5 @@ async def test_close_writes_queued_mails_and_rejects_new_ones(spool):
     await asyncio.sleep(0)
     await spool.close()
     await spool.close()
-    assert {(await task).sent for task in sending} == {Sent.ACCEPTED}
-    assert (await spool.send(mail(99))).sent is Sent.NOT_SENT
+    assert {(await task).sent for task in sending} == {SendOutcome.ACCEPTED}
+    assert (await spool.send(mail(99))).sent is SendOutcome.NOT_SENT

@@ -24,7 +24,7 @@ from veltrix.encoding.encryption import AddressHashes
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.circuit_breaker import CircuitBreakers
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.channel import Attempt, Mail, Post, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome, WebhookPost
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Reason, Suppression
 
@@ -70,7 +70,7 @@ async def test_breaker_opens_on_failures_and_closes_after_a_successful_probe():
 
 
 async def test_retry_after_pauses_the_whole_endpoint_up_to_a_cap():
-    busy = Attempt(Sent.NOT_SENT, "answered 429", retry_after_s=90.0, code=429)
+    busy = Attempt(SendOutcome.NOT_SENT, "answered 429", retry_after_s=90.0, code=429)
     webhooks = await WebhookHarness.build(
         lambda post: busy if len(webhooks.poster.posts) == 1 else OK, endpoint()
     )
@@ -91,7 +91,7 @@ async def test_retry_after_pauses_the_whole_endpoint_up_to_a_cap():
 
 
 async def test_410_disables_the_endpoint_until_it_is_enabled_and_replayed():
-    gone = Attempt(Sent.REFUSED, "answered 410", code=410, gone=True)
+    gone = Attempt(SendOutcome.REFUSED, "answered 410", code=410, gone=True)
     webhooks = await WebhookHarness.build(lambda post: gone, endpoint())
     await webhooks.register(1)
     await webhooks.dispatch()
@@ -180,7 +180,7 @@ async def test_removed_or_disabled_endpoint_gets_no_planned_webhooks():
 async def test_ordered_endpoint_gets_webhooks_one_at_a_time():
     in_flight, max_in_flight = 0, 0
 
-    async def respond_slowly(post: Post) -> Attempt:
+    async def respond_slowly(post: WebhookPost) -> Attempt:
         nonlocal in_flight, max_in_flight
         in_flight += 1
         max_in_flight = max(max_in_flight, in_flight)
@@ -200,7 +200,7 @@ async def test_ordered_endpoint_gets_webhooks_one_at_a_time():
 async def test_a_slow_endpoint_does_not_slow_the_others():
     released = asyncio.Event()
 
-    async def hang(post: Post) -> Attempt:
+    async def hang(post: WebhookPost) -> Attempt:
         await released.wait()
         return OK
 
@@ -239,9 +239,9 @@ async def test_faster_endpoint_gets_a_higher_concurrency_limit(latency_s: float,
     concurrency = breakers.concurrency_limits(
         relay_capacity={"email": 3}, webhook_capacity=10_000, in_flight={"ep_1": 1}, endpoints={}
     )
-    assert concurrency.of("ep_1").most == expected_limit - 1  # one webhook is already in flight
-    assert concurrency.of("email").most == 3
-    assert concurrency.of("ep_new").most == limits.WEBHOOKS_PER_ENDPOINT
+    assert concurrency.of("ep_1").max_concurrent == expected_limit - 1  # one webhook is already in flight
+    assert concurrency.of("email").max_concurrent == 3
+    assert concurrency.of("ep_new").max_concurrent == limits.WEBHOOKS_PER_ENDPOINT
 
 
 @pytest.mark.parametrize(
@@ -256,14 +256,14 @@ async def test_fast_mail_relay_gets_larger_claims(latency_s: float, hold: bool, 
     """
     webhooks = await WebhookHarness.build(lambda post: OK, endpoint(), hold=hold)
     dispatcher = webhooks.components.dispatcher
-    dispatcher.in_flight = 4
+    dispatcher.base_mail_limit = 4
     await webhooks.register(1)
     notice = replace((await webhooks.hooks())[0].notice, channel="email")
     assert dispatcher.breakers is not None
     in_use, current_limit = dispatcher.bounded()["mails_in_flight"]
     assert (in_use(), current_limit()) == (0, 4)
     for _ in range(30):
-        dispatcher.breakers.record(notice, Attempt(Sent.ACCEPTED, code=250), latency_s)
+        dispatcher.breakers.record(notice, Attempt(SendOutcome.ACCEPTED, code=250), latency_s)
     assert current_limit() == expected_limit
     await webhooks.register(100)
     await dispatcher.step()
@@ -337,7 +337,7 @@ async def test_manual_suppression_under_the_old_spelling_applies_but_reports_do_
 async def test_bounce_suppresses_the_next_notice_to_that_address():
     """The three notices are Ada's confirmation, Bob's ticket, and the mail to Ada about the transfer."""
     webhooks = await WebhookHarness.build(lambda post: OK)
-    bounced = Attempt(Sent.REFUSED, "RCPT: 550 5.1.1", code=550, bounced=True)
+    bounced = Attempt(SendOutcome.REFUSED, "RCPT: 550 5.1.1", code=550, bounced=True)
     assert isinstance(webhooks.notifications.mailbox, MemoryMailbox)
     webhooks.notifications.mailbox.script(bounced)
     registration = await webhooks.notifications.register(webhooks.event, "Ada")
@@ -359,9 +359,9 @@ async def test_bounce_suppresses_the_next_notice_to_that_address():
 @pytest.mark.parametrize(
     "failure",
     [
-        Attempt(Sent.NOT_SENT, "cannot connect: Connection refused", unreached=True),
-        Attempt(Sent.NOT_SENT, "connect: 535 5.7.8", code=535, unreached=True),
-        Attempt(Sent.NOT_SENT, "MAIL: 550 5.7.1", code=550, unreached=True),
+        Attempt(SendOutcome.NOT_SENT, "cannot connect: Connection refused", is_server_unavailable=True),
+        Attempt(SendOutcome.NOT_SENT, "connect: 535 5.7.8", code=535, is_server_unavailable=True),
+        Attempt(SendOutcome.NOT_SENT, "MAIL: 550 5.7.1", code=550, is_server_unavailable=True),
     ],
     ids=["not there", "no login", "not this sender"],
 )

@@ -113,7 +113,7 @@ class MailHarness:
     def __init__(self, harness: NotificationHarness, event: str) -> None:
         self.notifications, self.event = harness, event
         self.process = harness.new_process()
-        self._read = 0
+        self._returned_count = 0
 
     async def register(
         self,
@@ -157,8 +157,8 @@ class MailHarness:
         """Return the mails sent since the last call, by recipient name."""
         await self.notifications.publish()
         await self.process.run()
-        sent = self.notifications.mails()[self._read :]
-        self._read += len(sent)
+        sent = self.notifications.mails()[self._returned_count :]
+        self._returned_count += len(sent)
         by_name = {mail.recipient.partition("@")[0].capitalize(): parse_mail(mail.content) for mail in sent}
         assert len(by_name) == len(sent), "one mail for each change and recipient"
         return by_name

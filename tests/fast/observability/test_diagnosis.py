@@ -8,7 +8,13 @@ from __future__ import annotations
 import pytest
 
 from veltrix.domain import limits
-from veltrix.observability.diagnosis import Diagnosis, by_partition, collect_diagnoses, is_ready, of_error
+from veltrix.observability.diagnosis import (
+    Diagnosis,
+    by_partition,
+    collect_diagnoses,
+    diagnosis_from_error,
+    is_ready,
+)
 
 
 @pytest.mark.parametrize(
@@ -29,7 +35,7 @@ def test_remedy_in_an_error_message_overrides_the_default(error, problem, remedy
 
     An error's own remedy is its second sentence, or follows its last semicolon.
     """
-    assert of_error("log", "No log", error, "start it") == Diagnosis("log", problem, remedy)
+    assert diagnosis_from_error("log", "No log", error, "start it") == Diagnosis("log", problem, remedy)
 
 
 def test_partitions_with_the_same_problem_share_one_diagnosis():

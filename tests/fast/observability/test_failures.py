@@ -38,7 +38,7 @@ from veltrix.app.connections import ConnectionLimits, Connections
 from veltrix.app.disk_check import DiskCheck
 from veltrix.app.engines import EngineChecks, StartupWait
 from veltrix.app.operations_server import OperationsApp, Status
-from veltrix.cli.top.scraping import Page, parse_metrics
+from veltrix.cli.top.scraping import Scrape, parse_metrics
 from veltrix.cli.top.view import View
 from veltrix.domain import limits
 from veltrix.jobs.stalls import Stall, WorkKind
@@ -47,7 +47,7 @@ from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.metrics import Metrics
 from veltrix.ops.canary import check_notice
 from veltrix.ops.doctor import judge_expiry, judge_owners, judge_service, judge_terms
-from veltrix.ops.findings import CheckResult, Finding, of_findings
+from veltrix.ops.findings import CheckResult, Finding, results_from_findings
 from veltrix.ops.open_work import judge_refunds, judge_stalls, judge_webhooks
 from veltrix.ops.payment_accounts import judge_unreachable
 from veltrix.ops.preflight.etcd import judge_etcd
@@ -77,22 +77,22 @@ class Failure:
     come from preflight checks, and `results` from other doctor checks.
     """
 
-    engines: Mapping[str, Exception] = field(default_factory=dict)
-    halted: Mapping[int, str] = field(default_factory=dict)
-    stopped: Mapping[int, str] = field(default_factory=dict)
-    interrupted: Mapping[int, str] = field(default_factory=dict)
+    backend_errors: Mapping[str, Exception] = field(default_factory=dict)
+    registration_errors: Mapping[int, str] = field(default_factory=dict)
+    processing_errors: Mapping[int, str] = field(default_factory=dict)
+    transient_errors: Mapping[int, str] = field(default_factory=dict)
     """Temporary processing errors by partition."""
     findings: Sequence[Finding] = ()
     results: Sequence[CheckResult] = ()
-    metrics: Callable[[Metrics], None] = lambda _: None
+    record_metrics: Callable[[Metrics], None] = lambda _: None
     process_unreachable: bool = False
     no_keys: bool = False
     """Whether the reserve of encryption keys is empty."""
-    no_slot: bool = False
+    no_reply_partition: bool = False
     """Whether the process lacks a Kafka partition on which to receive replies."""
     stuck: bool = False
     """Whether partition 0 has stopped making progress."""
-    shortage: str = ""
+    broker_shortage: str = ""
     """The log's message about having too few brokers."""
     disk: DiskCheck | None = None
     connections: Connections | None = None
@@ -115,7 +115,7 @@ def full_disk(monkeypatch: pytest.MonkeyPatch) -> DiskCheck:
 
 def too_many_connections() -> Connections:
     """Return a connection tracker that has refused one connection."""
-    connections = Connections(ConnectionLimits(most=1, per_address=1), Metrics())
+    connections = Connections(ConnectionLimits(total=1, per_address=1), Metrics())
     connections._count("full")
     return connections
 
@@ -198,37 +198,39 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
     )
     all_owned = {f"partition/{number}" for number in range(12)} | {"ticker", "checker"}
     return {
-        "a Kafka broker": Failure(findings=lagging_replica_findings(), metrics=one_broker_gone),
+        "a Kafka broker": Failure(findings=lagging_replica_findings(), record_metrics=one_broker_gone),
         "two Kafka brokers": Failure(
-            engines={"log": TimeoutError()},
-            shortage=await broker_shortage_message(),
-            findings=kafka_findings(Cluster("timed out", silent=silent)),
+            backend_errors={"log": TimeoutError()},
+            broker_shortage=await broker_shortage_message(),
+            findings=kafka_findings(Cluster("timed out", unresponsive=silent)),
         ),
         "the topic of commands deleted": Failure(
-            halted={0: TOPIC_DELETED_ERROR},
-            stopped={0: TOPIC_DELETED_ERROR},
+            registration_errors={0: TOPIC_DELETED_ERROR},
+            processing_errors={0: TOPIC_DELETED_ERROR},
             findings=missing_topic_findings(),
         ),
         "log and ledger do not belong together": Failure(
-            halted={0: SHORT_LOG_ERROR}, stopped={0: SHORT_LOG_ERROR}
+            registration_errors={0: SHORT_LOG_ERROR}, processing_errors={0: SHORT_LOG_ERROR}
         ),
-        "PostgreSQL's primary": Failure(engines={"ledger": Unavailable("refused")}, findings=primary_lost),
+        "PostgreSQL's primary": Failure(
+            backend_errors={"ledger": Unavailable("refused")}, findings=primary_lost
+        ),
         "all of PostgreSQL's standbys": Failure(
-            interrupted={0: "PostgreSQL refused: canceling statement due to lock timeout (55P03)"},
+            transient_errors={0: "PostgreSQL refused: canceling statement due to lock timeout (55P03)"},
             findings=postgres_findings(replace(VALID_PRIMARY, standbys=())),
         ),
         "the vault's database": Failure(no_keys=True, findings=primary_lost),
         "all of etcd": Failure(
-            engines={"etcd": Unavailable("timed out")},
+            backend_errors={"etcd": Unavailable("timed out")},
             findings=list(judge_etcd(load_valid_config().config, no_etcd)),
         ),
         "etcd restored or replaced": Failure(
-            stopped={0: STALE_TERMS_ERROR}, results=[judge_terms(TermsBehind(STALE_TERMS_ERROR))]
+            processing_errors={0: STALE_TERMS_ERROR}, results=[judge_terms(TermsBehind(STALE_TERMS_ERROR))]
         ),
         "all of processing": Failure(
             stuck=True,
             results=judge_owners(partitions=12, owned={"ticker", "checker"}),
-            metrics=lambda metrics: metrics.line(partition=0, undecided=7, oldest_s=24.0),
+            record_metrics=lambda metrics: metrics.line(partition=0, undecided=7, oldest_s=24.0),
         ),
         "all of notification": Failure(
             process_unreachable=True, results=judge_owners(partitions=12, owned=all_owned - {"checker"})
@@ -236,20 +238,22 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
         "the ticker": Failure(
             process_unreachable=True, results=judge_owners(partitions=12, owned=all_owned - {"ticker"})
         ),
-        "no partition for replies": Failure(no_slot=True),
+        "no partition for replies": Failure(no_reply_partition=True),
         "an engine at the start": Failure(startup_wait=await failed_startup_wait()),
         "the disk is full (one machine)": Failure(disk=full_disk(monkeypatch)),
         "a record that stops a partition": Failure(
             stuck=True,
-            stopped={0: "record 4 cannot be decided: refused. Repair what this names"},
+            processing_errors={0: "record 4 cannot be decided: refused. Repair what this names"},
             results=judge_progress([StalledPartition(partition=0, offset=4, waiting=9)]),
         ),
         "more connections than open files": Failure(connections=too_many_connections()),
         "a wrong clock": Failure(clock=skewed_clock(60)),
-        "the mail server": Failure(results=[mail], metrics=lambda metrics: metrics.targets({"open": 1})),
+        "the mail server": Failure(
+            results=[mail], record_metrics=lambda metrics: metrics.targets({"open": 1})
+        ),
         "a certificate has expired": Failure(
             results=[judge_expiry("kafka.ca_file", time.time() - 1e6)],
-            metrics=lambda metrics: metrics.certificates({"kafka.ca_file": time.time() - 1e6}),
+            record_metrics=lambda metrics: metrics.certificates({"kafka.ca_file": time.time() - 1e6}),
         ),
     } | money_failures()
 
@@ -262,20 +266,21 @@ def money_failures() -> dict[str, Failure]:
     return {
         "a payment provider": Failure(
             results=[judge_unreachable("Stripe account of acme", Unavailable("refused"))],
-            metrics=provider_down,
+            record_metrics=provider_down,
         ),
         "a payment, refund, booking or job is stalled": Failure(
             results=judge_stalls(
                 [Stall(WorkKind.JOB, "acme", "job_1", "", since_ms=0, problem="unavailable")], now_ms=600_000
             ),
-            metrics=lambda metrics: metrics.oldest_due("job", 600),
+            record_metrics=lambda metrics: metrics.oldest_due("job", 600),
         ),
         "online refunds": Failure(
             results=judge_refunds([Document("acme", "", "pay_1-1", b"", created_ms=0, event="evt_1")]),
-            metrics=lambda metrics: metrics.refunds_unresolved({"hour": 1}),
+            record_metrics=lambda metrics: metrics.refunds_unresolved({"hour": 1}),
         ),
         "a provider's webhooks are refused": Failure(
-            results=judge_webhooks(["acme"]), metrics=lambda metrics: metrics.gauge("webhooks_refusing", 1)
+            results=judge_webhooks(["acme"]),
+            record_metrics=lambda metrics: metrics.gauge("webhooks_refusing", 1),
         ),
     }
 
@@ -286,30 +291,30 @@ async def get_readyz(failure: Failure) -> tuple[int, dict[str, Any]]:
         status = Status(diagnose=failure.startup_wait.diagnose)
         code, body, _ = OperationsApp(status, Metrics("1"))._respond({"path": "/readyz", "method": "GET"})
         return code, json.loads(body)
-    checks = EngineChecks({name: failing_probe(error) for name, error in failure.engines.items()})
+    checks = EngineChecks({name: failing_probe(error) for name, error in failure.backend_errors.items()})
     for _ in range(2):
-        await asyncio.gather(*(checks._probe(name) for name in failure.engines))
+        await asyncio.gather(*(checks._probe(name) for name in failure.backend_errors))
 
     def diagnose() -> list[Diagnosis]:
         sources = (checks, failure.disk, failure.connections, failure.clock)
         return [diagnosis for source in sources if source is not None for diagnosis in source.diagnose()]
 
-    problem = failure.shortage or (failure.disk.problem if failure.disk else "")
+    problem = failure.broker_shortage or (failure.disk.problem if failure.disk else "")
     settings = fast_settings(
-        halted=failure.halted,
+        halted=failure.registration_errors,
         diagnose=diagnose,
         log_problem=lambda: problem,
-        ready_checks={"reply_slot_held": lambda: not failure.no_slot},
+        ready_checks={"reply_slot_held": lambda: not failure.no_reply_partition},
     )
     async with running_platform(settings) as platform:
-        gateway, clock = platform.service.base.submitter.gateway, ManualClock()
-        gateway.appends.clock = clock
-        gateway.appends.record_check(problem)
+        gateway, clock = platform.service.foundation.submitter.gateway, ManualClock()
+        gateway.append_health.clock = clock
+        gateway.append_health.record_check(problem)
         clock.ms += round(limits.APPENDS_FAIL_S * 1000)
         if failure.no_keys:
-            platform.service.base.submitter.reserve._keys.clear()
+            platform.service.foundation.submitter.reserve._keys.clear()
         if failure.stuck:
-            gateway.progress[0].stands_s = limits.STANDSTILL_S
+            gateway.progress[0].stalled_s = limits.STANDSTILL_S
         response = await platform.public.get("/readyz")
         return response.status_code, response.json()
 
@@ -322,29 +327,29 @@ def failing_probe(error: Exception) -> Callable[[], Any]:
     return probe
 
 
-def metrics_page(service: str, problems: list[Diagnosis], metrics: Callable[[Metrics], None]) -> Page:
+def metrics_page(service: str, problems: list[Diagnosis], metrics: Callable[[Metrics], None]) -> Scrape:
     """Return the metrics page that `veltrix top` would fetch from a process."""
-    registry = Metrics("1", service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS)
+    registry = Metrics("1", service, catalogue.GROUPS_BY_SERVICE[service] | catalogue.CLUSTER_GROUPS)
     metrics(registry)
-    return Page(f"http://{service}", 0.0, parse_metrics(registry.page()[0].decode()), problems=problems)
+    return Scrape(f"http://{service}", 0.0, parse_metrics(registry.page()[0].decode()), problems=problems)
 
 
 async def tool_outputs(failure: Failure) -> tuple[int, dict[str, str]]:
     """Return the status of `/readyz` and the text that each tool shows."""
     code, document = await get_readyz(failure)
     problems = [Diagnosis(**problem) for problem in document.get("problems", [])]
-    results = of_findings(failure.findings) + list(failure.results)
+    results = results_from_findings(failure.findings) + list(failure.results)
     results += judge_service("http://r", document["checks"], problems, ready=code == 200)
     processing = ProcessingHarness().service()
-    processing.failed.update(failure.stopped)
-    processing._problems.update(failure.interrupted)
+    processing.failed.update(failure.processing_errors)
+    processing._interruption_errors.update(failure.transient_errors)
     pages = [
-        metrics_page("registration", problems, failure.metrics),
+        metrics_page("registration", problems, failure.record_metrics),
         metrics_page("processing", list(processing.diagnose()), lambda _: None),
-        metrics_page("notification", [], failure.metrics),
+        metrics_page("notification", [], failure.record_metrics),
     ]
     pages += (
-        [Page("http://gone", at_s=0.0, error="Connection refused")] if failure.process_unreachable else []
+        [Scrape("http://gone", at_s=0.0, error="Connection refused")] if failure.process_unreachable else []
     )
     frame = View().frame(pages, "now")
     assert all(row["remedy"] for row in frame.problems), frame.problems

@@ -192,7 +192,7 @@ def test_histograms_count_every_value_once(observed):
 
 def test_quotes_and_newlines_in_labels_are_escaped():
     metrics = Metrics()
-    metrics.turned_away('a"b\nc\\d')
+    metrics.request_rejected('a"b\nc\\d')
     assert value(metrics, "veltrix_http_turned_away_total", reason='a"b\nc\\d') == 1
 
 
@@ -220,7 +220,7 @@ def test_metrics_instances_are_independent():
 def test_callback_gauge_is_read_on_each_scrape():
     held = [3]
     metrics = Metrics()
-    metrics.reads("held_requests", lambda: held[0])
+    metrics.register_gauge("held_requests", lambda: held[0])
     assert value(metrics, "veltrix_http_held_requests") == 3
     held[0] = 0
     assert value(metrics, "veltrix_http_held_requests") == 0
@@ -238,10 +238,10 @@ def test_released_partition_is_removed_from_the_page():
     assert remaining == {(("partition", "1"),)}
 
 
-@pytest.mark.parametrize("service", list(catalogue.GROUPS_OF))
+@pytest.mark.parametrize("service", list(catalogue.GROUPS_BY_SERVICE))
 def test_service_exposes_only_its_own_and_common_groups(service):
     """Metrics of other services would always be 0."""
-    groups = catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS
+    groups = catalogue.GROUPS_BY_SERVICE[service] | catalogue.CLUSTER_GROUPS
     page, _ = Metrics(service=service, groups=groups).page()
     exposed = {family.name for family in parse_text(page.decode())}
     expected = {metric.name for metric in CATALOGUE if metric.group in groups}
@@ -251,7 +251,7 @@ def test_service_exposes_only_its_own_and_common_groups(service):
 
 
 def test_every_metric_group_is_exposed_by_some_process():
-    service_groups = frozenset().union(*catalogue.GROUPS_OF.values())
+    service_groups = frozenset().union(*catalogue.GROUPS_BY_SERVICE.values())
     shown = service_groups | catalogue.CLUSTER_GROUPS | catalogue.EMBEDDED_GROUPS
     assert {metric.group for metric in CATALOGUE} == shown
 
@@ -293,7 +293,7 @@ def test_hot_events_count_each_command_once():
     embedded_metrics.appended("register", 0.1, "evt_1")
     embedded_metrics.decided("register", "accepted", "", "evt_1")
     assert [row["commands"] for row in embedded_metrics.hot.top(5)] == [1]
-    registration_metrics = Metrics(groups=catalogue.GROUPS_OF["registration"])
+    registration_metrics = Metrics(groups=catalogue.GROUPS_BY_SERVICE["registration"])
     registration_metrics.appended("register", 0.1, "evt_1")
     assert [row["commands"] for row in registration_metrics.hot.top(5)] == [1]
 
@@ -349,7 +349,7 @@ def test_value_on_a_bucket_bound_falls_into_that_bucket():
 
 
 def test_registration_service_reports_hot_events_without_outcomes():
-    registration_metrics = Metrics(groups=catalogue.GROUPS_OF["registration"])
+    registration_metrics = Metrics(groups=catalogue.GROUPS_BY_SERVICE["registration"])
     registration_metrics.appended("register", 0.01, "evt_1")
     assert registration_metrics.hot.top(1) == [{"event": "evt_1", "commands": 1, "per_second": 0.0}]
 

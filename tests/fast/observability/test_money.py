@@ -17,7 +17,7 @@ from tests.support.manual_clock import ManualClock
 from tests.support.observability.samples import total
 from tests.support.observability.troubles import FaultyStripe
 from tests.support.payments.shop import (
-    TERMS,
+    ONLINE_PAYMENT,
     create_held_order,
     eventually,
     start_online_payment,
@@ -25,7 +25,7 @@ from tests.support.payments.shop import (
 )
 from tests.support.platform import Platform, new_idempotency_key, running_platform
 from veltrix.adapters.payment_providers.stripe import Stripe
-from veltrix.cli.top.scraping import Page, parse_metrics
+from veltrix.cli.top.scraping import Scrape, parse_metrics
 from veltrix.cli.top.view import View
 from veltrix.domain import limits
 from veltrix.jobs.runner import JobKind, NoProgress
@@ -82,26 +82,26 @@ class Shop:
     def advance_clock(self, seconds):
         wall_clock.advance(seconds * 1000)
 
-    async def value(self, name, **labels):
+    async def metric_value(self, name, **labels):
         """Refresh the gauges, and return the sum of the metric's samples with these labels."""
         await self.platform.service.monitor.measure()
         return total(self.metrics, f"veltrix_{name}", **labels)
 
-    async def until_value(self, expected, name, **labels):
+    async def wait_for_metric(self, expected, name, **labels):
         async def has_value():
-            return await self.value(name, **labels) == expected
+            return await self.metric_value(name, **labels) == expected
 
         await eventually(has_value)
 
-    async def top(self):
+    async def top_problems(self):
         """Return the problems that `veltrix top` shows."""
         await self.platform.service.monitor.measure()
-        page = Page(
+        page = Scrape(
             "http://house", at_s=0.0, samples=parse_metrics(self.metrics.page()[0].decode()), problems=[]
         )
         return [row["problem"] for row in View().frame([page], "now").problems]
 
-    async def doctor(self):
+    async def doctor_problems(self):
         """Return {check name: (state, message)} for the checks of `veltrix doctor` that are not OK."""
         results = await examine_documents(self.platform.documents, self.platform.signer, self.platform.clock)
         return {
@@ -118,7 +118,7 @@ async def running_shop():
             await platform.wait_for_rules_adoption()
             account = {"provider": "stripe", "secret": KEY, "notice_secret": stripe.signing_secret}
             assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
-            yield Shop(platform, stripe, metrics, await platform.open_event(**TERMS))
+            yield Shop(platform, stripe, metrics, await platform.open_event(**ONLINE_PAYMENT))
         await provider.close_connections()
 
 
@@ -132,17 +132,17 @@ async def test_a_healthy_shop_has_no_problems():
             for path in (WEBHOOK_PATH, "/payment-notices/stripe/nobody", "/payment-notices/other/acme"):
                 assert (await shop.platform.public.post(path, content=guess)).status_code == 404
         assert [line for line in lines if line["level"] != "debug"] == []
-        await shop.platform.service.base.journal.catch_up()
+        await shop.platform.service.foundation.journal.catch_up()
         webhooks = [
-            await shop.value("provider_webhooks_total", outcome=name) for name in ("accepted", "junk")
+            await shop.metric_value("provider_webhooks_total", outcome=name) for name in ("accepted", "junk")
         ]
         assert webhooks == [1, 3]
-        assert await shop.value("provider_requests_total", provider="stripe", outcome="ok") > 3
-        assert await shop.value("journal_checks_total", outcome="balanced") >= 2
-        assert await shop.top() == []
-        assert await shop.doctor() == {}
+        assert await shop.metric_value("provider_requests_total", provider="stripe", outcome="ok") > 3
+        assert await shop.metric_value("journal_checks_total", outcome="balanced") >= 2
+        assert await shop.top_problems() == []
+        assert await shop.doctor_problems() == {}
         shop.advance_clock(limits.STALLED_AFTER_S + 30)
-        await shop.until_value(0, "oldest_due_seconds", kind="payment")
+        await shop.wait_for_metric(0, "oldest_due_seconds", kind="payment")
 
 
 async def test_failed_refunds_count_once_and_stay_until_they_are_resolved():
@@ -151,10 +151,10 @@ async def test_failed_refunds_count_once_and_stay_until_they_are_resolved():
         shop.stripe.refuses_refunds = True
         with captured() as lines:
             payments = [await shop.buy_and_refund(name) for name in ("Ada", "Bob")]
-            await shop.until_value(2, "refunds_unresolved", age="hour")
+            await shop.wait_for_metric(2, "refunds_unresolved", age="hour")
         assert [line["organizer"] for line in lines if line["message"] == "refund_failed"] == ["acme"] * 2
-        assert await shop.top() == ["failed refunds are unresolved: 2"]
-        state, message = (await shop.doctor())["failed refunds of acme"]
+        assert await shop.top_problems() == ["failed refunds are unresolved: 2"]
+        state, message = (await shop.doctor_problems())["failed refunds of acme"]
         assert state is State.WARNING and payments[0] in message and shop.event in message
 
         path = f"/v1/events/{shop.event}/online-payment-problems/{payments[0]}/dismiss"
@@ -162,9 +162,9 @@ async def test_failed_refunds_count_once_and_stay_until_they_are_resolved():
         shop.metrics.refunds_unresolved({})  # as after a restart
         for age, seconds in (("hour", 0), ("days", 3_600), ("older", 3 * 86_400)):
             shop.advance_clock(seconds)
-            await shop.until_value(1, "refunds_unresolved", age=age)
-        assert await shop.value("refunds_unresolved") == 1
-        assert await shop.value("refunds_failed_total") == 2
+            await shop.wait_for_metric(1, "refunds_unresolved", age=age)
+        assert await shop.metric_value("refunds_unresolved") == 1
+        assert await shop.metric_value("refunds_failed_total") == 2
 
 
 async def test_refused_webhooks_are_counted_and_logged_once():
@@ -176,11 +176,11 @@ async def test_refused_webhooks_are_counted_and_logged_once():
             assert [await shop.pay(checkout) for checkout in checkouts] == [404] * 3
         (line,) = [line for line in lines if line["message"] == "provider_webhook_refused"]
         assert (line["level"], line["organizer"]) == ("warning", "acme")
-        assert await shop.value("provider_webhooks_total", outcome="refused") == 3
-        assert "webhooks of a payment provider were refused" in (await shop.top())[0]
-        assert list(await shop.doctor()) == ["refused webhooks of acme"]
+        assert await shop.metric_value("provider_webhooks_total", outcome="refused") == 3
+        assert "webhooks of a payment provider were refused" in (await shop.top_problems())[0]
+        assert list(await shop.doctor_problems()) == ["refused webhooks of acme"]
         shop.advance_clock(2 * limits.WEBHOOK_REFUSAL_PERIOD_MS // 1000)
-        assert await shop.value("provider_webhooks_refused_organizers") == 0
+        assert await shop.metric_value("provider_webhooks_refused_organizers") == 0
 
 
 async def test_the_warning_ends_once_a_new_signing_secret_is_accepted():
@@ -190,9 +190,9 @@ async def test_the_warning_ends_once_a_new_signing_secret_is_accepted():
         assert await shop.pay(refused) == 404
         account = {"provider": "stripe", "notice_secret": "whsec_other"}
         assert (await shop.platform.organizer.put("/v1/payment-account", json=account)).is_success
-        assert list(await shop.doctor()) == ["refused webhooks of acme"]
+        assert list(await shop.doctor_problems()) == ["refused webhooks of acme"]
         assert await shop.pay(accepted) == 200
-        assert list(await shop.doctor()) == []
+        assert list(await shop.doctor_problems()) == []
 
 
 async def test_forged_webhook_with_a_real_payment_id_raises_no_alarm():
@@ -204,8 +204,8 @@ async def test_forged_webhook_with_a_real_payment_id_raises_no_alarm():
         await shop.platform.public.post("/payment-notices/stripe/acme", content=payment["id"])
         assert await shop.pay(checkout) == 200
         await shop.platform.public.post("/payment-notices/stripe/acme", content=payment["id"])
-        assert await shop.value("provider_webhooks_total", outcome="junk") == 2
-        assert list(await shop.doctor()) == []
+        assert await shop.metric_value("provider_webhooks_total", outcome="junk") == 2
+        assert list(await shop.doctor_problems()) == []
 
 
 async def test_provider_outage_is_reported_until_recovery():
@@ -213,11 +213,11 @@ async def test_provider_outage_is_reported_until_recovery():
         shop.stripe.is_down = True
         for name in ("Ada", "Bob", "Cy"):
             await shop.checkout(name)
-        assert await shop.value("provider_requests_total", provider="stripe", outcome="failed") >= 3
-        assert (await shop.top())[0].startswith("Stripe does not answer")
+        assert await shop.metric_value("provider_requests_total", provider="stripe", outcome="failed") >= 3
+        assert (await shop.top_problems())[0].startswith("Stripe does not answer")
         shop.stripe.is_down = False
         shop.advance_clock(30)
-        await shop.until_value(0, "provider_failing", provider="stripe")
+        await shop.wait_for_metric(0, "provider_failing", provider="stripe")
 
 
 async def test_payments_of_a_replaced_account_stall_only_for_a_day():
@@ -237,7 +237,7 @@ async def test_payments_of_a_replaced_account_stall_only_for_a_day():
 
         async def is_stalled():
             shop.advance_clock(10)
-            return "stalled work of acme" in await shop.doctor()
+            return "stalled work of acme" in await shop.doctor_problems()
 
         await eventually(is_stalled)
         shop.advance_clock(3 * 86_400)
@@ -250,7 +250,9 @@ async def test_payments_of_a_replaced_account_stall_only_for_a_day():
 
         await eventually(are_done)
         shop.advance_clock(limits.STALLED_AFTER_S + 1)
-        assert [await shop.value("oldest_due_seconds", kind=kind) for kind in ("payment", "refund")] == [0, 0]
+        assert [
+            await shop.metric_value("oldest_due_seconds", kind=kind) for kind in ("payment", "refund")
+        ] == [0, 0]
 
 
 async def test_overdue_job_is_reported_as_stalled():
@@ -259,9 +261,9 @@ async def test_overdue_job_is_reported_as_stalled():
         await shop.platform.service.stop()
         due_ms = shop.platform.clock.now_ms() - 600_000
         await shop.platform.documents.add([Document("acme", "job", "job_1", b"", due_ms, due_ms=due_ms)])
-        assert await shop.value("oldest_due_seconds", kind="job") >= 600
-        assert (await shop.top())[0].startswith("work is stalled: job for 6")
-        assert await shop.doctor() == {
+        assert await shop.metric_value("oldest_due_seconds", kind="job") >= 600
+        assert (await shop.top_problems())[0].startswith("work is stalled: job for 6")
+        assert await shop.doctor_problems() == {
             "stalled work of acme": (State.FAILED, "job, for up to 10 min: job_1 (overdue)")
         }
 
@@ -280,15 +282,15 @@ async def test_a_refused_job_counts_as_failed_and_a_retried_one_as_stalled():
         kinds = [JobKind(step.__name__, NoProgress, NoProgress, step) for step in (refuse, fail)]
         runner.register(*kinds)
         _, retried = [await runner.start(key, kind, NoProgress()) for kind in kinds]
-        await shop.until_value(1, "jobs_failed_total")
+        await shop.wait_for_metric(1, "jobs_failed_total")
 
         async def doctor_names_the_job():
             shop.advance_clock(10)
-            return f"{retried.id} (unavailable)" in str(await shop.doctor())
+            return f"{retried.id} (unavailable)" in str(await shop.doctor_problems())
 
         await eventually(doctor_names_the_job)
-        assert await shop.value("oldest_due_seconds", kind="job") >= limits.STALLED_AFTER_S
-        assert await shop.value("jobs_failed_total") == 1
+        assert await shop.metric_value("oldest_due_seconds", kind="job") >= limits.STALLED_AFTER_S
+        assert await shop.metric_value("jobs_failed_total") == 1
 
 
 def test_provider_failing_gauge_expires_without_requests():
@@ -325,7 +327,7 @@ def test_store_gauges_are_not_summed_across_processes_but_counters_are():
     merged_bodies = [MergedPage(Metrics(), tuple).render("", values)[0]]
     for bodies in (merged_bodies, [metrics.page()[0] for metrics in processes.values()]):
         pages = [
-            Page(f"http://{index}", 0.0, parse_metrics(body.decode())) for index, body in enumerate(bodies)
+            Scrape(f"http://{index}", 0.0, parse_metrics(body.decode())) for index, body in enumerate(bodies)
         ]
         assert View().frame(pages, "now").money == {
             "oldest_due_s": {"job": 100},

@@ -25,18 +25,18 @@ class SnapshotTrackingLedger:
 
     def __init__(self, ledger: MemoryLedger, extra_columns: int) -> None:
         self.ledger = ledger
-        self.added = extra_columns
-        self.read = False
-        self.open = False
+        self.extra_columns = extra_columns
+        self.was_read = False
+        self.is_open = False
 
     async def rows(self) -> AsyncGenerator[tuple[str, tuple[object, ...]], None]:
         """Yield the ledger's rows, padded with `extra_columns` to provoke a mismatch."""
-        self.read = self.open = True
+        self.was_read = self.is_open = True
         try:
             async for table, row in self.ledger.rows():
-                yield table, row if table == "partitions" else (*row, *[None] * self.added)
+                yield table, row if table == "partitions" else (*row, *[None] * self.extra_columns)
         finally:
-            self.open = False
+            self.is_open = False
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         return await self.ledger.quarantined(partition)
@@ -55,15 +55,15 @@ async def test_snapshot_is_closed_whether_the_audit_passes_or_fails(
     with suppress(Mismatch):
         report = await audit(harness.log, ledger, lambda part, done, total: None)
         assert report.passed == (not extra_columns and not lost_records)
-    assert (ledger.read, ledger.open) == (True, False)
+    assert (ledger.was_read, ledger.is_open) == (True, False)
 
 
 async def test_audit_reports_progress_and_restores_garbage_collection(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The audit disables and freezes the garbage collector for speed, and must undo both."""
-    monkeypatch.setattr(audits, "_REPORTED_EVERY", 1)
-    monkeypatch.setattr(audits, "_COLLECTED_EVERY", 1)
+    monkeypatch.setattr(audits, "_ROWS_PER_PROGRESS_REPORT", 1)
+    monkeypatch.setattr(audits, "_COMMANDS_PER_GC", 1)
     harness = ProcessingHarness()
     harness.partition.create(event_spec())
     await harness.run_until_decided(await harness.processor(), await harness.append_partition_commands())

@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.released.rules_replay import path_of, read_recording, recorded_versions
-from veltrix.adapters.generations import renumbered
+from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.memory import MemoryLedger, MemoryLog
 from veltrix.domain.state import PartitionState
 from veltrix.ops.audit import audit
@@ -33,12 +33,12 @@ async def replay_across_logs(recorded, lengths):
         for offset, step in zip(range(length), steps, strict=False):
             log._records[partition].append(LogRecord(offset, step.append_ms, step.record.encode("latin-1")))
             entries = read_entries(
-                await renumbered(log).read(
+                await with_generation_offsets(log).read(
                     partition=partition, offset=state.next_offset, max_records=1, wait_s=0
                 )
             )
             await ledger.commit(decide_batch(state, entries, TERM, {}).changes)
-    return renumbered(log), ledger
+    return with_generation_offsets(log), ledger
 
 
 @pytest.mark.alike

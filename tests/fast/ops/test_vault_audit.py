@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock
 
 from tests.support.invoices.business import invoicing_platform, register_buyer, request_invoice
 from tests.support.payments.refund_files import IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS
+from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import local_today, running_platform
 from tests.support.processing.keys import erase, vault_audit, wait_for_relay
 from tests.support.registrations.retention import delete_answers
@@ -39,7 +39,7 @@ async def test_erased_and_expired_keys_are_neither_lost_nor_recoverable():
         assert await audit.run() == VaultReport(decrypted=2)
         await erase(platform, event, "ada@example.org")
         assert await audit.run() == VaultReport(decrypted=1, erased=1)
-        cached_event = await platform.service.base.event_cache.latest(event)
+        cached_event = await platform.service.foundation.event_cache.latest(event)
         await platform.service.features.invoices.keys.destroy(cached_event, ada.invoices[0].box.key_id)
         await wait_for_relay(platform, event)
         assert await audit.run() == VaultReport(erased=2)
@@ -79,8 +79,10 @@ async def register_with_records_under_an_old_key(platform):
 
     Return the earlier registration.
     """
-    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, answers_kept_days=1))
-    ada = await platform.ledger.registration((await refund_client.paid("Ada", IBAN))["id"])
+    refund_client = RefundFileClient(
+        platform, await platform.open_event(**TRANSFER_PAYMENT, answers_kept_days=1)
+    )
+    ada = await platform.ledger.registration((await refund_client.create_paid_order("Ada", IBAN))["id"])
     for path, body in (("/note", {"text": "Front row"}), ("", {"contact": {"name": "Ada L."}})):
         assert (await platform.organizer.patch(f"/v1/registrations/{ada.id}{path}", json=body)).is_success
     return ada

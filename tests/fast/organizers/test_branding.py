@@ -11,7 +11,7 @@ import re
 import pytest
 
 from tests.support.organizers.images import image
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
 from veltrix.domain.colours import contrast, shades_of
 
@@ -54,7 +54,7 @@ async def test_public_pages_show_escaped_branding_with_event_overrides():
         saved = await platform.organizer.put("/v1/branding", json=BRANDING | {"logo": logo})
         assert saved.json()["logo_url"] == f"{platform.service.settings.base_url}/images/acme/{logo}"
         assert saved.json() == (await platform.organizer.get("/v1/branding")).json()
-        link = (await platform.register(event, person("Ada", 2))).json()["link"]
+        link = (await platform.register(event, order_body("Ada", 2))).json()["link"]
         offer = await platform.public.post(f"/v1/registrations/{link}/offers", json={"seat": 1})
         paths = [f"/e/{event}", f"/r/{link}", f"/r/{link}/change", f"/r/{link}/mail", f"/tickets/{event}"]
         for path in (*paths, f"/o/{offer.json()['offer']}", "/e/acme"):

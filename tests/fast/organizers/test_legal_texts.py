@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from tests.support.invoices.business import SELLER
 from tests.support.messaging.accounts import mail_account_harness, until
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
 
 LEGAL_TEXTS_PATH = "/v1/legal-texts"
@@ -35,7 +35,7 @@ async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
         assert "<b>Pottery</b>" in page
         assert "<script>x" not in page
         assert 'href="/legal/acme/imprint"' in (await platform.public.get(f"/e/{event}")).text
-        await platform.register(event, person())
+        await platform.register(event, order_body())
         await until(harness.files)
         assert "http://house/legal/acme/imprint" in harness.files()[0].get_body(("plain",)).get_content()
         await platform.organizer.patch(LEGAL_TEXTS_PATH, json={"imprint": {"url": "https://a.example/i"}})
@@ -65,7 +65,7 @@ async def test_branding_and_invoice_details_share_contact_and_address():
         client, seller = platform.organizer, SELLER | {"email": "one@example.org"}
 
         async def public_details() -> tuple[str, str, str]:
-            branding = await platform.service.base.stores.brandings.find("acme")
+            branding = await platform.service.foundation.stores.brandings.find("acme")
             return branding.name, branding.contact, branding.address.partition(",")[0]
 
         await client.put("/v1/branding", json={"name": "Brand", "address": "Old Road 1"})

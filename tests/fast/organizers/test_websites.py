@@ -7,7 +7,7 @@ from __future__ import annotations
 import icalendar
 import pytest
 
-from tests.support.platform import fast_settings, person, running_platform
+from tests.support.platform import fast_settings, order_body, running_platform
 from veltrix.organizers.websites import origin_of
 
 
@@ -48,7 +48,7 @@ async def test_list_and_calendar_omit_draft_cancelled_and_unlisted_events():
 async def test_only_embed_pages_can_be_framed_and_only_by_listed_sites():
     async with running_platform() as platform:
         event = await platform.open_event()
-        link = (await platform.register(event, person())).json()["link"]
+        link = (await platform.register(event, order_body())).json()["link"]
         framed = [f"/embed/{event}", f"/embed/{event}/seats"]
         for path in framed:
             assert frame_ancestors(await platform.public.get(path)) == "'none'"

@@ -1,4 +1,5 @@
-"""Tests of response parsing and connection reuse in `Exchange`, the minimal HTTP/1.1 client for webhooks.
+"""Tests of response parsing and connection reuse in `HttpConnection`, the minimal HTTP/1.1 client for
+webhooks.
 
 A local server sends canned bytes.
 """
@@ -14,7 +15,7 @@ from hypothesis import strategies as st
 
 from tests.support.platform import until
 from veltrix.domain import limits
-from veltrix.outbound.exchange import ClientResponse, Exchange, NoResponse
+from veltrix.outbound.exchange import ClientResponse, HttpConnection, NoResponse
 
 TIMEOUT_S = 15.0
 REQUEST = b"POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{}"
@@ -40,7 +41,7 @@ async def connected(*responses: bytes, then_close: bool = False):
     server = await asyncio.start_server(serve, "127.0.0.1", 0)
     async with server:
         port = server.sockets[0].getsockname()[1]
-        _, exchange = await asyncio.get_running_loop().create_connection(Exchange, "127.0.0.1", port)
+        _, exchange = await asyncio.get_running_loop().create_connection(HttpConnection, "127.0.0.1", port)
         try:
             yield exchange
         finally:
@@ -163,7 +164,7 @@ RESPONSE_FRAGMENTS = st.one_of(
 def test_arbitrary_bytes_give_a_valid_response_or_raise_no_response(parts, breaks):
 
     async def play() -> None:
-        exchange = Exchange()
+        exchange = HttpConnection()
         transport = FakeTransport()
         exchange.connection_made(transport)  # type: ignore[arg-type] # a partial transport
         sending = asyncio.create_task(exchange.send(REQUEST, TIMEOUT_S))

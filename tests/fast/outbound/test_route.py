@@ -98,7 +98,7 @@ async def post_through_proxy(network, allowed, *addresses, host="hooks.example")
         resolved = addresses if name == host else ["127.0.0.1"]
         return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (address, port)) for address in resolved]
 
-    client = HttpClient(AddressPolicy(allowed), Route(network.proxy), names=HostResolver(resolve))
+    client = HttpClient(AddressPolicy(allowed), Route(network.proxy), resolver=HostResolver(resolve))
     try:
         return await client.request("POST", f"https://{host}:{network.port}/", {}, b"")
     finally:

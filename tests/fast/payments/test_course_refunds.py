@@ -11,7 +11,7 @@ from tests.support.journal import platform_journal_problems
 from tests.support.outages import in_simulated_time
 from tests.support.payments.refunds import cancel_as_attendee
 from tests.support.payments.restores import restorable_shop
-from tests.support.platform import person
+from tests.support.platform import order_body
 from tests.support.tasks.organization import advance_to_task_review, member, tasks_of_kind
 
 DAY_MINUTES = 24 * 60
@@ -23,7 +23,7 @@ COURSE = {
 }
 
 
-async def _ask_to_cancel(shop):
+async def _open_cancel_dialog(shop):
     """Open the console's dialog for cancelling the event, and return the session."""
     owner, path = await member(shop), f"/console/events/{shop.event}"
     await owner.open(path)
@@ -40,7 +40,7 @@ async def test_cancelling_a_begun_course_suggests_the_remaining_days(choice, ref
     async with restorable_shop(**COURSE) as shop:
         ada = await shop.buy("Ada")
         await advance_to_task_review(43 * DAY_MINUTES)
-        owner = await _ask_to_cancel(shop)
+        owner = await _open_cancel_dialog(shop)
         assert 'value="remaining" checked' in owner.page.text and "remaining days: €45" in owner.page.text
         await owner.send({"action": "cancel", "from_day": "day-7", "return_money": choice})
         await advance_to_task_review(7 * DAY_MINUTES)
@@ -75,15 +75,15 @@ async def test_late_joiner_is_refunded_in_proportion_to_their_own_days(prorated,
         assert "retained" in page and "cancellation fee" not in page
 
 
-async def _paid_elsewhere(shop):
-    body = person(arrangement="paid_elsewhere")
+async def _register_as_paid_elsewhere(shop):
+    body = order_body(arrangement="paid_elsewhere")
     return (await shop.platform.organizer.post(f"/v1/events/{shop.event}/registrations", json=body)).json()
 
 
 @in_simulated_time
 async def test_each_refund_of_a_ticket_paid_elsewhere_is_a_task():
     async with restorable_shop(**COURSE) as shop:
-        order = (await _paid_elsewhere(shop))["registration"]["id"]
+        order = (await _register_as_paid_elsewhere(shop))["registration"]["id"]
         await shop.post(f"/v1/events/{shop.event}/days/day-8/cancel", refund=True)
         await advance_to_task_review()
         assert await tasks_of_kind(shop, "refunds_elsewhere")
@@ -92,7 +92,7 @@ async def test_each_refund_of_a_ticket_paid_elsewhere_is_a_task():
         await owner.send({"action": "mark_refunded"})
         await advance_to_task_review()
         assert not await tasks_of_kind(shop, "refunds_elsewhere")
-        assert "paid elsewhere (€157.50" in (await _ask_to_cancel(shop)).page.text
+        assert "paid elsewhere (€157.50" in (await _open_cancel_dialog(shop)).page.text
         await shop.post(f"/v1/events/{shop.event}/cancel")
         await advance_to_task_review()
         assert await tasks_of_kind(shop, "refunds_elsewhere")
@@ -107,7 +107,7 @@ async def test_each_refund_of_a_ticket_paid_elsewhere_is_a_task():
 async def test_the_refund_terms_apply_to_tickets_paid_elsewhere(hours, is_owed):
     """A holder who cancels too late causes no task."""
     async with restorable_shop(refund_steps=[{"hours": hours, "percent": 100}]) as shop:
-        order = (await _paid_elsewhere(shop))["registration"]["id"]
+        order = (await _register_as_paid_elsewhere(shop))["registration"]["id"]
         assert (
             await cancel_as_attendee(shop.platform, shop.platform.signer.link(order, holder=1))
         ).is_success
@@ -151,7 +151,7 @@ async def test_the_suggested_refund_leaves_out_disputed_money():
         shop.double.dispute(bo.page)
         await shop.settle()
         assert (await shop.get(f"/v1/events/{shop.event}/cancellation-impact"))["unsent_minor"] == 4500
-        owner = await _ask_to_cancel(shop)
+        owner = await _open_cancel_dialog(shop)
         assert "remaining days: €45 (orders: 1)" in owner.page.text
         assert "€45 for the remaining days, or €180 for all days" in owner.page.text
         await owner.send({"action": "cancel", "from_day": "day-7", "return_money": "remaining"})
@@ -171,7 +171,7 @@ async def test_a_lost_dispute_outlasts_the_cancellation_of_its_course():
         await advance_to_task_review(43 * DAY_MINUTES)
         shop.double.dispute(ada.page)
         await shop.settle()
-        owner = await _ask_to_cancel(shop)
+        owner = await _open_cancel_dialog(shop)
         assert "Cancelling writes off €180" in owner.page.text
         await owner.send({"action": "cancel", "from_day": "day-7", "return_money": "remaining"})
         await advance_to_task_review(DAY_MINUTES)
@@ -193,7 +193,7 @@ async def test_a_chargeback_of_past_days_after_the_cancellation_is_a_task():
     async with restorable_shop("mollie", **COURSE) as shop:
         ada = await shop.buy("Ada")
         await advance_to_task_review(43 * DAY_MINUTES)
-        owner = await _ask_to_cancel(shop)
+        owner = await _open_cancel_dialog(shop)
         await owner.send({"action": "cancel", "from_day": "day-7", "return_money": "remaining"})
         await advance_to_task_review(DAY_MINUTES)
         shop.double.dispute(ada.page)

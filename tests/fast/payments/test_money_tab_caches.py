@@ -39,7 +39,7 @@ async def without_caches():
 
     with (
         patch.object(PeopleIndex, "_updated_index", from_new_index),
-        patch.object(PaymentListOperations, "_scanned", property(lambda _: {}), create=True),
+        patch.object(PaymentListOperations, "_journal_cache", property(lambda _: {}), create=True),
         patch.object(BankRefundList, "_registrations", from_ledger),
     ):
         yield
@@ -57,7 +57,7 @@ async def read_money_tab(player: Player, event: str) -> dict:
 
 def play_and_compare(seed: int):
     """Return the story, and each of its Money tabs with and without caches."""
-    tabs, observe = [], Player.observe
+    tabs, observe = [], Player.refresh_snapshot
 
     async def observe_money_tabs(player):
         snapshot = await observe(player)
@@ -67,7 +67,7 @@ def play_and_compare(seed: int):
                 tabs.append((cached, await read_money_tab(player, event)))
         return snapshot
 
-    with patch.object(Player, "observe", observe_money_tabs):
+    with patch.object(Player, "refresh_snapshot", observe_money_tabs):
         return run_in_process(seed, lambda transport: play(transport, seed)), tabs
 
 

@@ -4,8 +4,8 @@ A ticket costs 2500 cents, and an order by bank transfer is "held" until it is p
 "vorgemerkt" means pending and "gebucht" means booked.
 """
 
-from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
+from tests.support.platform import order_body, running_platform
 
 GERMAN_STATEMENT = """"Umsätze Girokonto";;;;
 Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
@@ -18,7 +18,7 @@ Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
 
 async def test_full_payment_confirms_and_overpayment_is_owed_back():
     async with running_platform() as platform:
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**TRANSFER_PAYMENT)
         registration = await order_by_transfer(platform, event, "Ada")
         path = f"/v1/registrations/{registration['id']}/payments"
 
@@ -61,11 +61,15 @@ async def test_pay_at_door_and_free_orders_are_confirmed_immediately():
     async with running_platform() as platform:
         free = {"key": "free", "pools": ["main"]}
         event = await platform.open_event(
-            **TERMS, categories=[{"key": "std", "price": {"amount_minor": 2500}}, free]
+            **TRANSFER_PAYMENT, categories=[{"key": "std", "price": {"amount_minor": 2500}}, free]
         )
-        created = (await platform.register(event, person("Ada", payment="at_door"))).json()["registration"]
+        created = (await platform.register(event, order_body("Ada", payment="at_door"))).json()[
+            "registration"
+        ]
         assert (created["status"], created["payment"]["due_minor"]) == ("confirmed", 2500)
-        created = (await platform.register(event, person("Bo", category="free", payment="transfer"))).json()
+        created = (
+            await platform.register(event, order_body("Bo", category="free", payment="transfer"))
+        ).json()
         assert (created["registration"]["status"], created["registration"]["payment"]["due_minor"]) == (
             "confirmed",
             0,
@@ -74,7 +78,7 @@ async def test_pay_at_door_and_free_orders_are_confirmed_immediately():
 
 async def test_statement_is_matched_by_mangled_references_and_recorded_once():
     async with running_platform() as platform:
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**TRANSFER_PAYMENT)
         ada, bo = (
             await order_by_transfer(platform, event, "Ada"),
             await order_by_transfer(platform, event, "Bo", seats=2),
@@ -108,7 +112,7 @@ STATEMENT_WITH_STATUS = "Buchungstag;Verwendungszweck;Betrag;Info\n04.01.2031;{}
 
 async def test_transfer_counts_once_across_pending_booked_and_reformatted_rows():
     async with running_platform() as platform:
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**TRANSFER_PAYMENT)
         ada = await order_by_transfer(platform, event, "Ada")
         reference = ada["payment"]["reference"]
         statement = (
@@ -133,7 +137,7 @@ async def test_transfer_counts_once_across_pending_booked_and_reformatted_rows()
 
 async def test_a_file_without_amounts_is_explained():
     async with running_platform() as platform:
-        path = f"/v1/events/{await platform.open_event(**TERMS)}/payments"
+        path = f"/v1/events/{await platform.open_event(**TRANSFER_PAYMENT)}/payments"
         response = await platform.organizer.post(
             path, content=b"a,b\n1,2\n", headers={"content-type": "text/csv"}
         )

@@ -28,9 +28,9 @@ from tests.support.payments.shop import (
     start_online_payment,
     wait_for_refund_state,
 )
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import new_idempotency_key, person, running_platform
-from tests.support.site.order_page import read, sums
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.site.order_page import amounts_by_kind, fetch_page_text
 from veltrix.domain import limits
 from veltrix.organizers.bulk.actions import BulkActions
 
@@ -45,8 +45,8 @@ async def test_cancellation_automatically_refunds_the_advertised_share():
         for step in ("tickets", "details"):
             assert (await platform.public.get(f"/e/{event}?step={step}")).text.count("50% refund until") == 1
         registration, link, payment = await buy_online(platform, provider, event)
-        assert "refund until" not in await read(platform, f"/r/{link}")
-        page = await read(platform, f"/r/{link}/cancel")
+        assert "refund until" not in await fetch_page_text(platform, f"/r/{link}")
+        page = await fetch_page_text(platform, f"/r/{link}/cancel")
         assert "You get €12.50 back To your card or online account." in page
         assert "The cancellation fee is €12.50." in page
         assert "50% refund until" in page
@@ -60,7 +60,7 @@ async def test_cancellation_automatically_refunds_the_advertised_share():
 
         await eventually(settled)
         page = (await platform.public.get(f"/r/{link}?lang=en")).text
-        assert sums(page) == {"Fee": "€12.50", "Paid": "€25.00", "Refunded": "€12.50"}
+        assert amounts_by_kind(page) == {"Fee": "€12.50", "Paid": "€25.00", "Refunded": "€12.50"}
 
 
 async def test_organizer_cancellation_refunds_the_promised_share_and_leaves_the_rest_open():
@@ -69,9 +69,9 @@ async def test_organizer_cancellation_refunds_the_promised_share_and_leaves_the_
         await platform.organizer.post(f"/v1/registrations/{registration}/cancel")
         await wait_for_recorded_refund(platform, provider, payment, 1250)
         text = html.unescape((await platform.public.get(f"/r/{link}?lang=en")).text)
-        assert sums(text)["Not decided yet"] == "€12.50"
-        assert sums(text)["Refunded"] == "€12.50"
-        assert "You get back" not in sums(text)
+        assert amounts_by_kind(text)["Not decided yet"] == "€12.50"
+        assert amounts_by_kind(text)["Refunded"] == "€12.50"
+        assert "You get back" not in amounts_by_kind(text)
         await platform.organizer.post(
             f"/v1/registrations/{registration}/money-returns",
             headers={"idempotency-key": new_idempotency_key()},
@@ -81,24 +81,26 @@ async def test_organizer_cancellation_refunds_the_promised_share_and_leaves_the_
 
 async def test_order_page_shows_a_promised_bank_refund_before_it_is_sent():
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, **HALF_REFUND_TERMS))
-        ada = await refund_client.paid("Ada")
+        refund_client = RefundFileClient(
+            platform, await platform.open_event(**TRANSFER_PAYMENT, **HALF_REFUND_TERMS)
+        )
+        ada = await refund_client.create_paid_order("Ada")
         await refund_client.cancel(ada)
         page = await platform.public.get(
-            f"/r/{platform.service.base.signer.link(ada['id'], holder=1)}?lang=en"
+            f"/r/{platform.service.foundation.signer.link(ada['id'], holder=1)}?lang=en"
         )
-        assert sums(page.text)["You get back"] == "€12.50"
+        assert amounts_by_kind(page.text)["You get back"] == "€12.50"
 
 
 async def test_order_total_includes_the_cancellation_fee():
     async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         _, link, payment = await buy_online(platform, provider, event, "Ada", 2)
-        assert "Fee" not in sums((await platform.public.get(f"/r/{link}?lang=en")).text)
+        assert "Fee" not in amounts_by_kind((await platform.public.get(f"/r/{link}?lang=en")).text)
         await cancel_as_attendee(platform, link, seat=2)
         await wait_for_recorded_refund(platform, provider, payment, 1250)
         page = (await platform.public.get(f"/r/{link}?lang=en")).text
-        assert sums(page)["Fee"] == "€12.50"
-        assert "Total €37.50" in await read(platform, f"/r/{link}/details")
+        assert amounts_by_kind(page)["Fee"] == "€12.50"
+        assert "Total €37.50" in await fetch_page_text(platform, f"/r/{link}/details")
 
 
 async def test_stricter_terms_do_not_apply_to_earlier_buyers():
@@ -108,7 +110,7 @@ async def test_stricter_terms_do_not_apply_to_earlier_buyers():
             f"/v1/events/{event}", json={"refund_steps": [], "returning": False}
         )
         assert changed.status_code == 200, changed.text
-        assert "You get €12.50 back" in await read(platform, f"/r/{link}/cancel")
+        assert "You get €12.50 back" in await fetch_page_text(platform, f"/r/{link}/cancel")
         assert (await cancel_as_attendee(platform, link)).status_code == 200
         await wait_for_refund(provider, payment, 1250)
 
@@ -151,7 +153,7 @@ async def test_bulk_refund_skips_changed_registrations_only_after_a_preview(monk
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**PAY_AT_DOOR_EVENT)
-        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
+        registration_id = (await platform.register(event, order_body())).json()["registration"]["id"]
         path = f"/v1/registrations/{registration_id}"
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 500})
         await platform.organizer.post(f"/v1/events/{event}/cancel")
@@ -181,10 +183,10 @@ async def test_bulk_refund_of_a_cancelled_event_covers_online_and_bank_payments(
     transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
     async with online_shop(payment={"online": {}, "transfer": transfer}) as (platform, provider, event):
         _, _, payment = await buy_online(platform, provider, event)
-        created = (await platform.register(event, person("Bo") | {"payment": "transfer"})).json()
+        created = (await platform.register(event, order_body("Bo") | {"payment": "transfer"})).json()
         bo = f"/v1/registrations/{created['registration']['id']}"
         await platform.organizer.post(f"{bo}/payments", json={"amount_minor": 2500, "source": "transfer"})
-        await platform.register(event, person("Cy") | {"payment": "transfer"})
+        await platform.register(event, order_body("Cy") | {"payment": "transfer"})
 
         async def create_preview():
             job = await platform.organizer.post(
@@ -245,7 +247,7 @@ async def test_failed_refund_stays_listed_until_returned_in_another_way():
         async def submit_with_webhook(record, command, part):
             settled = await submit(record, command, part)
             if part.endswith("/failed") and not webhooks:
-                webhooks.append(await payments.due_now("acme", payment))
+                webhooks.append(await payments.make_due("acme", payment))
             return settled
 
         payments.refunds._submit = submit_with_webhook
@@ -309,7 +311,7 @@ async def test_refund_is_scheduled_even_if_the_fact_listener_misses_it(cause):
             return (await records.get("acme", payment)).document.due_ms > platform.clock.now_ms() + 3_600_000
 
         await eventually(is_idle)
-        follower, learn = platform.service._facts, platform.service.features.online_payments.learn
+        follower, learn = platform.service._facts, platform.service.features.online_payments.on_fact
         assert learn in follower._on_fact
         follower._on_fact = [listener for listener in follower._on_fact if listener != learn]
         if cause == "given back":
@@ -340,10 +342,10 @@ async def test_pinned_rules_refuse_a_percentage_for_a_cancelled_event(monkeypatc
 async def test_partial_bulk_refund_lowers_the_price_and_keeps_tickets_valid():
     async with online_shop(payment={"online": {}, "at_door": True}) as (platform, provider, event):
         ada, _, payment = await buy_online(platform, provider, event)
-        created = (await platform.register(event, person("Bo") | {"payment": "at_door"})).json()
+        created = (await platform.register(event, order_body("Bo") | {"payment": "at_door"})).json()
         bo = created["registration"]["id"]
         await platform.organizer.post(f"/v1/registrations/{bo}/payments", json={"amount_minor": 2500})
-        await platform.register(event, person("Cy") | {"payment": "at_door"})
+        await platform.register(event, order_body("Cy") | {"payment": "at_door"})
         action = {"action": "return_part"}
         missing = await platform.organizer.post(f"/v1/events/{event}/actions", json=action)
         assert missing.json()["errors"][0]["field"] == "/percent"

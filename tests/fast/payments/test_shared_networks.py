@@ -16,12 +16,15 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.invitations import inviting_organizer, parse_mail
 from tests.support.outages import in_simulated_time
-from tests.support.payments.unpaid import NO_MAIL, SALE, order, post, result
+from tests.support.payments.unpaid import NO_MAIL, UNPAID_LIMIT_EVENT, order, post, result
 from veltrix.domain import limits
 
-SIXTY_SEATS = SALE | {"pools": [{"key": "main", "capacity": 60}]}
-SIXTEEN_SEATS = SALE | {"pools": [{"key": "main", "capacity": 16}], "unpaid_limit": {"mailbox_seats": 4}}
-TWENTY_SEATS = SALE | {"pools": [{"key": "main", "capacity": 20}]}
+SIXTY_SEATS = UNPAID_LIMIT_EVENT | {"pools": [{"key": "main", "capacity": 60}]}
+SIXTEEN_SEATS = UNPAID_LIMIT_EVENT | {
+    "pools": [{"key": "main", "capacity": 16}],
+    "unpaid_limit": {"mailbox_seats": 4},
+}
+TWENTY_SEATS = UNPAID_LIMIT_EVENT | {"pools": [{"key": "main", "capacity": 20}]}
 
 
 async def expire_provisional_holds():
@@ -133,7 +136,9 @@ async def test_releasing_one_suspicious_group_notifies_it_and_spares_others():
         platform = harness.platform
         for name, seats in [(f"greedy+{n}", 3) for n in range(3)] + [(f"S{n}", 1) for n in range(13)]:
             await order(platform, harness.event, name, seats=seats, payment="transfer")
-        erasure = await platform.organizer.post(f"{harness.base}/erasures", json={"email": "s0@example.org"})
+        erasure = await platform.organizer.post(
+            f"{harness.event_path}/erasures", json={"email": "s0@example.org"}
+        )
         assert erasure.is_success
         await asyncio.sleep(5)
         network, mailbox = (await summary(platform, harness.event))["suspicious_groups"]
@@ -141,7 +146,7 @@ async def test_releasing_one_suspicious_group_notifies_it_and_spares_others():
         assert (mailbox["reason"], mailbox["seats"]) == ("mailbox", 9)
         body = {"action": "release_unpaid", "people": {"suspicious": mailbox["id"]}, "at_once": True}
         await harness.wait_for_job(
-            (await platform.organizer.post(f"{harness.base}/actions", json=body)).json()["id"]
+            (await platform.organizer.post(f"{harness.event_path}/actions", json=body)).json()["id"]
         )
         assert "Already sent the money?" in await mail_to(harness, "greedy+1", "many unpaid orders")
         assert (await summary(platform, harness.event))["registrations"] == {"held": 13, "cancelled": 3}
@@ -178,7 +183,7 @@ async def test_orders_asked_to_confirm_expire_unless_confirmed(method, status, d
     async with inviting_organizer(**TWENTY_SEATS) as harness:
         platform, body = harness.platform, await order_as_class(harness, method)
         await harness.wait_for_job(
-            (await platform.organizer.post(f"{harness.base}/actions", json=body)).json()["id"]
+            (await platform.organizer.post(f"{harness.event_path}/actions", json=body)).json()["id"]
         )
         assert (await summary(platform, harness.event))["suspicious_groups"] == []
         await expire_provisional_holds()
@@ -197,7 +202,7 @@ async def test_a_buyer_who_has_transferred_is_warned_and_keeps_the_order():
     async with inviting_organizer(**TWENTY_SEATS) as harness:
         platform, body = harness.platform, await order_as_class(harness, "transfer")
         await harness.wait_for_job(
-            (await platform.organizer.post(f"{harness.base}/actions", json=body)).json()["id"]
+            (await platform.organizer.post(f"{harness.event_path}/actions", json=body)).json()["id"]
         )
         mail = await mail_to(harness, "s0", "?code=")
         assert all(words in mail for words in ("earlier deadline", "Already sent the money?"))

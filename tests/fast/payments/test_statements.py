@@ -10,8 +10,8 @@ from datetime import timedelta
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.payments.transfers import TERMS, begin_bank_refund
-from tests.support.platform import local_today, new_idempotency_key, person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT, begin_bank_refund
+from tests.support.platform import local_today, new_idempotency_key, order_body, running_platform
 from tests.support.registrations.history import record_mail_notices
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
 from veltrix.domain.decider import NEWEST_RULES
@@ -26,7 +26,7 @@ async def open_event(platform, **changes):
         {"key": key, "pools": ["main"], "price": {"amount_minor": minor, "currency": "EUR"}}
         for key, minor in PRICES.items()
     ]
-    event = await platform.open_event(**TERMS | changes)
+    event = await platform.open_event(**TRANSFER_PAYMENT | changes)
     changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": categories})
     assert changed.is_success, changed.text
     return event
@@ -44,7 +44,7 @@ async def post_action(platform, ref, action, **body):
 
 async def create_order(platform, event, seats=1, category="std", *, paid=True):
     """Register Ada and return the registration's id and link."""
-    body = (await platform.register(event, person("Ada", seats, category, payment="transfer"))).json()
+    body = (await platform.register(event, order_body("Ada", seats, category, payment="transfer"))).json()
     registration = body["registration"]
     if paid:
         await post_action(
@@ -53,11 +53,11 @@ async def create_order(platform, event, seats=1, category="std", *, paid=True):
     return registration["id"], body["link"]
 
 
-async def read(platform, ref):
+async def get_registration(platform, ref):
     return (await platform.organizer.get(f"/v1/registrations/{ref}")).json()["registration"]
 
 
-async def items(platform, path):
+async def get_items(platform, path):
     return (await platform.organizer.get(path)).json()["items"]
 
 
@@ -79,9 +79,9 @@ async def test_instalments_with_one_reference_are_listed_on_their_own_days():
         days = [(local_today() - timedelta(days=ago)).isoformat() for ago in (40, 5)]
         for day in days:
             await post_action(platform, ada, "payments", amount_minor=2000, reference="rate", day=day)
-        rows = await items(platform, f"/v1/events/{event}/payments")
+        rows = await get_items(platform, f"/v1/events/{event}/payments")
         assert [(row["day"], row["amount_minor"]) for row in rows] == [(days[1], 2000), (days[0], 2000)]
-        payment = (await read(platform, ada))["payment"]
+        payment = (await get_registration(platform, ada))["payment"]
         assert [money["id"] for money in payment["money"]] == [rows[1]["id"], rows[0]["id"]]
         assert payment["reversible_minor"] == 2000
 
@@ -89,8 +89,8 @@ async def test_instalments_with_one_reference_are_listed_on_their_own_days():
         refused = await platform.organizer.post(f"/v1/registrations/{ada}/payments", json=too_much)
         assert refused.status_code == 422
         await post_action(platform, ada, "payments", amount_minor=-2000, mistaken=True)
-        assert [row["day"] for row in await items(platform, f"/v1/events/{event}/payments")] == days[:1]
-        history = await items(platform, f"/v1/registrations/{ada}/history")
+        assert [row["day"] for row in await get_items(platform, f"/v1/events/{event}/payments")] == days[:1]
+        history = await get_items(platform, f"/v1/registrations/{ada}/history")
         movements = [
             (entry.get("reason"), entry["amount_minor"]) for entry in history if "amount_minor" in entry
         ]
@@ -136,7 +136,7 @@ async def test_organizer_keeps_or_refunds_the_price_difference(action, expected,
         assert "Grant refund" in text
         assert "Create refund file" not in text
         await owner.send({"action": action, "sure": "yes"})
-        assert amounts(await read(platform, link)) == expected | {"paid": 7000}
+        assert amounts(await get_registration(platform, link)) == expected | {"paid": 7000}
         await record_mail_notices(platform)
         text = await owner.open(path)
         assert all(part in text for part in texts)
@@ -149,15 +149,15 @@ async def test_a_transferred_ticket_takes_only_its_own_money():
         ada, link = await create_order(platform, event, 2)
         await post_action(platform, ada, "move", seat=1, category="vip")
         await post_action(platform, link, "transfer", seat=2, contact=BOB)
-        people = await items(platform, f"/v1/events/{event}/registrations")
+        people = await get_items(platform, f"/v1/events/{event}/registrations")
         assert {row["contact"]["name"]: row["payment"]["due_minor"] for row in people} == {
             "Ada": 3000,
             "Bob": 0,
         }
         assert len({row["order"] for row in people}) == 2
-        rows = await items(platform, f"/v1/events/{event}/payments")
+        rows = await get_items(platform, f"/v1/events/{event}/payments")
         assert [(row["name"], row["amount_minor"]) for row in rows] == [("Ada", 8000)]
-        (money,) = (await read(platform, people[1]["id"]))["payment"]["money"]
+        (money,) = (await get_registration(platform, people[1]["id"]))["payment"]["money"]
         assert (money["id"], money["amount_minor"], money["paid_by"]["name"]) == (rows[0]["id"], 4000, "Ada")
 
 
@@ -173,11 +173,11 @@ async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
         await post_action(platform, link, "cancel", seat=3)
         await post_action(platform, ada, "payments", amount_minor=-500, reference="to Ada")
         await post_action(platform, link, "transfer", contact=BOB)
-        bobs_link = platform.service.base.signer.link(ada, holder=2)
-        holder_view = await read(platform, bobs_link)
+        bobs_link = platform.service.foundation.signer.link(ada, holder=2)
+        holder_view = await get_registration(platform, bobs_link)
         assert (amounts(holder_view), holder_view["external_ref"]) == ({"total": 8000, "paid": 8000}, None)
         assert "order" not in holder_view
-        assert amounts(await read(platform, ada)) == {
+        assert amounts(await get_registration(platform, ada)) == {
             "reversible": 11500,
             "total": 10_000, "fee": 2000, "paid": 11_500, "returned": 500, "due": -1500, "refund": 1500,
             "previous_holders": 1500,
@@ -189,7 +189,7 @@ async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
         owner = await sign_in()
         assert "€35 belongs to Ada" in await owner.open(f"/console/events/{event}/people/{ada}")
 
-        for email, expected in ((BOB["email"], []), (person("Ada")["contact"]["email"], [3500])):
+        for email, expected in ((BOB["email"], []), (order_body("Ada")["contact"]["email"], [3500])):
             erased = await platform.organizer.post(f"/v1/events/{event}/erasures", json={"email": email})
             assert [refund["amount_minor"] for refund in erased.json().get("not_returned", ())] == expected
 
@@ -200,10 +200,15 @@ async def test_nothing_is_due_for_a_cancelled_event():
         ada, link = await create_order(platform, event, paid=False)
 
         async def due():
-            (row,) = await items(platform, f"/v1/events/{event}/registrations")
+            (row,) = await get_items(platform, f"/v1/events/{event}/registrations")
             summary = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()
             balances = [
-                view["payment"] for view in (await read(platform, ada), await read(platform, link), row)
+                view["payment"]
+                for view in (
+                    await get_registration(platform, ada),
+                    await get_registration(platform, link),
+                    row,
+                )
             ]
             return {balance["due_minor"] for balance in (*balances, summary["payments"])}
 
@@ -217,9 +222,9 @@ async def test_refund_in_progress_cannot_also_be_recorded_manually():
         event = await open_event(platform)
         ada, _ = await create_order(platform, event)
         await post_action(platform, ada, "payments", amount_minor=500)
-        history = await items(platform, f"/v1/registrations/{ada}/history")
+        history = await get_items(platform, f"/v1/registrations/{ada}/history")
         await begin_bank_refund(platform, ada, 500)
-        assert await items(platform, f"/v1/registrations/{ada}/history") == history
+        assert await get_items(platform, f"/v1/registrations/{ada}/history") == history
         text = await (await sign_in()).open(f"/console/events/{event}/people/{ada}")
         assert "Being refunded" in text
         assert "Record refund" not in text
@@ -232,14 +237,14 @@ async def test_refund_in_progress_cannot_also_be_recorded_manually():
 async def test_a_payment_stays_listed_once_after_a_rebooking():
     async with running_platform() as platform:
         categories = [{"key": "std", "price": {"amount_minor": PRICES["std"]}}]
-        _, events = await create_rebookable_series(platform, categories=categories, **TERMS)
+        _, events = await create_rebookable_series(platform, categories=categories, **TRANSFER_PAYMENT)
         ada, link = await create_order(platform, events[0])
         assert (await submit_date_change(platform, link, events[1])).status_code == 303
-        listed = [await items(platform, f"/v1/events/{event}/payments") for event in events[:2]]
+        listed = [await get_items(platform, f"/v1/events/{event}/payments") for event in events[:2]]
         assert [[row["amount_minor"] for row in rows] for rows in listed] == [[4000], []]
         summary = (await platform.organizer.get(f"/v1/events/{events[1]}/summary")).json()
         assert summary["payments"]["paid_minor"] == 4000
-        history = await items(platform, f"/v1/registrations/{ada}/history")
+        history = await get_items(platform, f"/v1/registrations/{ada}/history")
         movements = [
             (entry.get("reason"), entry["amount_minor"]) for entry in history if "amount_minor" in entry
         ]
@@ -260,8 +265,8 @@ async def test_manual_and_door_reversals_work_under_old_and_new_rules(rules_vers
         sale = {"category": "std", "scan_id": "c", "paid": True}
         for body in (sale, sale | {"undo": True}):
             response = await door.post(f"/v1/events/{event}/walk-ins", json=body)
-        assert amounts(await read(platform, response.json()["registration"])) == {}
-        assert [row["amount_minor"] for row in await items(platform, f"/v1/events/{event}/payments")] == [
+        assert amounts(await get_registration(platform, response.json()["registration"])) == {}
+        assert [row["amount_minor"] for row in await get_items(platform, f"/v1/events/{event}/payments")] == [
             -500,
             4000,
         ]

@@ -18,14 +18,14 @@ from msgspec import UNSET
 from tests.support.console.browsing import running_console
 from tests.support.console.jobs import wait_for_job_page
 from tests.support.payments.shop import create_held_order, online_shop, start_online_payment, wait_for_status
-from tests.support.payments.unpaid import DEFAULT_CLIENT_IP, NO_MAIL, SALE, order, post, result
-from tests.support.platform import person, running_platform
+from tests.support.payments.unpaid import DEFAULT_CLIENT_IP, NO_MAIL, UNPAID_LIMIT_EVENT, order, post, result
+from tests.support.platform import order_body, running_platform
 from tests.support.series.date_changes import create_rebookable_series
 from tests.support.site.ticket_form import blank_form
 from veltrix.domain import limits
 from veltrix.payments.online.requested_polls import RequestedPolls
 
-TWELVE_SEATS = SALE | {"pools": [{"key": "main", "capacity": 12}]}
+TWELVE_SEATS = UNPAID_LIMIT_EVENT | {"pools": [{"key": "main", "capacity": 12}]}
 
 
 async def pay(platform, response):
@@ -43,7 +43,9 @@ async def pay(platform, response):
 )
 async def test_one_network_cannot_hold_most_seats(method, addresses, accepted, refusal):
     """Fifty concurrent orders from one network get only half of the 200 seats."""
-    async with online_shop(**SALE | {"payment": SALE["payment"] | {"online": {}}}) as (platform, _, event):
+    async with online_shop(
+        **UNPAID_LIMIT_EVENT | {"payment": UNPAID_LIMIT_EVENT["payment"] | {"online": {}}}
+    ) as (platform, _, event):
         orders = [order(platform, event, f"G{n}", addresses.format(n + 1), payment=method) for n in range(50)]
         results = Counter(map(result, await asyncio.gather(*orders)))
         assert results == {"accepted": accepted, refusal: 50 - accepted}
@@ -52,7 +54,7 @@ async def test_one_network_cannot_hold_most_seats(method, addresses, accepted, r
 
 async def test_mailbox_limit_spans_plus_addresses_networks_and_restarts():
     async with running_platform() as platform:
-        event = await platform.open_event(**SALE)
+        event = await platform.open_event(**UNPAID_LIMIT_EVENT)
         first = await order(platform, event, "g+1")
         await order(platform, event, "g+2", "198.51.100.1")
         await platform.stop_processing()
@@ -76,7 +78,7 @@ async def test_paid_free_and_organizer_orders_do_not_count_towards_the_limit():
             == "network_unpaid"
         )
         assert (
-            await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Di", 3))
+            await platform.organizer.post(f"/v1/events/{event}/registrations", json=order_body("Di", 3))
         ).is_success
 
 
@@ -88,14 +90,14 @@ async def test_network_hash_differs_by_event_and_honours_only_trusted_proxies():
         assert origins[0].network != origins[1].network
         assert origins[0].mailbox != origins[1].mailbox
         path, header = f"/v1/events/{events[0]}/registrations", {"x-forwarded-for": "198.51.100.1"}
-        assert result(await post(platform, path, person("Bo", 4), **header)) == "network_unpaid"
-        assert result(await post(platform, path, person("Bo", 4), "10.0.0.1", **header)) == "accepted"
+        assert result(await post(platform, path, order_body("Bo", 4), **header)) == "network_unpaid"
+        assert result(await post(platform, path, order_body("Bo", 4), "10.0.0.1", **header)) == "accepted"
 
 
 async def test_refused_form_keeps_its_input_and_gives_advice():
     async with running_platform(NO_MAIL) as platform:
         event = await platform.open_event(**TWELVE_SEATS)
-        await platform.register(event, person("Bo", 4))
+        await platform.register(event, order_body("Bo", 4))
         form = await blank_form(platform, event) | {"name": "Cy Young", "email": "cy@example.org"}
         page = await platform.public.post(f"/e/{event}", data=form | {"payment": "transfer"})
         assert page.status_code == 409
@@ -105,7 +107,7 @@ async def test_refused_form_keeps_its_input_and_gives_advice():
 async def test_mailbox_refusal_links_to_the_existing_orders():
     """Someone else may have placed those orders with a `+` variant of the address."""
     async with running_platform() as platform:
-        event = await platform.open_event(**SALE | {"unpaid_limit": {"mailbox_seats": 4}})
+        event = await platform.open_event(**UNPAID_LIMIT_EVENT | {"unpaid_limit": {"mailbox_seats": 4}})
         await order(platform, event, "cy")
         form = await blank_form(platform, event) | {"name": "Cy Young", "email": "cy@example.org"}
         page = await platform.public.post(f"/e/{event}", data=form | {"payment": "transfer"})
@@ -119,10 +121,12 @@ async def test_mailbox_refusal_links_to_the_existing_orders():
 async def test_refused_bookings_and_rebookings_name_the_limit():
     """These endpoints build their errors separately from those of plain registrations."""
     async with running_platform() as platform:
-        _, events = await create_rebookable_series(platform, **SALE | {"unpaid_limit": {"mailbox_seats": 4}})
+        _, events = await create_rebookable_series(
+            platform, **UNPAID_LIMIT_EVENT | {"unpaid_limit": {"mailbox_seats": 4}}
+        )
         orders = [await order(platform, events[n], f"Cy+{n}", payment="at_door") for n in range(2)]
         dates = [{"event": event, "seats": [{"category": "std"}]} for event in events[1:3]]
-        body = {"contact": person("Cy")["contact"], "dates": dates, "payment": "at_door"}
+        body = {"contact": order_body("Cy")["contact"], "dates": dates, "payment": "at_door"}
         rebooking = f"/v1/registrations/{orders[0].json()['link']}/other-dates"
         for path, sent in (("/v1/bookings", body), (rebooking, {"event": events[1]})):
             assert "per e-mail address is 4." in (await post(platform, path, sent)).text
@@ -148,7 +152,7 @@ async def test_bookings_and_rebooking_count_at_each_date():
         _, events = await create_rebookable_series(platform, **TWELVE_SEATS)
         dates = [{"event": event, "seats": [{"category": "std"}] * 4} for event in events[:2]]
         for name, expected in (("Ada", "accepted"), ("Bo", "network_unpaid")):
-            body = {"contact": person(name)["contact"], "dates": dates, "payment": "at_door"}
+            body = {"contact": order_body(name)["contact"], "dates": dates, "payment": "at_door"}
             assert result(await post(platform, "/v1/bookings", body)) == expected
         link = (await order(platform, events[2], "Cy", payment="at_door")).json()["link"]
         path = f"/v1/registrations/{link}/other-dates"
@@ -161,7 +165,10 @@ async def test_bookings_and_rebooking_count_at_each_date():
 async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names, orders):
     """Orders are grouped by network, or by mailbox if the event has no limit."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**SALE | {"unpaid_limit": limit}), await sign_in()
+        event, member = (
+            await platform.open_event(**UNPAID_LIMIT_EVENT | {"unpaid_limit": limit}),
+            await sign_in(),
+        )
         honest = await order(platform, event, "Ada", "198.51.100.1")
         assert "suspicious" not in await member.open(f"/console/events/{event}")
         held = [await order(platform, event, names.format(n)) for n in range(orders)]

@@ -10,11 +10,11 @@ import pytest
 from tests.support.paths import ROOT
 from veltrix.lab.calibration import machine
 from veltrix.lab.calibration.guard import Activity, RushError, unless_rush
-from veltrix.lab.rehearsal.faults import BY_NAME
+from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME
 from veltrix.planning.inputs import Recovery
 
 # Activity in one second, as (commands, CPU seconds): normal load, a rush of orders, a rush of page views.
-CALM, ORDERS, PAGES = (3, 0.05), (500, 0.0), (0, 0.9)
+CALM, ORDER_RUSH, PAGE_VIEW_RUSH = (3, 0.05), (500, 0.0), (0, 0.9)
 
 
 def activity_reader(*samples):
@@ -29,7 +29,7 @@ def activity_reader(*samples):
     return read
 
 
-@pytest.mark.parametrize("rush", [ORDERS, PAGES])
+@pytest.mark.parametrize("rush", [ORDER_RUSH, PAGE_VIEW_RUSH])
 @pytest.mark.parametrize(("calm_s", "expected"), [(0, []), (3, ["began", "ended"])])
 async def test_rush_of_orders_or_page_views_prevents_or_cancels_the_work(rush, calm_s, expected):
     steps = []
@@ -58,7 +58,7 @@ def test_default_recovery_times_equal_the_longest_in_the_manual():
 
     def longest_s(faults):
         rows = [
-            re.search(rf"^\| {re.escape(BY_NAME[fault].description)} \|.*", manual, re.MULTILINE)[0]
+            re.search(rf"^\| {re.escape(FAULTS_BY_NAME[fault].description)} \|.*", manual, re.MULTILINE)[0]
             for fault in faults
         ]
         return max(float(row.split("|")[4].split("/")[-1]) for row in rows)

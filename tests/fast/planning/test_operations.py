@@ -1,7 +1,7 @@
 """Tests of the capacity planning API: predictions for a sale, and the server benchmark that they need.
 
-The benchmark is called a measurement, and its result a calibration. `HeldCalibrator` is a fake benchmark that
-runs until the test finishes or fails it. The status "manual" means that only the operator can start a
+The benchmark is called a measurement, and its result a calibration. `BlockingCalibrator` is a fake benchmark
+that runs until the test finishes or fails it. The status "manual" means that only the operator can start a
 measurement.
 """
 
@@ -10,10 +10,10 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.console.calibrator import HeldCalibrator
+from tests.support.console.calibrator import BlockingCalibrator
 from tests.support.outages import in_simulated_time, simulated_platform
 from tests.support.planning import CALIBRATION
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
 from veltrix.events.measurements import Measurements
 from veltrix.planning.store import save_calibration
@@ -26,8 +26,8 @@ async def test_plan_depends_on_free_seats_and_arrival_pattern():
     async with running_platform() as platform:
         await save_calibration(platform.documents, CALIBRATION)
         event, earlier = await platform.open_event(**SEATS), await platform.open_event(slug="earlier")
-        await platform.register(event, person("Ada"))
-        await platform.register(earlier, person("Bo"))
+        await platform.register(event, order_body("Ada"))
+        await platform.register(earlier, order_body("Bo"))
 
         async def plan(**query):
             response = await platform.organizer.get(
@@ -75,7 +75,7 @@ async def test_invalid_parameter_is_refused_with_its_name(query, field):
 async def test_other_organizers_events_are_treated_as_unknown():
     async with running_platform() as platform:
         foreign_event = await platform.open_event()
-        await platform.register(foreign_event, person("Ada"))
+        await platform.register(foreign_event, order_body("Ada"))
         platform.organizer = platform.client(await platform.new_key("write", organizer="other"))
         own_event = await platform.open_event()
         assert (await platform.organizer.get(f"/v1/events/{foreign_event}/plan")).status_code == 404
@@ -111,7 +111,7 @@ async def _start_measurement(platform):
 
 @in_simulated_time
 async def test_the_server_is_measured_once_for_each_version():
-    calibrator = HeldCalibrator()
+    calibrator = BlockingCalibrator()
     async with simulated_platform(calibrator=calibrator) as platform:
         await save_calibration(platform.documents, replace(CALIBRATION, version="0.1.0"))
         event = await platform.open_event()
@@ -131,7 +131,7 @@ async def test_the_server_is_measured_once_for_each_version():
 @pytest.mark.parametrize("hangs", [False, True])
 @in_simulated_time
 async def test_failed_or_hung_measurement_blocks_new_ones_for_a_while(hangs):
-    calibrator = HeldCalibrator()
+    calibrator = BlockingCalibrator()
     async with simulated_platform(calibrator=calibrator) as platform:
         event = await platform.open_event()
         await _start_measurement(platform)
@@ -148,7 +148,7 @@ async def test_nothing_is_measured_in_a_rush_or_by_a_second_process():
     """Without a calibrator, as in a cluster, the operator must measure manually."""
     async with running_platform() as platform:
         assert await _start_measurement(platform) == "manual"
-        calibrator = HeldCalibrator()
+        calibrator = BlockingCalibrator()
         rushed, first, second = (
             Measurements(platform.documents, platform.clock, calibrator, lambda is_rush=is_rush: is_rush)
             for is_rush in (True, False, False)

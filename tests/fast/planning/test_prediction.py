@@ -14,9 +14,9 @@ import pytest
 from tests.support.planning import CALIBRATION, SETUP
 from veltrix.adapters.memory.documents import MemoryDocuments
 from veltrix.domain.mail.budget import MailBudget
-from veltrix.planning.events import arrival_of
+from veltrix.planning.events import arrival_pattern
 from veltrix.planning.inputs import Arrival, DrawState, Payment, Situation, Tls
-from veltrix.planning.prediction import FASTEST, SLOWEST, predict, with_cores
+from veltrix.planning.prediction import MAX_SLOWDOWN, MIN_SLOWDOWN, predict, with_cores
 from veltrix.planning.results import ChangeKind, Resource, TroubleKind, Verdict
 from veltrix.planning.store import decode_calibration, load_calibration, save_calibration
 
@@ -59,7 +59,7 @@ def test_another_machine_is_extrapolated_and_has_a_wider_range():
     )
     assert (here.is_extrapolated, larger.is_extrapolated) == (False, True)
     widths = [(time.high - time.low) / time.likely for time in (here.all_answered_s, larger.all_answered_s)]
-    assert widths == pytest.approx([SLOWEST - FASTEST, SLOWEST - FASTEST + 0.1], abs=0.03)
+    assert widths == pytest.approx([MAX_SLOWDOWN - MIN_SLOWDOWN, MAX_SLOWDOWN - MIN_SLOWDOWN + 0.1], abs=0.03)
 
 
 def test_memory_shortage_is_fixed_by_the_suggested_amount():
@@ -180,10 +180,10 @@ def test_only_a_cluster_has_a_recovery_time_for_a_node_failure():
 def test_the_pattern_of_an_earlier_sale_is_that_of_its_busiest_hour():
     """A trial order the day before and a straggler do not stretch it."""
     day_ms = 86_400_000
-    assert arrival_of([0, *[day_ms] * 3, day_ms + 3_000, 3 * day_ms]) == Arrival(
+    assert arrival_pattern([0, *[day_ms] * 3, day_ms + 3_000, 3 * day_ms]) == Arrival(
         within_s=3.0, weights=(3, 0, 1)
     )
-    assert (arrival_of([5]), arrival_of([])) == (Arrival(), None)
+    assert (arrival_pattern([5]), arrival_pattern([])) == (Arrival(), None)
 
 
 async def test_latest_calibration_is_loaded_and_an_unknown_format_is_ignored():

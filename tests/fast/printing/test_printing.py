@@ -7,7 +7,7 @@ from itertools import chain, combinations
 import pytest
 import zxingcpp
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.printing import pages_of, text_of
 from veltrix.domain import limits
 
@@ -27,7 +27,7 @@ async def test_check_in_key_prints_a_badge_only_for_the_tickets_event():
     """A label of 90 by 55 mm measures 255.1 by 155.9 points."""
     async with running_platform() as platform:
         event, other = [await platform.open_event() for _ in range(2)]
-        created = (await platform.register(event, person("Ada"))).json()
+        created = (await platform.register(event, order_body("Ada"))).json()
         ticket = created["registration"]["seats"][0]["ticket"]
         door = platform.client(await platform.new_key("check-in"))
         (page,) = pages_of(await door.get(f"/v1/events/{event}/badge?ticket={ticket.lower()}&labels=90x55"))
@@ -42,7 +42,7 @@ async def test_attendance_list_is_sorted_filtered_and_validates_parameters():
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for name, email in (("Émile", "emile"), ("Zora", "zora"), ("Eva", "eva")):
             await platform.register(
-                event, person(email) | {"contact": {"name": name, "email": f"{email}@example.org"}}
+                event, order_body(email) | {"contact": {"name": name, "email": f"{email}@example.org"}}
             )
         path = f"/v1/events/{event}/attendance-list"
         text = text_of(pages_of(await platform.organizer.get(path, headers={"accept-language": "de"}))[0])
@@ -66,8 +66,8 @@ async def test_a_large_event_is_printed_in_one_file(monkeypatch):
     Sorting, skipped labels and page numbers must hold across the parts. The names contain "5 0 R)", which
     resembles PDF syntax and must survive the merge.
     """
-    monkeypatch.setattr(limits, "BADGES_TOGETHER", 11)  # two sheets of ten
-    monkeypatch.setattr(limits, "LISTED_TOGETHER", 15)
+    monkeypatch.setattr(limits, "BADGES_PER_BATCH", 11)  # two sheets of ten
+    monkeypatch.setattr(limits, "ATTENDEES_PER_BATCH", 15)
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 90}])
         names = [f"Person {letter}{number} 5 0 R)" for letter in "ABCDE" for number in range(9)]
@@ -94,7 +94,7 @@ async def test_printing_beyond_the_limit_is_refused(monkeypatch):
     async with running_platform() as platform:
         event = await platform.open_event()
         for name in ("Ada", "Bob"):
-            await platform.register(event, person(name))
+            await platform.register(event, order_body(name))
         refused = await platform.organizer.get(f"/v1/events/{event}/badges")
         assert "more than 1 people" in refused.json()["errors"][0]["fault"]
 
@@ -111,10 +111,10 @@ LONG_NAME = "Wolfeschlegelsteinhausenbergerdorff-Schwarzenbergstein Maximiliane"
 async def test_badges_follow_the_design_and_are_sorted_by_last_name():
     async with running_platform() as platform:
         event = await platform.open_event(**EVENT_WITH_COMPANY_QUESTION)
-        await platform.register(event, person("Ada", answers={"company": "Löwen GmbH"}))
+        await platform.register(event, order_body("Ada", answers={"company": "Löwen GmbH"}))
         for name in ("Ludwig van Beethoven", "Zoë Adler", "Wolf, Sarah"):
             contact = {"name": name, "email": f"{name[:2]}@example.org".replace("ë", "e")}
-            await platform.register(event, person() | {"contact": contact})
+            await platform.register(event, order_body() | {"contact": contact})
         path, design = f"/v1/events/{event}/print-design", {"labels": "L7160", "question": "company"}
         saved = await platform.organizer.put(path, json={"badges": design | {"colours": {"std": "#c2410c"}}})
         assert saved.status_code == 200, saved.text
@@ -133,7 +133,7 @@ async def test_long_names_and_accents_never_collide(labels):
         event = await platform.open_event(**EVENT_WITH_COMPANY_QUESTION)
         for number, name in enumerate((ACCENTED_NAME, LONG_NAME)):
             contact = {"name": name, "email": f"{number}@example.org"}
-            body = person(answers={"company": "Institut für Angewandte Informatik und Formale Verfahren"})
+            body = order_body(answers={"company": "Institut für Angewandte Informatik und Formale Verfahren"})
             await platform.register(event, body | {"contact": contact})
         design = {"badges": {"labels": labels, "question": "company", "codes": True}}
         await platform.organizer.put(f"/v1/events/{event}/print-design", json=design)
@@ -151,7 +151,8 @@ async def test_only_checked_in_attendees_get_a_certificate():
     async with running_platform() as platform:
         event = await platform.open_event(**EVENT_WITH_COMPANY_QUESTION)
         registrations = [
-            (await platform.register(event, person(name))).json()["registration"] for name in ("Ada", "Bob")
+            (await platform.register(event, order_body(name))).json()["registration"]
+            for name in ("Ada", "Bob")
         ]
         scan = {"ticket": registrations[0]["seats"][0]["ticket"], "scan_id": "one"}
         await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)

@@ -148,7 +148,7 @@ async def test_invalid_record_is_refused_and_processing_continues(partition: Par
     assert outcome.changes.new_offset == 5
 
 
-def poison(monkeypatch: pytest.MonkeyPatch, person: str) -> None:
+def make_decision_raise(monkeypatch: pytest.MonkeyPatch, person: str) -> None:
     """Make the decision for one person raise after it has modified the state."""
     original_step = decider.RULES[1].steps[commands.Register]
 
@@ -167,7 +167,7 @@ async def test_raising_decision_aborts_the_batch_with_its_index(
     event = partition.create(event_spec())
     partition.register(event, person="ann")
     partition.register(event, person="bob")
-    poison(monkeypatch, "bob")
+    make_decision_raise(monkeypatch, "bob")
     with pytest.raises(Poisoned, match="ZeroDivisionError: a defect") as caught:
         await Replay().decide(submitted_records(partition))
     assert caught.value.index == 3
@@ -182,7 +182,7 @@ async def test_replay_with_the_quarantine_list_makes_the_same_ledger(
         partition.register(event, person=person)
     partition.judge(partition.log[3][0])  # bob tries again
     records, quarantined = submitted_records(partition), {3: "ZeroDivisionError: a defect"}
-    poison(monkeypatch, "bob")
+    make_decision_raise(monkeypatch, "bob")
     live = Replay(quarantined)
     for log_record in records:
         await live.decide([log_record])
@@ -390,7 +390,7 @@ async def test_only_the_waitlist_stays_cached_after_a_batch(partition: Partition
     cached_event = replay.state.events[event]
     assert cached_event is not None
     assert list(cached_event.registrations) == [waiting]
-    assert (cached_event.people, cached_event.seat_owners, cached_event.whole) == ({}, {}, False)
+    assert (cached_event.people, cached_event.seat_owners, cached_event.is_fully_loaded) == ({}, {}, False)
 
 
 async def test_cache_keeps_the_most_recent_events_with_their_waitlists(partition: Partition):

@@ -17,7 +17,7 @@ from tests.support.invoices.business import (
     register_buyer,
     request_invoice,
 )
-from tests.support.platform import new_idempotency_key, person
+from tests.support.platform import new_idempotency_key, order_body
 from tests.support.processing.keys import erase, swept_keys, vault_audit, wait_for_relay
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope, IssueInvoice
@@ -36,7 +36,7 @@ async def refusal_of(platform, event, command, version=None):
     """Submit a system command, wait for the key cleanup that follows it, and return the reason for its
     refusal.
     """
-    base = platform.service.base
+    base = platform.service.foundation
     cached_event = await base.event_cache.latest(event)
     decided = await base.system_commands.submit_named(
         cached_event, command, "test", new_idempotency_key(), version
@@ -50,7 +50,7 @@ async def order_with_invoice(platform, event):
 
     A receipt is issued only on payment.
     """
-    response = await platform.register(event, person("Ada", invoice=ADDRESS))
+    response = await platform.register(event, order_body("Ada", invoice=ADDRESS))
     return await platform.ledger.registration(response.json()["registration"]["id"])
 
 

@@ -66,8 +66,8 @@ async def test_every_command_is_decided_in_order_and_gets_a_reply(harness: Proce
     _, last = await append_event(harness)
     await harness.run_until_decided(await harness.processor(), last)
     assert await rows_of(harness) == await expected_rows(harness)
-    assert [reply.decision.offset for reply in harness.answers] == list(range(last + 1))
-    assert all(reply.own is not None for reply in harness.answers)
+    assert [reply.decision.offset for reply in harness.received_replies] == list(range(last + 1))
+    assert all(reply.own is not None for reply in harness.received_replies)
 
 
 async def test_successor_resumes_at_the_ledgers_offset(harness: ProcessingHarness):
@@ -81,14 +81,14 @@ async def test_successor_resumes_at_the_ledgers_offset(harness: ProcessingHarnes
     assert second.grant.term > first.grant.term
     await harness.run_until_decided(second, new_last)
     assert await rows_of(harness) == await expected_rows(harness)
-    assert harness.signals.of("decided").count(("register", "accepted", "")) == 4
+    assert harness.metrics.calls_to("decided").count(("register", "accepted", "")) == 4
 
 
 async def test_fenced_owner_stops_without_committing(harness: ProcessingHarness):
     event, last = await append_event(harness)
     old = await harness.processor()
     running = asyncio.create_task(old.run())
-    await harness.decided(last)
+    await harness.wait_until_decided(last)
     await harness.ledger.take_over(0, Term(epoch=9, revision=9), "successor", harness.log.identity)
     before = await rows_of(harness)
     harness.partition.register(event)
@@ -96,7 +96,7 @@ async def test_fenced_owner_stops_without_committing(harness: ProcessingHarness)
     with pytest.raises(Fenced):
         await asyncio.wait_for(running, 20)
     assert await rows_of(harness) == before
-    assert len(harness.answers) == last + 1, "nothing of an uncommitted batch leaves the process"
+    assert len(harness.received_replies) == last + 1, "nothing of an uncommitted batch leaves the process"
 
 
 async def test_owner_with_an_old_term_cannot_start(harness: ProcessingHarness):
@@ -147,7 +147,7 @@ async def test_unavailable_ledger_stops_the_processor(harness: ProcessingHarness
     assert await harness.next_offset() == 0
 
 
-def poison(monkeypatch: pytest.MonkeyPatch, *persons: str) -> None:
+def make_decisions_raise(monkeypatch: pytest.MonkeyPatch, *persons: str) -> None:
     """Make the decisions for these people raise."""
     original_step = decider.RULES[1].steps[commands.Register]
 
@@ -167,15 +167,15 @@ async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
     for person in people:
         harness.partition.register(event, person=person)
     last = await harness.append_partition_commands()
-    poison(monkeypatch, "bob", "eva")
+    make_decisions_raise(monkeypatch, "bob", "eva")
     await harness.run_until_decided(await harness.processor(), last)
     quarantined = await harness.ledger.quarantined(0)
     assert quarantined == {3: "ZeroDivisionError: a defect", 6: "ZeroDivisionError: a defect"}
     assert await rows_of(harness) == await expected_rows(harness, quarantined)
-    assert [size for (size,) in harness.signals.of("batch")] == [3, 1, 2, 1], (
+    assert [size for (size,) in harness.metrics.calls_to("batch")] == [3, 1, 2, 1], (
         "records before a failing one form one batch"
     )
-    outcomes = {reply.decision.offset: reply.decision.outcome for reply in harness.answers}
+    outcomes = {reply.decision.offset: reply.decision.outcome for reply in harness.received_replies}
     assert outcomes[3] is outcomes[6] is Outcome.QUARANTINED
     assert outcomes[4] is Outcome.ACCEPTED
     monkeypatch.undo()
@@ -240,7 +240,7 @@ async def test_record_with_oversized_texts_is_quarantined_without_them(harness: 
     assert quarantined == {2: "stored without its long texts: the row is too large for an index"}
     assert await rows_of(harness) == await expected_rows(harness, quarantined)
     assert [line["offset"] for line in lines if line["message"] == "quarantined"] == [2]
-    assert [reply.decision.outcome for reply in harness.answers[-2:]] == [
+    assert [reply.decision.outcome for reply in harness.received_replies[-2:]] == [
         Outcome.QUARANTINED,
         Outcome.ACCEPTED,
     ]
@@ -295,7 +295,7 @@ async def test_adoption_of_unknown_rules_is_quarantined(harness: ProcessingHarne
     head = await harness.ledger.head(0)
     assert head is not None
     assert head.rules_version == 1
-    assert harness.answers[-1].decision.outcome is Outcome.ACCEPTED
+    assert harness.received_replies[-1].decision.outcome is Outcome.ACCEPTED
 
 
 async def test_rules_version_cannot_be_lowered(harness: ProcessingHarness):
@@ -304,7 +304,7 @@ async def test_rules_version_cannot_be_lowered(harness: ProcessingHarness):
     for version in (3, 3, 2):
         partition.submit(commands.AdoptRules(version), actor=Actor.SYSTEM)
     await harness.run_until_decided(await harness.processor(), await harness.append_partition_commands())
-    assert [reply.decision.refusal for reply in harness.answers] == [None, None, Refusal.MALFORMED]
+    assert [reply.decision.refusal for reply in harness.received_replies] == [None, None, Refusal.MALFORMED]
     head = await harness.ledger.head(0)
     assert head is not None
     assert head.rules_version == 3
@@ -316,7 +316,7 @@ async def test_garbage_does_not_stop_the_partition(harness: ProcessingHarness):
     harness.partition.register(event)
     last = await harness.append(harness.partition.log[-1][0])
     await harness.run_until_decided(await harness.processor(), last)
-    refusals = [reply.decision.refusal for reply in harness.answers]
+    refusals = [reply.decision.refusal for reply in harness.received_replies]
     assert refusals[-3:] == [Refusal.MALFORMED, Refusal.UNKNOWN_VERSION, None]
 
 
@@ -420,7 +420,7 @@ async def test_continuations_drain_a_long_waitlist(harness: ProcessingHarness):
     processor = await harness.processor()
     running = asyncio.create_task(processor.run())
     continuations = -(-300 // limits.PROMOTIONS_PER_DECISION) - 1
-    await harness.decided(last + continuations)
+    await harness.wait_until_decided(last + continuations)
     processor.stopping = True
     await running
     view = await harness.ledger.event(event)
@@ -449,7 +449,7 @@ async def test_stop_request_takes_effect_after_the_current_batch(harness: Proces
     harness.ledger.refuse = request_stop
     await processor.run()
     assert await harness.next_offset() == 2
-    assert len(harness.answers) == 2
+    assert len(harness.received_replies) == 2
     assert last > 2
 
 
@@ -457,7 +457,7 @@ async def test_processor_exits_when_its_grant_is_lost(harness: ProcessingHarness
     _, last = await append_event(harness)
     processor = await harness.processor()
     running = asyncio.create_task(processor.run())
-    await harness.decided(last)
+    await harness.wait_until_decided(last)
     processor.grant.lost.set()
     await asyncio.wait_for(running, 20)
 
@@ -468,7 +468,7 @@ async def test_batch_size_is_limited(harness: ProcessingHarness):
     processor = await harness.processor()
     processor.batch_max = 7
     await harness.run_until_decided(processor, last)
-    assert max(size for (size,) in harness.signals.of("batch")) == 7
+    assert max(size for (size,) in harness.metrics.calls_to("batch")) == 7
     assert await rows_of(harness) == await expected_rows(harness)
 
 
@@ -485,4 +485,4 @@ async def test_record_without_a_reply_address_gets_no_reply(harness: ProcessingH
     for record in records_of(harness.partition.log):
         await harness.log.append(0, Record(record.value))
     await harness.run_until_decided(await harness.processor(), upto=1)
-    assert harness.answers == []
+    assert harness.received_replies == []

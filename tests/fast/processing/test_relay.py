@@ -198,7 +198,7 @@ async def test_decisions_without_facts_move_the_offset_too():
     processor = await decide_registrations(harness)
     harness.feed.script.append(("before", BROKER_DOWN))
     relaying = asyncio.create_task(processor.relay.run())
-    await harness.signals.until(lambda: bool(harness.signals.of("published")))
+    await harness.metrics.until(lambda: bool(harness.metrics.calls_to("published")))
     harness.feed.script.append(("before", BROKER_DOWN))
     duplicate_offset = await harness.append(harness.partition.log[2][0])
     processor.stopping = False

@@ -62,13 +62,13 @@ async def test_service_decides_publishes_and_replies_on_every_partition():
     await service.start()
     for partition in range(3):
         await harness.append(b"garbage", partition=partition)
-        await harness.decided(0, partition)
+        await harness.wait_until_decided(0, partition)
     assert service.ready, "every partition is owned here"
     last = await append_registrations(harness)
-    await harness.decided(last)
-    await harness.signals.until(lambda: len(harness.feed.published_seqs) == 5)
+    await harness.wait_until_decided(last)
+    await harness.metrics.until(lambda: len(harness.feed.published_seqs) == 5)
     await stop_promptly(service)
-    assert len(harness.answers) == 3 + 5
+    assert len(harness.received_replies) == 3 + 5
     assert harness.cluster.owners == {}
 
 
@@ -76,7 +76,7 @@ async def test_stop_publishes_all_decided_facts():
     harness = ProcessingHarness()
     service = harness.service()
     await service.start()
-    await harness.decided(await append_registrations(harness, 50))
+    await harness.wait_until_decided(await append_registrations(harness, 50))
     await stop_promptly(service)
     assert harness.feed.published_seqs == list(range(1, 53))
     head = await harness.ledger.head(0)
@@ -89,7 +89,7 @@ async def test_stop_interrupts_an_idle_read(monkeypatch: pytest.MonkeyPatch):
     harness = ProcessingHarness(partitions=2)
     service = harness.service()
     await service.start()
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     await stop_promptly(service)
     assert harness.cluster.owners == {}
     head = await harness.ledger.head(0)
@@ -105,7 +105,7 @@ async def test_concurrent_stops_both_return():
     harness = ProcessingHarness()
     service = harness.service()
     await service.start()
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     await asyncio.gather(stop_promptly(service), stop_promptly(service))
     assert harness.cluster.owners == {}
 
@@ -170,11 +170,11 @@ async def test_standby_stops_promptly_or_takes_over_when_the_owner_leaves():
     other = harness.service(MemoryCoordinator(harness.cluster))
     for service in (first, standby, other):
         await service.start()
-        await harness.signals.until(lambda: ("owned", 0, True) in harness.signals.seen)
+        await harness.metrics.until(lambda: ("owned", 0, True) in harness.metrics.seen)
     await stop_promptly(other)
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     await stop_promptly(first)
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     assert standby.ready
     await stop_promptly(standby)
     assert harness.feed.published_seqs == list(range(1, 9))
@@ -184,15 +184,15 @@ async def test_fenced_service_reacquires_the_partition():
     harness = ProcessingHarness()
     service = harness.service()
     await service.start()
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     harness.cluster.revision += 5
     await harness.ledger.take_over(
         0, Term(epoch=1, revision=harness.cluster.revision), "successor", harness.log.identity
     )
     last = await append_registrations(harness)
-    await harness.decided(last)
+    await harness.wait_until_decided(last)
     await stop_promptly(service)
-    assert harness.signals.of("fenced") == [(0,)]
+    assert harness.metrics.calls_to("fenced") == [(0,)]
     assert list(dict.fromkeys(harness.feed.published_seqs)) == list(range(1, 9))
 
 
@@ -206,7 +206,7 @@ async def test_every_command_is_decided_once_despite_commit_errors(error: Except
     harness.ledger.script.extend([(when, error), None, (when, error)])
     await service.start()
     last = await append_registrations(harness)
-    await harness.signals.until(lambda: len(harness.ledger.tries) >= 1)
+    await harness.metrics.until(lambda: len(harness.ledger.tries) >= 1)
     last = await append_registrations(harness)
     await harness.poll_until_decided(last)
     await stop_promptly(service)
@@ -220,16 +220,16 @@ async def test_log_mismatch_stops_only_the_affected_partition():
     harness = ProcessingHarness(partitions=2)
     service = harness.service()
     await service.start()
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     await harness.append(b"garbage", partition=1)
-    await harness.decided(upto=0, partition=1)
+    await harness.wait_until_decided(upto=0, partition=1)
     await stop_promptly(service)
     harness.log._records[0].pop()
     restarted = harness.service()
     await restarted.start()
-    await harness.signals.until(lambda: bool(restarted.failed))
+    await harness.metrics.until(lambda: bool(restarted.failed))
     await harness.append(b"garbage", partition=1)
-    await harness.decided(upto=1, partition=1)
+    await harness.wait_until_decided(upto=1, partition=1)
     assert "Restore both from the same time" in restarted.failed[0]
     assert not restarted.ready
     await stop_promptly(restarted)
@@ -242,7 +242,7 @@ async def test_a_log_that_seems_shorter_for_a_moment_does_not_stop_the_partition
     harness = ProcessingHarness()
     service = harness.service()
     await service.start()
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     await stop_promptly(service)
     bounds = harness.log.bounds
 
@@ -252,10 +252,10 @@ async def test_a_log_that_seems_shorter_for_a_moment_does_not_stop_the_partition
     monkeypatch.setattr(harness.log, "bounds", stale_bounds)
     restarted = harness.service()
     await restarted.start()
-    await harness.signals.until(lambda: bool(restarted.failed))
+    await harness.metrics.until(lambda: bool(restarted.failed))
     assert restarted.campaigning
     monkeypatch.setattr(harness.log, "bounds", bounds)
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     assert restarted.failed == {}
     await stop_promptly(restarted)
 
@@ -267,7 +267,7 @@ async def test_transient_mismatch_is_cleared_while_another_process_owns_the_part
     harness = ProcessingHarness()
     service = harness.service()
     await service.start()
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     await stop_promptly(service)
     bounds, stale = (
         harness.log.bounds,
@@ -275,18 +275,18 @@ async def test_transient_mismatch_is_cleared_while_another_process_owns_the_part
     )
     reconnected = harness.service(MemoryCoordinator(harness.cluster), log=stale, ticks=False)
     await reconnected.start()
-    await harness.signals.until(lambda: bool(reconnected.failed))
+    await harness.metrics.until(lambda: bool(reconnected.failed))
     other = harness.service(MemoryCoordinator(harness.cluster), ticks=False)
     await other.start()
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     assert reconnected.failed
 
     async def current_bounds(partition: int) -> tuple[int, int]:
-        harness.signals.record_call("heard")
+        harness.metrics.record_call("heard")
         return await bounds(partition)
 
     monkeypatch.setattr(stale, "bounds", current_bounds)
-    await harness.signals.until(lambda: not reconnected.failed)
+    await harness.metrics.until(lambda: not reconnected.failed)
     assert reconnected.campaigning
     assert other.ready
     await stop_promptly(reconnected)
@@ -299,13 +299,13 @@ async def test_reset_coordinator_blocks_processing_until_the_epoch_is_raised():
     harness.cluster.revision = 1_000_000
     service = harness.service()
     await service.start()
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     await stop_promptly(service)
     harness.cluster.revision = 0
     restarted = harness.service()
     with captured() as lines:
         await restarted.start()
-        await harness.signals.until(lambda: harness.signals.of("owned").count((0, False)) >= 5)
+        await harness.metrics.until(lambda: harness.metrics.calls_to("owned").count((0, False)) >= 5)
     assert [line["message"] for line in lines].count("terms_behind") == 1
     last = await append_registrations(harness)
     assert "only come to" in restarted.failed[0]
@@ -314,7 +314,7 @@ async def test_reset_coordinator_blocks_processing_until_the_epoch_is_raised():
     assert not restarted.ready
     assert await harness.next_offset() < last
     harness.cluster.epoch += 1
-    await harness.decided(last)
+    await harness.wait_until_decided(last)
     assert (restarted.failed, restarted.ready) == ({}, True)
     await stop_promptly(restarted)
 
@@ -323,12 +323,12 @@ async def test_reconfiguration_applies_from_the_next_batch():
     harness = ProcessingHarness()
     service = harness.service(batch_max=1, tick_interval_s=3600.0)
     await service.start()
-    await harness.decided(await append_registrations(harness))
-    assert {size for (size,) in harness.signals.of("batch")} == {1}
+    await harness.wait_until_decided(await append_registrations(harness))
+    assert {size for (size,) in harness.metrics.calls_to("batch")} == {1}
     service.reconfigure(batch_max=100, tick_interval_s=0.0)
-    harness.signals.seen.clear()
-    await harness.decided(await append_registrations(harness, 50))
-    assert max(size for (size,) in harness.signals.of("batch")) > 1
+    harness.metrics.seen.clear()
+    await harness.wait_until_decided(await append_registrations(harness, 50))
+    assert max(size for (size,) in harness.metrics.calls_to("batch")) > 1
     assert service.batch_max == 100
     await stop_promptly(service)
 
@@ -339,11 +339,11 @@ async def test_relay_crash_makes_the_service_reacquire_the_partition():
     service = harness.service()
     harness.feed.script.append(("before", ZeroDivisionError("a defect")))
     await service.start()
-    await harness.decided(await append_registrations(harness))
-    await harness.signals.until(lambda: len(harness.feed.published_seqs) == 5)
+    await harness.wait_until_decided(await append_registrations(harness))
+    await harness.metrics.until(lambda: len(harness.feed.published_seqs) == 5)
     await stop_promptly(service)
     assert harness.feed.published_seqs == list(range(1, 6))
-    assert harness.signals.of("owned").count((0, True)) == 2
+    assert harness.metrics.calls_to("owned").count((0, True)) == 2
 
 
 async def test_owner_that_cannot_publish_releases_the_partition():
@@ -357,10 +357,10 @@ async def test_owner_that_cannot_publish_releases_the_partition():
     harness.feed.publish = failing_publish  # type: ignore[method-assign] # test stub
     service = harness.service()
     await service.start()
-    await harness.decided(await append_registrations(harness))
-    await harness.signals.until(lambda: harness.signals.of("owned").count((0, False)) >= 2)
+    await harness.wait_until_decided(await append_registrations(harness))
+    await harness.metrics.until(lambda: harness.metrics.calls_to("owned").count((0, False)) >= 2)
     harness.feed.publish = original  # type: ignore[method-assign] # undo the stub
-    await harness.signals.until(lambda: len(harness.feed.published_seqs) == 5)
+    await harness.metrics.until(lambda: len(harness.feed.published_seqs) == 5)
     await stop_promptly(service)
 
 
@@ -369,15 +369,15 @@ async def test_interrupted_partition_is_diagnosed_until_it_recovers(monkeypatch:
     service = harness.service()
 
     async def fail(*_: Any) -> None:
-        harness.signals.record_call("asked")
+        harness.metrics.record_call("asked")
         raise Unavailable("no primary")
 
     with monkeypatch.context() as outage:
         outage.setattr(harness.ledger, "take_over", fail)
         await service.start()
-        await harness.signals.until(lambda: len(harness.signals.of("asked")) >= 2)
+        await harness.metrics.until(lambda: len(harness.metrics.calls_to("asked")) >= 2)
         during_outage = [(diagnosis.check, diagnosis.problem) for diagnosis in service.diagnose()]
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     assert list(service.diagnose()) == []
     await stop_promptly(service)
     assert during_outage == [("deciding", "partition 0: nothing is decided: no primary")]
@@ -397,12 +397,12 @@ async def test_owner_that_cannot_take_over_releases_the_partition():
     with captured() as lines:
         await service.start()
         last = await append_registrations(harness)
-        await harness.signals.until(lambda: harness.signals.of("owned").count((0, False)) >= 2)
+        await harness.metrics.until(lambda: harness.metrics.calls_to("owned").count((0, False)) >= 2)
     levels = [line["level"] for line in lines if line["message"] == "partition_interrupted"]
     assert levels[0] == "warning"
     assert set(levels[1:]) == {"debug"}, "an outage must cause only one warning"
     harness.ledger.take_over = original  # type: ignore[method-assign] # undo the stub
-    await harness.decided(last)
+    await harness.wait_until_decided(last)
     await stop_promptly(service)
 
 
@@ -417,7 +417,7 @@ async def test_process_cut_off_from_the_ledger_does_not_reacquire_until_it_recov
     async def time_out(*_: Any) -> None:
         harness.clock.ms += 5_000
         attempts_s.append(harness.clock.monotonic_s())
-        harness.signals.record_call("asked")
+        harness.metrics.record_call("asked")
         raise Unavailable("no way to the ledger")
 
     monkeypatch.setattr(cut_off, "head", time_out)
@@ -432,16 +432,16 @@ async def test_process_cut_off_from_the_ledger_does_not_reacquire_until_it_recov
     monkeypatch.setattr(coordinator, "acquire", recording_acquire)
     isolated = harness.service(coordinator, ledger=cut_off, ticks=False)
     await isolated.start()
-    await harness.signals.until(lambda: harness.signals.of("owned").count((0, False)) >= 1)
+    await harness.metrics.until(lambda: harness.metrics.calls_to("owned").count((0, False)) >= 1)
     other = harness.service(ticks=False)
     await other.start()
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     tries = len(attempts_s)
-    await harness.signals.until(lambda: len(attempts_s) > tries + 3)
+    await harness.metrics.until(lambda: len(attempts_s) > tries + 3)
     assert requested == ["partition/0"]
     monkeypatch.setattr(cut_off, "head", harness.ledger.head)
     await stop_promptly(other)
-    await harness.signals.until(lambda: len(requested) == 2)
+    await harness.metrics.until(lambda: len(requested) == 2)
     await stop_promptly(isolated)
 
 
@@ -456,9 +456,9 @@ async def test_lost_grant_is_released_without_waiting_for_the_feed():
     harness.feed.publish = failing_publish  # type: ignore[method-assign] # test stub
     service = harness.service()
     await service.start()
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     harness.cluster.owners["partition/0"].lost.set()
-    await harness.signals.until(lambda: harness.signals.of("owned").count((0, True)) == 2)
+    await harness.metrics.until(lambda: harness.metrics.calls_to("owned").count((0, True)) == 2)
     feed_is_up.set()
     await stop_promptly(service)
 
@@ -477,7 +477,7 @@ async def test_service_stops_cleanly_after_its_ticker_crashed(monkeypatch: pytes
     service = harness.service()
     await service.start()
     await dead.wait()
-    await harness.decided(await append_registrations(harness))
+    await harness.wait_until_decided(await append_registrations(harness))
     await stop_promptly(service)
     assert harness.feed.published_seqs == list(range(1, 6))
 
@@ -487,7 +487,7 @@ async def test_drained_waits_for_the_end_of_the_log():
     service = harness.service(batch_max=2)
     await service.start()
     last = await append_registrations(harness, 30)
-    await harness.decided(0)
+    await harness.wait_until_decided(0)
     await service.drained()
     assert await harness.next_offset() == last + 1
     await stop_promptly(service)
@@ -507,9 +507,9 @@ async def test_service_reports_the_usage_of_the_fullest_relay_buffer(monkeypatch
     used, capacity = service.bounded()["relay_buffer_facts"]
     assert (used(), capacity()) == (0, limits.RELAY_BUFFER_MAX), "nothing is owned yet"
     await service.start()
-    await harness.decided(await append_registrations(harness, 1))
+    await harness.wait_until_decided(await append_registrations(harness, 1))
     await publishing.wait()
-    await harness.decided(await append_registrations(harness, 5))
+    await harness.wait_until_decided(await append_registrations(harness, 5))
     assert used() >= 5
     proceed.set()
     await stop_promptly(service)
@@ -520,8 +520,8 @@ async def test_service_runs_the_ticker_repeatedly_until_stopped():
     harness = ProcessingHarness()
     service = harness.service(tick_interval_s=0.0)
     await service.start()
-    await harness.signals.until(lambda: len(harness.signals.of("ticked")) >= 3)
+    await harness.metrics.until(lambda: len(harness.metrics.calls_to("ticked")) >= 3)
     await stop_promptly(service)
-    ticks_at_stop = len(harness.signals.of("ticked"))
+    ticks_at_stop = len(harness.metrics.calls_to("ticked"))
     await asyncio.sleep(0.05)
-    assert len(harness.signals.of("ticked")) == ticks_at_stop
+    assert len(harness.metrics.calls_to("ticked")) == ticks_at_stop

@@ -106,7 +106,7 @@ async def unavailable_head(_: int) -> None:
 
 async def test_service_reports_a_stuck_partition_and_recovers_without_restart(monkeypatch):
     monkeypatch.setattr(limits, "BACKOFF_MIN_S", 0.001)
-    monkeypatch.setattr(limits, "LAG_LOOK_S", 0.001)
+    monkeypatch.setattr(limits, "LAG_POLL_S", 0.001)
     monkeypatch.setattr(limits, "STANDSTILL_S", 0.0)
     harness = ProcessingHarness()
     harness.partition.create(event_spec())
@@ -115,8 +115,8 @@ async def test_service_reports_a_stuck_partition_and_recovers_without_restart(mo
     service = harness.service()
     with captured() as lines:
         await service.start()
-        await harness.signals.until(lambda: ("partitions_failed", 1) in harness.signals.seen)
-        await harness.signals.until(lambda: len(harness.signals.of("owned")) > 20)
+        await harness.metrics.until(lambda: ("partitions_failed", 1) in harness.metrics.seen)
+        await harness.metrics.until(lambda: len(harness.metrics.calls_to("owned")) > 20)
     logged = Counter(line["message"] for line in lines if line["level"] != "debug")
     logged.pop("ticker_elected", None)
     assert logged == {
@@ -126,7 +126,7 @@ async def test_service_reports_a_stuck_partition_and_recovers_without_restart(mo
     assert "a defect of the ledger" in service.stuck[0]
     assert not service.failed, "registration goes on accepting"
     harness.ledger.refuse = lambda _: None
-    await harness.decided(last)
-    await harness.signals.until(lambda: harness.signals.of("partitions_failed")[-1] == (0,))
+    await harness.wait_until_decided(last)
+    await harness.metrics.until(lambda: harness.metrics.calls_to("partitions_failed")[-1] == (0,))
     assert not service.stuck
     await service.stop()

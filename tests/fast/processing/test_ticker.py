@@ -24,7 +24,7 @@ from veltrix.domain.events.event import BankTransfer, EventStatus, Holds, Paymen
 from veltrix.domain.orders.registration import AddOnStatus, RegistrationStatus
 from veltrix.encoding.wire import decode_command
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
-from veltrix.ports.ledger import Due
+from veltrix.ports.ledger import DueItem
 
 
 async def create_hold(harness: ProcessingHarness, people: int = 2) -> tuple[str, list[str]]:
@@ -242,7 +242,7 @@ async def test_repeated_tick_reuses_the_command_id_only_within_one_second():
     assert [command.kind for command in envelopes] == ["expire_hold"] * 3
     assert envelopes[0].id == envelopes[1].id != envelopes[2].id
     await decide(harness, 6)
-    assert harness.signals.of("decided")[-3:] == [
+    assert harness.metrics.calls_to("decided")[-3:] == [
         ("expire_hold", "accepted", ""),
         ("expire_hold", "duplicate", ""),
         ("expire_hold", "accepted", ""),
@@ -253,9 +253,9 @@ async def test_due_commands_are_appended_concurrently(monkeypatch: pytest.Monkey
     """Sequential appends would each wait for the disk, so a round with many holds would take seconds."""
     harness = ProcessingHarness()
     await create_hold(harness)
-    dues = [Due("org_1", "evt_1", f"reg_{n}", 1, 1) for n in range(5)]
+    dues = [DueItem("org_1", "evt_1", f"reg_{n}", 1, 1) for n in range(5)]
 
-    async def due(*_: object, **__: object) -> list[Due]:
+    async def due(*_: object, **__: object) -> list[DueItem]:
         return dues
 
     monkeypatch.setattr(harness.ledger, "due", due)
@@ -284,7 +284,7 @@ async def test_failed_rounds_are_counted_by_cause_and_ticking_continues(monkeypa
     ]
     original = harness.ledger.due
 
-    async def due(partition: int, before_ms: int, limit: int, **filters: bool) -> list[Due]:
+    async def due(partition: int, before_ms: int, limit: int, **filters: bool) -> list[DueItem]:
         if errors:
             raise errors.pop(0)
         return await original(partition, before_ms, limit, **filters)
@@ -293,17 +293,22 @@ async def test_failed_rounds_are_counted_by_cause_and_ticking_continues(monkeypa
     ticker = harness.ticker()
     ticker.interval_s = 0.0
     running = asyncio.create_task(ticker.run())
-    await harness.signals.until(lambda: (1,) in harness.signals.of("ticked"))
+    await harness.metrics.until(lambda: (1,) in harness.metrics.calls_to("ticked"))
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
-    assert harness.signals.of("tick_failed") == [("unavailable",), ("unknown",), ("rejected",), ("raised",)]
+    assert harness.metrics.calls_to("tick_failed") == [
+        ("unavailable",),
+        ("unknown",),
+        ("rejected",),
+        ("raised",),
+    ]
 
 
 async def test_failing_partition_does_not_block_the_others(monkeypatch: pytest.MonkeyPatch):
     harness = ProcessingHarness(partitions=3)
     queried: list[int] = []
 
-    async def due(partition: int, *_: object, **__: object) -> list[Due]:
+    async def due(partition: int, *_: object, **__: object) -> list[DueItem]:
         queried.append(partition)
         if partition == 0:
             raise Unavailable("no leader")
@@ -318,13 +323,13 @@ async def test_failing_partition_does_not_block_the_others(monkeypatch: pytest.M
 async def test_round_duration_covers_all_partitions(monkeypatch: pytest.MonkeyPatch):
     harness = ProcessingHarness(partitions=2)
 
-    async def due(*_: object, **__: object) -> list[Due]:
+    async def due(*_: object, **__: object) -> list[DueItem]:
         harness.clock.ms += 250
         return []
 
     monkeypatch.setattr(harness.ledger, "due", due)
     await harness.ticker().tick()
-    assert harness.signals.of("tick_seconds") == [(pytest.approx(0.5),)]
+    assert harness.metrics.calls_to("tick_seconds") == [(pytest.approx(0.5),)]
 
 
 async def test_second_ticker_takes_over_when_the_first_stops():
@@ -332,12 +337,12 @@ async def test_second_ticker_takes_over_when_the_first_stops():
     first, second = harness.ticker(), harness.ticker()
     first.interval_s = second.interval_s = 0.0
     tasks = [asyncio.create_task(ticker.run()) for ticker in (first, second)]
-    await harness.signals.until(lambda: len(harness.signals.of("ticked")) >= 3)
+    await harness.metrics.until(lambda: len(harness.metrics.calls_to("ticked")) >= 3)
     owner = harness.cluster.owners["ticker"]
     tasks[0].cancel()
     await asyncio.gather(tasks[0], return_exceptions=True)
-    before = len(harness.signals.of("ticked"))
-    await harness.signals.until(lambda: len(harness.signals.of("ticked")) > before + 2)
+    before = len(harness.metrics.calls_to("ticked"))
+    await harness.metrics.until(lambda: len(harness.metrics.calls_to("ticked")) > before + 2)
     assert harness.cluster.owners["ticker"].term > owner.term
     tasks[1].cancel()
     await asyncio.gather(tasks[1], return_exceptions=True)
@@ -346,7 +351,7 @@ async def test_second_ticker_takes_over_when_the_first_stops():
 async def test_ticker_cut_off_from_the_ledger_releases_its_grant(monkeypatch: pytest.MonkeyPatch):
     harness = ProcessingHarness()
 
-    async def failing_due(*_: object, **__: object) -> list[Due]:
+    async def failing_due(*_: object, **__: object) -> list[DueItem]:
         harness.clock.ms += 5_000
         raise Unavailable("no primary")
 
@@ -360,7 +365,7 @@ async def test_ticker_cut_off_from_the_ledger_releases_its_grant(monkeypatch: py
     tasks.append(asyncio.create_task(other.run()))
     await first.lost.wait()
     monkeypatch.setattr(harness.ledger, "due", original)
-    await harness.signals.until(lambda: (0,) in harness.signals.of("ticked"))
+    await harness.metrics.until(lambda: (0,) in harness.metrics.calls_to("ticked"))
     assert harness.cluster.owners["ticker"].term > first.term
     for task in tasks:
         task.cancel()

@@ -152,7 +152,7 @@ async def test_a_ticker_with_a_wrong_clock_is_overruled(skew_ms: int):
     ticker = await ticker_under_rules(harness)
     last = await harness.append_partition_commands()
     await decide(harness, last)
-    ticker._time.clock = SkewedClock(harness.clock, skew_ms)
+    ticker._time_correction.clock = SkewedClock(harness.clock, skew_ms)
     for minute in range(1, 4):
         harness.clock.ms = harness.partition.now_ms = NOW_MS + minute * 60_000
         harness.partition.create(event_spec(slug=f"event-{minute}"))

@@ -34,7 +34,7 @@ EXEMPT = {
     "spreadsheets/answer_cells.py": (1, "a phone number that a spreadsheet wrote in scientific notation"),
     "spreadsheets/places.py": (1, "separates an exported day from its time"),
     "spreadsheets/seat_lists.py": (1, "removes the decimals that a spreadsheet added to a label"),
-    "spreadsheets/standing.py": (1, "recognizes a date in a status without reading it"),
+    "spreadsheets/attendance.py": (1, "recognizes a date in a status without reading it"),
 }
 
 

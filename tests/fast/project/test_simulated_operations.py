@@ -7,7 +7,7 @@ lists the ways to get a ticket.
 
 from tests.support.matrix.axes import DRAWS, Way
 from tests.support.simulator.operations import SIMULATED_OPERATIONS, SKIPPED_OPERATIONS, api_router, names_in
-from veltrix.lab.simulator.errands import script
+from veltrix.lab.simulator.errands import load_script
 from veltrix.lab.simulator.explore import FEATURES
 from veltrix.web.operations import Idempotency
 
@@ -39,11 +39,11 @@ def test_every_changing_operation_is_simulated_or_has_a_reason():
         and operation.method not in ("GET", "OPTIONS")
         and operation.idempotency is not Idempotency.READ_ONLY
     }
-    in_errands = {step.call for name in script().errands for step in script().steps(name)}
+    in_errands = {step.call for name in load_script().errands for step in load_script().steps(name)}
     assert changing - in_errands - names_in(SIMULATED_OPERATIONS) == names_in(SKIPPED_OPERATIONS)
 
 
 def test_every_way_to_a_ticket_is_simulated():
     """A new member of `Way` needs an errand or a feature in the table above."""
     assert {way for ways in WAYS_BY_ERRAND_OR_FEATURE.values() for way in ways} == set(Way)
-    assert WAYS_BY_ERRAND_OR_FEATURE.keys() <= script().errands.keys() | FEATURES.keys()
+    assert WAYS_BY_ERRAND_OR_FEATURE.keys() <= load_script().errands.keys() | FEATURES.keys()

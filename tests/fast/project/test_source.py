@@ -28,7 +28,8 @@ LONG_FUNCTIONS: dict[str, str] = {}
 # Files and folders where callables may be set after construction, and why. An entry that is not needed fails.
 LATE_BINDING = {
     "src/veltrix/lab/simulator/": "observers and faults attach themselves to simulated machines",
-    "src/veltrix/web/requests.py": "`HttpRequest.still` comes from authenticating a request, like its `key`",
+    "src/veltrix/web/requests.py": "`HttpRequest.recheck_access` comes from authenticating a "
+    "request, like its `key`",
 }
 
 

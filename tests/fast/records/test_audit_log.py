@@ -3,7 +3,7 @@
 from contextlib import suppress
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
 from veltrix.ports.documents import Selection
 from veltrix.ports.errors import Unavailable
@@ -27,7 +27,9 @@ async def test_changes_by_organizers_are_recorded():
         created = (await platform.register(event)).json()
         ada = created["registration"]["id"]
         await platform.public.post(f"/v1/registrations/{created['link']}/cancel")
-        bo = (await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Bo"))).json()
+        bo = (
+            await platform.organizer.post(f"/v1/events/{event}/registrations", json=order_body("Bo"))
+        ).json()
         ticket = bo["registration"]["seats"][0]["ticket"]
         for undo in (False, True, True):
             scan = {"ticket": ticket, "scan_id": f"scan-{undo}", "undo": undo}
@@ -80,7 +82,7 @@ async def test_entries_name_the_member_and_are_hidden_from_readers_and_other_org
 
 async def test_newest_entries_are_buffered_during_a_store_outage_and_stored_once(monkeypatch):
     async with running_platform() as platform:
-        log, add = platform.service.base.audit_log, platform.documents.add
+        log, add = platform.service.foundation.audit_log, platform.documents.add
         await log.flush()
 
         async def add_then_fail(documents):

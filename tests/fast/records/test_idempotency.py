@@ -9,8 +9,8 @@ import asyncio
 from tests.support.outages import advance_hours, in_simulated_time, simulated_platform
 from tests.support.payments.refunds import buy_online
 from tests.support.payments.shop import online_shop
-from tests.support.platform import new_idempotency_key, person
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.platform import new_idempotency_key, order_body
+from tests.support.series.bookings import book, booking_body, open_dates
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown
 from veltrix.records.idempotency import KIND
@@ -61,13 +61,13 @@ async def test_bookings_and_series_of_the_last_release_are_found_by_their_keys()
     async with simulated_platform() as platform:
         events, key = await open_dates(platform, [5, 5, 5]), new_idempotency_key()
         series = {"event": events[2], "rule": "FREQ=WEEKLY;COUNT=2"}
-        booked = (await book(platform, booking(events[:2]), key)).json()["id"]
+        booked = (await book(platform, booking_body(events[:2]), key)).json()["id"]
         created = (
             await platform.organizer.post("/v1/series", json=series, headers=IDEMPOTENCY_HEADER)
         ).json()["id"]
         forget_keys(platform)
-        assert outcome(await book(platform, booking(events), key)) == (422, "key_reused")
-        assert (await book(platform, booking(events[:2]), key)).json()["id"] == booked
+        assert outcome(await book(platform, booking_body(events), key)) == (422, "key_reused")
+        assert (await book(platform, booking_body(events[:2]), key)).json()["id"] == booked
         assert (await platform.organizer.post("/v1/series", json=series, headers=IDEMPOTENCY_HEADER)).json()[
             "id"
         ] == created
@@ -169,7 +169,7 @@ async def test_idempotency_key_is_scoped_to_its_caller():
         assert created[0].json()["secret"] != created[1].json()["secret"]
         event = await platform.open_event()
         for name in "Ada", "Bo":
-            link = (await platform.register(event, person(name))).json()["link"]
+            link = (await platform.register(event, order_body(name))).json()["link"]
             path, body = f"/v1/registrations/{link}/address", {"email": f"{name}@example.net"}
             assert outcome(await platform.public.post(path, json=body, headers=IDEMPOTENCY_HEADER)) == (
                 204,

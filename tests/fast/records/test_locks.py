@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.support.imports.files import CAPACITY_100, TWO_ATTENDEES_CSV, send
+from tests.support.imports.files import CAPACITY_100, TWO_ATTENDEES_CSV, import_file
 from tests.support.imports.sheets import column
 from tests.support.platform import running_platform, until
 from veltrix.adapters.memory import MemoryDocuments
@@ -70,6 +70,6 @@ async def test_import_fails_every_row_if_the_lock_store_is_unavailable(monkeypat
             raise Unavailable("documents.db is gone")
 
         monkeypatch.setattr(platform.documents, "document", fail)
-        rows, last = await send(platform, event, TWO_ATTENDEES_CSV)
+        rows, last = await import_file(platform, event, TWO_ATTENDEES_CSV)
         assert column(rows, "result") == ["failed"] * 2, rows
         assert last["summary"]["failed"] == 2

@@ -1,6 +1,6 @@
 """Organizers' notes and tags about registrations."""
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.registrations.erasure import erase
 from veltrix.ports.documents import Selection
 from veltrix.registrations.people_index import PeopleIndex
@@ -22,7 +22,7 @@ async def test_notes_and_tags_are_found_and_exported():
     async with running_platform() as platform:
         event = await platform.open_event()
         ada, bo = [
-            (await platform.register(event, person(name))).json()["registration"]["id"]
+            (await platform.register(event, order_body(name))).json()["registration"]["id"]
             for name in ("Ada", "Bo")
         ]
         assert await search_names(platform, event, tag="vip") == []
@@ -43,7 +43,7 @@ async def test_notes_and_tags_are_found_and_exported():
         assert await search_names(platform, event, tag="speaker") == []
         totals = (await platform.organizer.get(f"/v1/events/{event}/summary")).json()
         assert totals["tags"] == {"press": 2, "VIP": 1}
-        new_index = PeopleIndex(platform.ledger, platform.vault, platform.service.base.stores.notes)
+        new_index = PeopleIndex(platform.ledger, platform.vault, platform.service.foundation.stores.notes)
         assert (await new_index.totals(event)).tags == totals["tags"]
         rows = (await platform.organizer.get(f"/v1/events/{event}/export?format=csv")).text.splitlines()
         assert ",note,tags," in rows[0]
@@ -76,7 +76,7 @@ async def test_a_note_is_erased_with_its_person():
     async with running_platform() as platform:
         event = await platform.open_event()
         ada, bo = [
-            (await platform.register(event, person(name))).json()["registration"]["id"]
+            (await platform.register(event, order_body(name))).json()["registration"]["id"]
             for name in ("Ada", "Bo")
         ]
         await change_note(platform, ada, text="Secret", tags=["vip"])
@@ -138,7 +138,9 @@ async def test_earlier_notes_are_erased_with_a_guest():
     async with running_platform() as platform:
         event = await platform.open_event()
         seats = [{"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}]
-        ada = (await platform.register(event, person("Ada") | {"seats": seats})).json()["registration"]["id"]
+        ada = (await platform.register(event, order_body("Ada") | {"seats": seats})).json()["registration"][
+            "id"
+        ]
         for text, kept in (("Bo is diabetic", ""), ("Front row", "Front row")):
             await change_note(platform, ada, text=text)
             await erase(platform, event, "bo@example.org")

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.support.imports.files import send
+from tests.support.imports.files import import_file
 from tests.support.imports.sheets import column
-from tests.support.platform import Platform, lines, person, running_platform
+from tests.support.platform import Platform, order_body, parse_ndjson, running_platform
 
 WORKSHOP = {"key": "workshop", "title": "Workshop", "pools": ["workshop"], "addon_to": []}
 
@@ -26,7 +26,7 @@ async def open_conference(platform: Platform) -> str:
 
 
 async def register_with_workshop(platform: Platform, event: str, name: str) -> dict[str, Any]:
-    body = person(name) | {"seats": [{"category": "std", "addons": ["workshop"]}]}
+    body = order_body(name) | {"seats": [{"category": "std", "addons": ["workshop"]}]}
     response = await platform.register(event, body)
     assert response.status_code == 201, response.text
     created: dict[str, Any] = response.json()
@@ -53,8 +53,8 @@ async def test_dry_run_matches_the_import_if_addons_are_waitlisted():
         for name in ("Ada", "Bob"):
             await register_with_workshop(platform, event, name)
         content = "name,email,category\n" + "".join(f"P{n},p{n}@example.org,std\n" for n in range(4))
-        dry_run, _ = await send(platform, event, content, query="?dry_run=true")
-        imported, _ = await send(platform, event, content)
+        dry_run, _ = await import_file(platform, event, content, query="?dry_run=true")
+        imported, _ = await import_file(platform, event, content)
         assert column(dry_run, "status") == column(imported, "status") == [*["confirmed"] * 3, "waitlisted"]
 
 
@@ -67,13 +67,13 @@ async def test_lists_and_exports_filter_by_payment_status_and_ticket_type():
             categories=[{"key": "std", "title": "Standard", "pools": ["main"]}, dinner | {"addon_to": []}],
             payment={"at_door": True},
         )
-        free = person("Ada")
+        free = order_body("Ada")
         with_dinner = {"seats": [{"category": "std", "addons": ["dinner"]}]}
         for body in (
             free,
-            person("Bob") | with_dinner,
-            person("Eve") | with_dinner,
-            person("Ida") | with_dinner,
+            order_body("Bob") | with_dinner,
+            order_body("Eve") | with_dinner,
+            order_body("Ida") | with_dinner,
         ):
             assert (await platform.register(event, body)).status_code == 201
         path = f"/v1/events/{event}/registrations"
@@ -95,7 +95,7 @@ async def test_lists_and_exports_filter_by_payment_status_and_ticket_type():
         first = (await platform.organizer.get(path, params={"payment": "due", "limit": "1"})).json()
         assert await names(payment="due", cursor=first["next_cursor"]) == ["Ida"]
         exported = await platform.organizer.get(f"/v1/events/{event}/export", params={"payment": "due"})
-        assert [row["contact"]["name"] for row in lines(exported.text)] == ["Bob", "Ida"]
+        assert [row["contact"]["name"] for row in parse_ndjson(exported.text)] == ["Bob", "Ida"]
         for query in (
             {"payment": "owed"},
             {"category": "lunch"},

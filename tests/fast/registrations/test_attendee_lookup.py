@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.platform import Platform, new_idempotency_key, person, running_platform
+from tests.support.platform import Platform, new_idempotency_key, order_body, running_platform
 from tests.support.registrations.erasure import decryptable_data, erase
 from tests.support.rules_versions import VERSION_4
 from veltrix.ops.audit import audit
@@ -40,7 +40,7 @@ async def newest_platform() -> AsyncIterator[Platform]:
 def party(*guests: dict[str, str], name: str = "Ada") -> dict[str, Any]:
     """Return a registration body for a contact and guests, each with their own answer."""
     tickets = [{"category": "std", "attendee": guest, "answers": {"diet": guest["name"]}} for guest in guests]
-    return person(name) | {"seats": [{"category": "std", "answers": {"diet": name}}, *tickets]}
+    return order_body(name) | {"seats": [{"category": "std", "answers": {"diet": name}}, *tickets]}
 
 
 async def open_diet_event(platform: Platform) -> str:

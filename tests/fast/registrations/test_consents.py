@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from uuid import uuid4
 
-from tests.support.imports.files import send
-from tests.support.platform import person, running_platform
+from tests.support.imports.files import import_file
+from tests.support.platform import order_body, running_platform
 
 PHOTOS = {"key": "photos", "label": "You may show photos of me", "kind": "permission"}
 NEWS = {"key": "news", "label": "Newsletter", "kind": "permission", "scope": "seat"}
@@ -36,7 +36,7 @@ async def test_attendee_gives_and_withdraws_consents_on_their_page():
         page = (await platform.public.get(f"/e/{event}?step=details")).text
         assert 'id="q.photos"' in page
         assert "checked" not in page.split('id="q.photos"')[1].split(">")[0]
-        body = person("Ada", answers={"photos": True, "rules": True})
+        body = order_body("Ada", answers={"photos": True, "rules": True})
         created = (await platform.register(event, body)).json()
         link, registration_id = created["link"], created["registration"]["id"]
         assert await answers_and_consents(platform, registration_id) == (
@@ -64,7 +64,7 @@ async def test_consents_are_imported_and_exported():
         event = await platform.open_event(
             form={"questions": [PHOTOS]}, pools=[{"key": "main", "capacity": 9}]
         )
-        rows, _ = await send(
+        rows, _ = await import_file(
             platform, event, b"Name,E-Mail,Ticket,photos\nAda,a@example.org,std,ja\nBo,b@example.org,std,\n"
         )
         assert [row["result"] for row in rows] == ["accepted", "accepted"]

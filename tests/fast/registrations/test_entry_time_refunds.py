@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.matrix.axes import FEATURES
 from tests.support.matrix.sales import BASE, LAST_DAY, Sale
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 
 
 @pytest.mark.parametrize(("rules", "entry_price_minor"), [(12, 3200), (13, 4800)])
@@ -22,7 +22,7 @@ async def test_refunding_another_day_keeps_the_price_of_an_entry_time(rules, ent
             await platform.organizer.post("/v1/events", json=sale.event_body() | {"slug": "fair"})
         ).json()["id"]
         await platform.organizer.post(f"/v1/events/{event}/open")
-        order = (await platform.register(event, person(**sale.order) | {"seats": sale.party})).json()[
+        order = (await platform.register(event, order_body(**sale.order) | {"seats": sale.party})).json()[
             "registration"
         ]
         await platform.organizer.post(f"/v1/events/{event}/days/{LAST_DAY}/cancel", json={"refund": True})

@@ -18,8 +18,8 @@ import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.support.imports.sheets import XLSX
-from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import lines, person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
+from tests.support.platform import order_body, parse_ndjson, running_platform
 from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec, write_export
 
 QUESTIONS = [{"key": "phone", "label": "Phone"}, {"key": "zip", "label": "Post code"}]
@@ -40,7 +40,7 @@ async def test_workbook_cells_have_the_right_types():
     """Leading zeros are kept, user text never becomes a formula, and times are in the event's time zone."""
     async with running_platform() as platform:
         event = await platform.open_event(form={"questions": QUESTIONS})
-        await platform.register(event, person("Ada", answers=ANSWERS) | {"metadata": {"note": "=1+1"}})
+        await platform.register(event, order_body("Ada", answers=ANSWERS) | {"metadata": {"note": "=1+1"}})
         (row,), content = await export_workbook(platform, event, "by=seat&metadata=note")
         assert (row["answers.phone"], row["answers.zip"], row["metadata.note"]) == (*ANSWERS.values(), "=1+1")
         assert (row["price"], row["currency"]) == (25.0, "EUR")
@@ -71,7 +71,7 @@ def test_amounts_are_decimal():
 
 async def test_export_has_balances_in_major_units_for_xlsx_and_minor_units_for_csv():
     async with running_platform() as platform:
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**TRANSFER_PAYMENT)
         ada = await order_by_transfer(platform, event, "Ada", seats=2)
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 1250})
         (row,), _ = await export_workbook(platform, event, "by=registration")
@@ -85,7 +85,7 @@ async def test_export_has_balances_in_major_units_for_xlsx_and_minor_units_for_c
 async def test_readable_export_uses_translated_labels():
     async with running_platform() as platform:
         event = await platform.open_event(
-            **TERMS
+            **TRANSFER_PAYMENT
             | {
                 "pools": [{"key": "main", "capacity": 9}],
                 "categories": [
@@ -102,7 +102,7 @@ async def test_readable_export_uses_translated_labels():
         )
         tickets = [{"category": "std", "addons": ["dinner"]}, {"category": "std"}]
         created = await platform.register(
-            event, person("Ada", answers={"car": True, "size": "s"}) | {"seats": tickets}
+            event, order_body("Ada", answers={"car": True, "size": "s"}) | {"seats": tickets}
         )
         ada = created.json()["registration"]
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 1250})
@@ -123,12 +123,12 @@ async def test_readable_export_uses_translated_labels():
 async def test_an_exported_workbook_can_be_imported():
     async with running_platform() as platform:
         event, other = [await platform.open_event(form={"questions": QUESTIONS}) for _ in range(2)]
-        await platform.register(event, person("Ada", 2, answers=ANSWERS))
+        await platform.register(event, order_body("Ada", 2, answers=ANSWERS))
         _, content = await export_workbook(platform, event, "by=registration")
         report = await platform.organizer.post(
             f"/v1/events/{other}/imports", content=content, headers={"content-type": XLSX}
         )
-        assert lines(report.text)[-1]["summary"]["accepted"] == 1
+        assert parse_ndjson(report.text)[-1]["summary"]["accepted"] == 1
         (row,) = (await platform.organizer.get(f"/v1/events/{other}/registrations")).json()["items"]
         assert (len(row["seats"]), row["answers"]) == (2, ANSWERS)
 
@@ -137,7 +137,7 @@ async def test_csv_for_spreadsheets_keeps_digits():
     """Text that looks like a number gets a leading apostrophe, which the import removes."""
     async with running_platform() as platform:
         event = await platform.open_event(form={"questions": QUESTIONS})
-        await platform.register(event, person("Ada", answers=ANSWERS))
+        await platform.register(event, order_body("Ada", answers=ANSWERS))
         path = f"/v1/events/{event}/export?format="
         text = (await platform.organizer.get(f"{path}excel")).content.decode("utf-8-sig")
         (row,) = csv.DictReader(io.StringIO(text))
@@ -158,13 +158,13 @@ async def test_csv_for_spreadsheets_keeps_digits():
 async def test_tickets_of_a_cancelled_registration_are_exported_as_cancelled(file_format):
     async with running_platform() as platform:
         event = await platform.open_event()
-        created = (await platform.register(event, person("Ada"))).json()
+        created = (await platform.register(event, order_body("Ada"))).json()
         await platform.public.post(f"/v1/registrations/{created['link']}/cancel")
         response = await platform.organizer.get(f"/v1/events/{event}/export?by=seat&format={file_format}")
         if file_format == "xlsx":
             ((row,), _) = await export_workbook(platform, event, "by=seat")
         elif file_format == "ndjson":
-            (row,) = lines(response.text)
+            (row,) = parse_ndjson(response.text)
         else:
             (row,) = csv.DictReader(io.StringIO(response.content.decode("utf-8-sig")))
         assert row["status"] == "cancelled"
@@ -176,6 +176,6 @@ async def test_numeric_answers_are_exported_as_numbers(by):
         event = await platform.open_event(
             form={"questions": [{"key": "age", "label": "Age", "kind": "number"}]}
         )
-        assert (await platform.register(event, person("Ada", answers={"age": 36}))).status_code == 201
+        assert (await platform.register(event, order_body("Ada", answers={"age": 36}))).status_code == 201
         (row,), _ = await export_workbook(platform, event, f"by={by}")
         assert row["answers.age"] == 36

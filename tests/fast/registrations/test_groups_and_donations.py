@@ -15,9 +15,15 @@ from tests.support.console.door import sign_in_phone
 from tests.support.console.forms import form_of
 from tests.support.matrix.shop import Client
 from tests.support.money_stories.in_process import run_in_process
-from tests.support.platform import EVENT, person, running_platform
-from tests.support.site.ticket_form import details, fetch_html, registrations, total, words
-from tests.support.slots import EVENING, item
+from tests.support.platform import EVENT, order_body, running_platform
+from tests.support.site.ticket_form import (
+    displayed_total,
+    fetch_details_step,
+    fetch_html,
+    registrations,
+    words,
+)
+from tests.support.slots import EVENING, programme_item
 from veltrix.domain.rules.billing import charged_to
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -44,7 +50,7 @@ GALA = {
 async def order(platform, event, *categories, name="Ada"):
     """Order one of each given ticket type. Return the registration's API path and its tickets."""
     response = await platform.register(
-        event, person(name) | {"seats": [{"category": key} for key in categories]}
+        event, order_body(name) | {"seats": [{"category": key} for key in categories]}
     )
     assert response.is_success, response.text
     return f"/v1/registrations/{response.json()['link']}", response.json()["registration"]["seats"]
@@ -57,7 +63,7 @@ async def test_groups_fill_the_room_and_donations_do_not():
         _, tickets = await order(platform, event, "table", "gift", "table")
         assert sum(ticket["price"]["amount_minor"] for ticket in tickets) == 21_000
         assert len({ticket["ticket"] for ticket in tickets if ticket.get("ticket")}) == 8
-        assert (await platform.register(event, person("Bob"))).json()["type"].endswith(":full")
+        assert (await platform.register(event, order_body("Bob"))).json()["type"].endswith(":full")
         assert 'name="n.gift"' in await fetch_html(platform, f"/e/{event}")
         await order(platform, event, "gift", name="Bob")
 
@@ -89,7 +95,7 @@ async def test_the_buyer_cannot_cancel_a_group_after_transferring_a_seat():
     """The recipient would lose their ticket."""
     async with running_platform() as platform:
         path, tickets = await order(platform, await platform.open_event(**GALA), "table", "std")
-        body = {"seat": tickets[1]["number"], "contact": person("Bob")["contact"]}
+        body = {"seat": tickets[1]["number"], "contact": order_body("Bob")["contact"]}
         assert (await platform.public.post(f"{path}/transfer", json=body)).is_success
         assert (
             await platform.public.post(f"{path}/cancel", json={"seat": tickets[0]["number"]})
@@ -137,14 +143,14 @@ async def test_tables_and_donations_created_in_the_console_can_be_bought():
             path = f"/console/events/{event}/{page}"
             await member.send(form_of(await member.open(path)) | fields, path.partition("?")[0])
         await order(platform, event, "std", name="Bob")
-        page = await details(platform, event, "n.table=1&n.gift=1")
-        assert total(page) == "€110.00"
+        page = await fetch_details_step(platform, event, "n.table=1&n.gift=1")
+        assert displayed_total(page) == "€110.00"
         response = await platform.public.post(
-            f"/e/{event}", data=form_of(page) | person()["contact"], follow_redirects=True
+            f"/e/{event}", data=form_of(page) | order_body()["contact"], follow_redirects=True
         )
         assert all(f"Table 2, seat {number}" in words(response.text) for number in range(1, 5))
         assert sorted(len(row["seats"]) for row in await registrations(platform, event)) == [1, 5]
-        assert (await platform.register(event, person("Cy", 1, "table"))).json()["type"].endswith(":full")
+        assert (await platform.register(event, order_body("Cy", 1, "table"))).json()["type"].endswith(":full")
 
 
 def test_a_donor_is_thanked_and_not_invited():
@@ -154,7 +160,7 @@ def test_a_donor_is_thanked_and_not_invited():
         client = Client(transport)
         path = "/v1/events/" + (await client.request("POST", "/v1/events", EVENT | GALA)).json["id"]
         await client.request("POST", f"{path}/open")
-        await client.request("POST", f"{path}/registrations", person("Ada", 1, "gift"), public=True)
+        await client.request("POST", f"{path}/registrations", order_body("Ada", 1, "gift"), public=True)
         return await client.mails_to("ada@example.org")
 
     (mail,) = run_in_process(0, play)
@@ -168,14 +174,16 @@ async def test_buyers_read_that_a_sale_is_final(euros):
     """A free event needs no terms."""
     async with running_platform() as platform:
         event = await platform.open_event(returning=False, categories=[ticket_type("std", euros)])
-        assert ("Tickets cannot be cancelled." in await details(platform, event, "n.std=1")) == bool(euros)
+        assert (
+            "Tickets cannot be cancelled." in await fetch_details_step(platform, event, "n.std=1")
+        ) == bool(euros)
 
 
 async def test_an_invoice_lists_a_group_ticket_once():
     """The group's other seats must not appear as additional free tables."""
     async with running_platform() as platform:
         event = await platform.open_event(**GALA)
-        response = await platform.register(event, person("Ada", 2, "table"))
+        response = await platform.register(event, order_body("Ada", 2, "table"))
         registration = await platform.ledger.registration(response.json()["registration"]["id"])
         view = await platform.ledger.event(event)
         lines = charged_to(registration.account.order, view.event, registration, "en").lines
@@ -220,11 +228,13 @@ async def test_a_discount_code_applies_to_a_donation_only_if_it_names_the_donati
     async with running_platform() as platform:
         event = await platform.open_event(**GALA, access_codes=codes)
         body = {"seats": [{"category": "gift"}, {"category": "std"}], "access_code": "SPONSOR"}
-        registration = (await platform.register(event, person() | body)).json()["registration"]
+        registration = (await platform.register(event, order_body() | body)).json()["registration"]
         assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == prices
 
 
-ONE_ENTRY_TIME = EVENING | GALA | {"programme": [item("entry", "19:00", "std", count=1, capacity=2)]}
+ONE_ENTRY_TIME = (
+    EVENING | GALA | {"programme": [programme_item("entry", "19:00", "std", count=1, capacity=2)]}
+)
 """The gala with a single timed-entry slot for two standard tickets."""
 
 

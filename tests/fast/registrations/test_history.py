@@ -7,10 +7,10 @@ sending them.
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.registrations.history import record_mail_notices
 from veltrix.ports.notification.notice_partitions import follow_up_partition
-from veltrix.ports.notification.notices import Notice, Planned
+from veltrix.ports.notification.notices import Notice, PlannedNotices
 
 
 async def history(platform, registration):
@@ -23,7 +23,7 @@ async def history(platform, registration):
 async def test_history_lists_every_action_with_its_actor():
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], payment={"at_door": True})
-        first = (await platform.register(event, person("Bo"))).json()
+        first = (await platform.register(event, order_body("Bo"))).json()
         created = (await platform.register(event)).json()
         ada = created["registration"]["id"]
         await platform.public.post(f"/v1/registrations/{first['link']}/cancel")
@@ -104,7 +104,7 @@ async def test_payment_reminder_is_hidden_after_payment_or_event_cancellation(pa
             key_id="",
             created_ms=platform.clock.now_ms() + 86_400_000,
         )
-        await platform.notices.record(0, 0, 1, Planned([planned]))
+        await platform.notices.record(0, 0, 1, PlannedNotices([planned]))
         assert [entry.get("notice") for entry in await history(platform, registration_id)] == [
             None,
             "payment_due",

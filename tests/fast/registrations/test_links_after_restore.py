@@ -9,20 +9,20 @@ import re
 import pytest
 
 from tests.support.console.browsing import mails, running_console
-from tests.support.platform import new_idempotency_key, person, running_platform
+from tests.support.platform import new_idempotency_key, order_body, running_platform
 from tests.support.restores import simulate_restore
 from tests.support.site.links import link_in
 from veltrix.domain.credentials import short_event
 from veltrix.domain.identifiers import received_id
 
-CY = {"contact": person("Cy")["contact"]}
+CY = {"contact": order_body("Cy")["contact"]}
 LOST_VERSIONS = range(2, 6)
 """Holder versions that transfers after the backup could have issued. The buyer has version 1."""
 
 
 async def create_registration(platform, seats=1):
     event = await platform.open_event()
-    return event, (await platform.register(event, person("Ada", seats))).json()["registration"]["id"]
+    return event, (await platform.register(event, order_body("Ada", seats))).json()["registration"]["id"]
 
 
 async def status_of(platform, link):

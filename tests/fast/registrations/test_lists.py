@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.platform import lines, person, running_platform
+from tests.support.platform import order_body, parse_ndjson, running_platform
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.spreadsheets.csv_writer import csv_line
 from veltrix.web.cursors import encode_cursor, parse_cursor
@@ -23,7 +23,7 @@ FIVE_SEATS_WITH_WAITLIST = {"pools": [{"key": "main", "capacity": 5}], "waitlist
 async def create_filled_event(platform, count=7, **changes):
     """Create an event with `count` registrations, and cancel the first."""
     event = await platform.open_event(**FIVE_SEATS_WITH_WAITLIST | changes)
-    created = [(await platform.register(event, person(f"P{number}"))).json() for number in range(count)]
+    created = [(await platform.register(event, order_body(f"P{number}"))).json() for number in range(count)]
     await platform.public.post(f"/v1/registrations/{created[0]['link']}/cancel")
     return event, created
 
@@ -52,7 +52,7 @@ async def test_list_filters_by_status_and_case_insensitive_email():
         (match,) = (await platform.organizer.get(f"{path}?email=P3@EXAMPLE.org")).json()["items"]
         assert match["contact"]["name"] == "P3"
         assert (await platform.organizer.get(f"{path}?email=nobody@example.org")).json()["items"] == []
-        await platform.register(event, person("P3+news"))
+        await platform.register(event, order_body("P3+news"))
         (match,) = (await platform.organizer.get(f"{path}?email=p3+news@example.org")).json()["items"]
         assert match["contact"]["name"] == "P3+news"
 
@@ -101,22 +101,22 @@ async def test_ndjson_export_has_one_row_per_registration_in_arrival_order():
         response = await platform.organizer.get(f"/v1/events/{event}/export")
         assert response.headers["content-type"] == "application/x-ndjson"
         assert 'filename="party-' in response.headers["content-disposition"]
-        rows = lines(response.text)
+        rows = parse_ndjson(response.text)
         assert [row["arrival"] for row in rows] == [body["registration"]["arrival"] for body in created]
         needed = {"id", "arrival", "status", "seats", "contact", "external_ref", "decided_at", "version"}
         assert all(needed <= set(row) for row in rows)
         assert set(rows[1]["seats"][0]) >= {"number", "category", "status"}
         confirmed = await platform.organizer.get(f"/v1/events/{event}/export?status=confirmed")
-        assert len(lines(confirmed.text)) == 5
+        assert len(parse_ndjson(confirmed.text)) == 5
 
 
 async def test_export_by_ticket_has_attendee_names_and_ticket_codes():
     async with running_platform() as platform:
         event = await platform.open_event()
-        body = person("Ada", 2)
+        body = order_body("Ada", 2)
         body["seats"] = [{"category": "std"}, {"category": "vip", "attendee": {"name": "Byron"}}]
         created = (await platform.register(event, body)).json()
-        rows = lines((await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
+        rows = parse_ndjson((await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
         assert [row["name"] for row in rows] == ["Ada", "Byron"]
         assert [row["ticket"] for row in rows] == [
             seat["ticket"] for seat in created["registration"]["seats"]
@@ -126,15 +126,15 @@ async def test_export_by_ticket_has_attendee_names_and_ticket_codes():
 async def test_transferred_ticket_is_exported_under_its_new_holder_until_erasure():
     async with running_platform() as platform:
         event = await platform.open_event()
-        created = (await platform.register(event, person("Ada", 2))).json()
-        body = {"seat": created["registration"]["seats"][1]["number"], **person("Kid")}
+        created = (await platform.register(event, order_body("Ada", 2))).json()
+        body = {"seat": created["registration"]["seats"][1]["number"], **order_body("Kid")}
         del body["seats"]
         assert (
             await platform.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
         ).status_code == 200
 
         async def exported_names() -> list[tuple[str | None, bool]]:
-            rows = lines((await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
+            rows = parse_ndjson((await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
             return [(row["name"], row["erased"]) for row in rows]
 
         assert await exported_names() == [("Ada", False), ("Ada", False), ("Kid", False)]
@@ -151,7 +151,7 @@ async def test_csv_has_a_column_for_each_question():
             "questions": [{"key": "diet", "label": "Diet?"}, {"key": "ok", "label": "OK?", "kind": "boolean"}]
         }
         event = await platform.open_event(form=form)
-        await platform.register(event, person("Ada", answers={"diet": 'a "b", c', "ok": True}))
+        await platform.register(event, order_body("Ada", answers={"diet": 'a "b", c', "ok": True}))
         for by, columns in (("registration", "categories"), ("seat", "ticket")):
             response = await platform.organizer.get(f"/v1/events/{event}/export?by={by}&format=csv")
             assert response.headers["content-type"].startswith("text/csv")
@@ -167,8 +167,8 @@ async def test_csv_has_a_column_for_each_question():
 async def test_csv_has_a_column_for_each_requested_metadata_key():
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.register(event, person("Ada", metadata={"table": "7", "guide": "Grace"}))
-        await platform.register(event, person("Byron"))
+        await platform.register(event, order_body("Ada", metadata={"table": "7", "guide": "Grace"}))
+        await platform.register(event, order_body("Byron"))
         path = f"/v1/events/{event}/export?format=csv"
         for by in ("registration", "seat"):
             response = await platform.organizer.get(f"{path}&by={by}&metadata=table,colour,table")
@@ -177,7 +177,9 @@ async def test_csv_has_a_column_for_each_requested_metadata_key():
             assert [name for name in rows[0] if name.startswith("metadata.")] == [
                 "metadata.table", "metadata.colour",
             ]  # fmt: skip
-        (ticket_row, _) = lines((await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
+        (ticket_row, _) = parse_ndjson(
+            (await platform.organizer.get(f"/v1/events/{event}/export?by=seat")).text
+        )
         assert ticket_row["metadata"] == {"table": "7", "guide": "Grace"}
         too_many_keys = await platform.organizer.get(f"{path}&metadata={','.join(map(str, range(21)))}")
         assert too_many_keys.status_code == 400
@@ -200,7 +202,7 @@ async def test_csv_escapes_names_that_look_like_formulas():
     async with running_platform() as platform:
         event = await platform.open_event()
         for number, name in enumerate(("=cmd()", "+1", "-1", "@x")):
-            body = person(f"P{number}")
+            body = order_body(f"P{number}")
             body["contact"]["name"] = name
             await platform.register(event, body)
         response = await platform.organizer.get(f"/v1/events/{event}/export?format=csv")

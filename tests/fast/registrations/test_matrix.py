@@ -1,6 +1,6 @@
 """Tests that every way to get a ticket (waitlist, import, box office and so on) matches the normal checkout.
 
-A cell of the matrix combines one way with event features and a change made in the meantime. `wrong_cells`
+A cell of the matrix combines one way with event features and a change made in the meantime. `find_mismatches`
 runs the cells and compares them with the independent model in tests/support/matrix. Without pytest's `--full`
 option, only a sample runs.
 """
@@ -9,11 +9,11 @@ import pytest
 
 from tests.support.matrix.axes import Way
 from tests.support.matrix.cells import cells_of
-from tests.support.matrix.playing import wrong_cells
+from tests.support.matrix.playing import find_mismatches
 
 
 @pytest.mark.parametrize("way", Way)
 def test_every_way_to_a_ticket_matches_the_checkout_outcome_and_price(way, full):
     """Page, order, mail, invoice, refund and check-in agree, apart from the declared exceptions."""
-    faults = wrong_cells(cells_of(way, full=full))
+    faults = find_mismatches(cells_of(way, full=full))
     assert not faults, "\n".join(faults)

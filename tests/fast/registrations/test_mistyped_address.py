@@ -13,9 +13,9 @@ import pytest
 from tests.support.console.browsing import mails, running_console
 from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
 from tests.support.payments.shop import eventually
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import EVENT, notices_of, person, running_platform
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import EVENT, notices_of, order_body, running_platform
+from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
 from tests.support.series.priced_dates import PRICED
 
@@ -45,8 +45,10 @@ async def cancel_as_stranger(platform):
 
     Return the client, the order's API path and the link.
     """
-    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, **FULL_REFUND_TERMS))
-    ada = await refund_client.paid("Ada", IBAN)
+    refund_client = RefundFileClient(
+        platform, await platform.open_event(**TRANSFER_PAYMENT, **FULL_REFUND_TERMS)
+    )
+    ada = await refund_client.create_paid_order("Ada", IBAN)
     link = platform.signer.link(ada["id"], 1)
     await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
     assert await enter_account(platform, link) == 204
@@ -63,9 +65,9 @@ async def test_the_address_is_corrected_while_a_refund_is_owed(rules_version):
             410,
             200,
         )
-        assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
+        assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None)]
         await platform.organizer.post(
-            f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}/sent"
+            f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}/sent"
         )
         second_correction = await platform.organizer.patch(
             path, json={"contact": {"email": "ada@example.net"}}
@@ -76,33 +78,33 @@ async def test_the_address_is_corrected_while_a_refund_is_owed(rules_version):
 async def test_the_address_is_corrected_while_a_fee_is_retained():
     """Otherwise money that arrives later would be refunded to the stranger's account."""
     async with running_console() as (platform, _, sign_in):
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, member = await refund_client.paid("Ada", IBAN), await sign_in()
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada, member = await refund_client.create_paid_order("Ada", IBAN), await sign_in()
         await refund_client.cancel(ada)
         assert await enter_account(platform, platform.signer.link(ada["id"], 1)) == 204
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/money-returns", json={"keep": True})
         await member.open(f"/console/events/{refund_client.event}/people/{ada['id']}")
         await member.send({"action": "address", "address": CORRECT_EMAIL})
         await refund_client.import_transfer(ada, IBAN, 10)
-        assert await refund_client.owed() == [("Ada", 1000, IBAN, None)]
+        assert await refund_client.pending_refunds() == [("Ada", 1000, IBAN, None)]
 
 
 async def test_a_file_with_the_strangers_account_cannot_be_downloaded():
     """The next file has the account that paid."""
     async with running_platform() as platform:
         refund_client, path, _ = await cancel_as_stranger(platform)
-        file = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
+        file = f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}"
         await platform.organizer.patch(path, json=CORRECTION)
         assert (await platform.organizer.get(file)).json()["type"].endswith("refund_file_outdated")
         await platform.organizer.delete(file)
-        assert await refund_client.transfers(await refund_client.make()) == [(IBAN, "25.00")]
+        assert await refund_client.transfers(await refund_client.create_file()) == [(IBAN, "25.00")]
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_console_corrects_the_address_for_a_cancelled_event(rules_version):
     async with running_console(rules_version=rules_version) as (platform, _, sign_in):
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, member = await refund_client.paid("Ada", IBAN), await sign_in()
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada, member = await refund_client.create_paid_order("Ada", IBAN), await sign_in()
         await platform.organizer.post(f"{refund_client.path}/cancel")
         assert "Correct e-mail address" in await member.open(
             f"/console/events/{refund_client.event}/people/{ada['id']}"
@@ -117,7 +119,7 @@ async def test_correction_revokes_unclaimed_links_and_offers(rules_version):
     async with running_platform(rules_version=rules_version) as platform:
         event = await platform.open_event(attendee_names=True, passing_on=True)
         seats = [{"category": "std"}, {"category": "std", "answers_later": True}]
-        created = (await platform.register(event, person() | {"seats": seats})).json()
+        created = (await platform.register(event, order_body() | {"seats": seats})).json()
         path = f"/v1/registrations/{created['link']}"
         first, second = (await platform.public.get(path)).json()["registration"]["seats"]
         offer = (await platform.public.post(f"{path}/offers", json={"seat": first["number"]})).json()["offer"]
@@ -125,7 +127,7 @@ async def test_correction_revokes_unclaimed_links_and_offers(rules_version):
         await platform.organizer.patch(f"/v1/registrations/{created['registration']['id']}", json=CORRECTION)
         assert await status_of(platform, second["claim_link"]) == 410
         accepted = await platform.public.post(
-            f"/v1/offers/{offer}/accept", json={"contact": person("Eve")["contact"]}
+            f"/v1/offers/{offer}/accept", json={"contact": order_body("Eve")["contact"]}
         )
         assert accepted.is_client_error
 
@@ -143,9 +145,9 @@ async def test_correction_revokes_links_from_before_a_rebooking(rules_version, i
     """The old links lead to the current occurrence, and may give access to a refund."""
     async with running_platform(rules_version=rules_version) as platform:
         _, events = await create_rebookable_series(
-            platform, **({} if is_free else TERMS | {"categories": EVENT["categories"]})
+            platform, **({} if is_free else TRANSFER_PAYMENT | {"categories": EVENT["categories"]})
         )
-        body = person() if is_free else person(payment="at_door")
+        body = order_body() if is_free else order_body(payment="at_door")
         links = [(await platform.register(events[0], body)).json()["link"]]
         for event in events[1:3]:
             link, registration = await rebook_to(platform, links[-1], event)
@@ -157,11 +159,11 @@ async def test_correction_revokes_links_from_before_a_rebooking(rules_version, i
 async def test_correcting_a_new_holder_with_the_buyers_address_keeps_the_buyers_link():
     async with running_platform() as platform:
         _, events = await create_rebookable_series(platform)
-        first = (await platform.register(events[0], person())).json()["link"]
+        first = (await platform.register(events[0], order_body())).json()["link"]
         _, registration = await rebook_to(platform, first, events[1])
         path = f"/v1/registrations/{registration}"
         for name in ("Eve", "Ada"):
-            await platform.organizer.post(f"{path}/transfer", json={"contact": person(name)["contact"]})
+            await platform.organizer.post(f"{path}/transfer", json={"contact": order_body(name)["contact"]})
         assert (await platform.organizer.patch(path, json=CORRECTION)).status_code == 200
         assert await status_of(platform, first) == 200
 
@@ -169,11 +171,11 @@ async def test_correcting_a_new_holder_with_the_buyers_address_keeps_the_buyers_
 async def test_correcting_a_former_holder_revokes_their_order_link_and_account():
     """The new holder is unaffected, and an erasure also removes the data from before the correction."""
     async with running_console() as (platform, _, sign_in):
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, member = await refund_client.paid("Ada", IBAN), await sign_in()
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada, member = await refund_client.create_paid_order("Ada", IBAN), await sign_in()
         path, old_link = f"/v1/registrations/{ada['id']}", platform.signer.order_link(ada["id"], 1)
         mistyped_key_id = (await platform.ledger.registration(ada["id"])).box.key_id
-        await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
+        await platform.organizer.post(f"{path}/transfer", json={"contact": order_body("Bo")["contact"]})
         await refund_client.refund(ada)
         assert await enter_account(platform, old_link) == 204
         (former,), new_holder_link = (
@@ -194,7 +196,7 @@ async def test_correcting_a_former_holder_revokes_their_order_link_and_account()
             f"/console/events/{refund_client.event}/people/{ada['id']}"
         )
         await member.send({"action": "address", "order": former["order"], "address": CORRECT_EMAIL})
-        assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
+        assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None)]
         assert (
             await enter_account(platform, old_link),
             await enter_account(platform, mailed_link(platform)),
@@ -209,19 +211,19 @@ async def test_correcting_a_former_holder_revokes_their_order_link_and_account()
             return not await platform.vault.keys([mistyped_key_id])
 
         await eventually(destroyed)
-        assert await refund_client.owed() == [(None, 2500, None, None)]
+        assert await refund_client.pending_refunds() == [(None, 2500, None, None)]
         assert (await platform.organizer.get(path)).json()["contact"]["name"] == "Bo"
 
 
 async def test_correction_revokes_the_order_link_of_a_transferred_occurrence():
     async with running_platform() as platform:
         events = await open_dates(platform, [3] * 2, **PRICED)
-        created = (await book(platform, booking(events, payment="at_door"))).json()
+        created = (await book(platform, booking_body(events, payment="at_door"))).json()
         kept, transferred = (
             platform.signer.read_link(date["link"]).registration for date in created["dates"]
         )
         await platform.organizer.post(
-            f"/v1/registrations/{transferred}/transfer", json={"contact": person("Bo")["contact"]}
+            f"/v1/registrations/{transferred}/transfer", json={"contact": order_body("Bo")["contact"]}
         )
         assert await enter_account(platform, platform.signer.order_link(transferred, 1)) == 204
         await platform.organizer.patch(f"/v1/registrations/{kept}", json=CORRECTION)
@@ -238,8 +240,10 @@ async def test_an_unpaid_order_of_a_cancelled_event_is_corrected(rules_version):
     """The payment may still arrive, and the resulting mail has a link to the refund."""
     async with running_console(rules_version=rules_version) as (platform, _, sign_in):
         member = await sign_in()
-        _, events = await create_rebookable_series(platform, **TERMS | {"categories": EVENT["categories"]})
-        created = (await platform.register(events[0], person(payment="transfer"))).json()
+        _, events = await create_rebookable_series(
+            platform, **TRANSFER_PAYMENT | {"categories": EVENT["categories"]}
+        )
+        created = (await platform.register(events[0], order_body(payment="transfer"))).json()
         await platform.organizer.post(f"/v1/events/{events[0]}/cancel")
         by_registrant = await platform.public.patch(f"/v1/registrations/{created['link']}", json=CORRECTION)
         assert by_registrant.is_client_error
@@ -256,7 +260,7 @@ async def test_an_unpaid_order_of_a_cancelled_event_is_corrected(rules_version):
 async def test_correcting_a_rebooked_registration_also_corrects_its_successor(rules_version):
     async with running_platform(rules_version=rules_version) as platform:
         _, events = await create_rebookable_series(platform)
-        created = (await platform.register(events[0], person())).json()
+        created = (await platform.register(events[0], order_body())).json()
         link, current_id = await rebook_to(platform, created["link"], events[1])
         path = f"/v1/registrations/{created['registration']['id']}"
         assert (await platform.organizer.patch(path, json=CORRECTION)).status_code == 200

@@ -8,8 +8,8 @@ import asyncio
 
 import pytest
 
-from tests.support.platform import person, running_platform
-from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
+from tests.support.platform import order_body, running_platform
+from veltrix.ports.notification.notices import Notice, NoticeStatus, PlannedNotices, Result
 from veltrix.registrations.people_index import PeopleIndex
 from veltrix.registrations.selections import select_registration_ids
 
@@ -33,14 +33,14 @@ async def test_search_matches_names_emails_answers_codes_and_references():
         )
         created = {}
         for name, firm in (("Zoë Müller", "Löwen GmbH"), ("Ada Lovelace", "Analytical Engines")):
-            body = person("x", answers={"firm": firm}) | {
+            body = order_body("x", answers={"firm": firm}) | {
                 "contact": {
                     "name": name,
                     "email": f"{name[:3].strip().lower()}x@example.org".replace("ë", "e"),
                 }
             }
             created[name] = (await platform.register(event, body)).json()["registration"]
-        guest = person("Bo") | {
+        guest = order_body("Bo") | {
             "seats": [
                 {"category": "std", "attendee": {"name": "Grace Hopper", "email": "grace@navy.example"}}
             ]
@@ -91,7 +91,7 @@ async def test_search_results_are_paginated():
     async with running_platform() as platform:
         event = await platform.open_event(waitlist={"size": 50})
         for number in range(5):
-            await platform.register(event, person(f"Ada{number}"))
+            await platform.register(event, order_body(f"Ada{number}"))
         path, names, cursor = f"/v1/events/{event}/registrations", [], ""
         while cursor is not None:
             query = {"q": "ada", "limit": 2} | ({"cursor": cursor} if cursor else {})
@@ -126,7 +126,7 @@ async def test_incremental_totals_match_a_rebuilt_index():
         )
         path = f"/v1/events/{event}/summary"
         assert (await platform.organizer.get(path)).json()["tickets"][0]["taken"] == 0
-        created = [(await platform.register(event, person(f"P{number}"))).json() for number in range(5)]
+        created = [(await platform.register(event, order_body(f"P{number}"))).json() for number in range(5)]
         ids = [item["registration"]["id"] for item in created]
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/payments", json={"amount_minor": 1000})
         await platform.organizer.post(f"/v1/registrations/{ids[1]}/payments", json={"amount_minor": 1500})
@@ -187,16 +187,16 @@ async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata(
         created = [
             (await platform.register(event, body)).json()["registration"]
             for body in (
-                person("Ada", answers={"diet": "Végan", "days": ["sat", "sun"]}, seats=1)
+                order_body("Ada", answers={"diet": "Végan", "days": ["sat", "sun"]}, seats=1)
                 | {"seats": with_dinner},
-                person("Bo", answers={"diet": "vegan", "days": ["sun"]}, metadata={"crm": "A 7"}),
-                person("Cy") | {"seats": with_dinner},
+                order_body("Bo", answers={"diet": "vegan", "days": ["sun"]}, metadata={"crm": "A 7"}),
+                order_body("Cy") | {"seats": with_dinner},
             )
         ]
         scan = {"ticket": created[1]["seats"][0]["ticket"], "scan_id": "one"}
         assert (await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).status_code == 200
         path = f"/v1/events/{event}/registrations"
-        stored_event = (await platform.service.base.event_cache.find(event)).event
+        stored_event = (await platform.service.foundation.event_cache.find(event)).event
         index = PeopleIndex(platform.ledger, platform.vault)
         for query, names in (
             ({"addon": "dinner"}, ["Ada", "Cy"]),
@@ -241,7 +241,7 @@ async def test_duplicates_filter_matches_until_one_registration_is_cancelled():
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for name in ("Ada", "Bo", "Ada"):
-            registration_id = (await platform.register(event, person(name))).json()["registration"]["id"]
+            registration_id = (await platform.register(event, order_body(name))).json()["registration"]["id"]
         assert await search_names(platform, event, "", twice="true") == ["Ada", "Ada"]
         assert (await platform.organizer.get(f"/v1/events/{event}/summary")).json()["registered_twice"] == 2
         await platform.organizer.post(f"/v1/registrations/{registration_id}/cancel")
@@ -252,7 +252,7 @@ async def test_id_filter_combines_with_search_and_rejects_invalid_ids():
     """The invalid filters are a malformed id and a list of too many ids."""
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
-        ids = [(await platform.register(event, person(name))).json()["registration"]["id"]
+        ids = [(await platform.register(event, order_body(name))).json()["registration"]["id"]
                for name in ("Ada", "Bo", "Cleo")]  # fmt: skip
         chosen = ",".join(ids[:2])
         assert await search_names(platform, event, "", registrations=chosen) == ["Bo", "Ada"]
@@ -276,7 +276,7 @@ async def test_bounce_filter_matches_active_registrations_with_failed_mail():
             ("Ada", NoticeStatus.REFUSED, "smtp"), ("Bo", NoticeStatus.ACCEPTED, "smtp"),
             ("Cleo", NoticeStatus.DEAD, "webhook"), ("Dan", NoticeStatus.DEAD, "smtp"),
         ), 1):  # fmt: skip
-            ids[name] = (await platform.register(event, person(name))).json()["registration"]["id"]
+            ids[name] = (await platform.register(event, order_body(name))).json()["registration"]["id"]
             registration = await platform.ledger.registration(ids[name])
             notice = Notice(
                 f"ntc_{seq}",
@@ -291,7 +291,7 @@ async def test_bounce_filter_matches_active_registrations_with_failed_mail():
                 key_id="",
                 created_ms=0,
             )
-            await platform.notices.record(0, seq - 1, seq, Planned([notice]))
+            await platform.notices.record(0, seq - 1, seq, PlannedNotices([notice]))
             (claimed,) = await platform.notices.claim(await platform.notices.now_ms(), limit=1, lease_ms=1000)
             await platform.notices.finish(
                 [Result(notice.id, claimed.fence, status, "", at_ms=0, outcome="refused")]

@@ -12,10 +12,10 @@ import re
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import EVENT, person, running_platform
+from tests.support.platform import EVENT, order_body, running_platform
 from tests.support.site.camp import CAMP, QUESTIONS, child, family, faulty_fields
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import details, registrations
+from tests.support.site.ticket_form import fetch_details_step, registrations
 
 BORN, ALLERGIES, WHICH, _, CAKES = QUESTIONS
 
@@ -25,7 +25,7 @@ async def test_the_checkout_asks_for_the_name_of_the_first_child():
     async with running_platform() as platform:
         event = await platform.open_event(**CAMP)
         for ticket, is_child in ("child", True), ("helper", False):
-            page = await details(platform, event, f"n.{ticket}=1")
+            page = await fetch_details_step(platform, event, f"n.{ticket}=1")
             (field,) = re.findall(r'<input[^>]*name="s0.attendee"[^>]*>', page)
             assert ("required" in field) == ("Leave it empty" not in page) == is_child
 
@@ -36,7 +36,7 @@ async def test_required_yes_no_accepts_false_but_required_checkbox_does_not():
             event = await platform.open_event(
                 form={"questions": [{"key": "q", "label": "Q", "kind": kind, "required": True}]}
             )
-            assert (await platform.register(event, person(answers={"q": False}))).status_code == status
+            assert (await platform.register(event, order_body(answers={"q": False}))).status_code == status
             assert faulty_fields(await platform.register(event)) == ["/answers/q"]
 
 
@@ -55,7 +55,7 @@ async def test_limits_and_conditions_are_checked():
             response = await platform.register(event, family(child(**answers)))
             assert faulty_fields(response) == [f"/seats/0/answers/{key}" for key in invalid_keys], answers
         for cakes, is_valid in (0, True), ("2,5", True), (2.6, False), ("-1", False):
-            body = person(category="helper", answers={"cakes": cakes}, form_version=1)
+            body = order_body(category="helper", answers={"cakes": cakes}, form_version=1)
             assert (await platform.register(event, body)).is_success is is_valid
 
 
@@ -65,7 +65,7 @@ async def test_change_page_requires_or_clears_a_conditional_answer():
         event = await platform.open_event(**CAMP)
         page = (await platform.public.get(f"/e/{event}?step=details&n.child=1")).text
         assert 'Sign &lt;this&gt;: <a href="https://example.org/form.pdf"' in page and "8 to 14" in page
-        assert "allergies" not in await details(platform, event, "n.helper=1")
+        assert "allergies" not in await fetch_details_step(platform, event, "n.helper=1")
         ordered = await platform.public.post(
             f"/e/{event}", data=Outline(page).values | typed | {"s0.q.which": "None"}
         )

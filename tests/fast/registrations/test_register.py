@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
+from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform
 
 
 async def test_registration_with_free_capacity_returns_201_with_tickets_and_link():
     """Ticket codes start with "T1". `arrival` is the command's position: log generation and offset."""
     async with running_platform() as platform:
         event = await platform.open_event()
-        response = await platform.register(event, person("Ada", 2))
+        response = await platform.register(event, order_body("Ada", 2))
         body = response.json()
         assert response.status_code == 201
         assert body["registration"]["status"] == "confirmed"
@@ -29,7 +29,7 @@ async def test_registration_with_free_capacity_returns_201_with_tickets_and_link
 async def test_full_event_waitlists_until_the_waitlist_is_full():
     async with running_platform() as platform:
         event = await platform.open_event()
-        responses = [await platform.register(event, person(f"P{n}")) for n in range(6)]
+        responses = [await platform.register(event, order_body(f"P{n}")) for n in range(6)]
         statuses = [response.json().get("registration", {}).get("status") for response in responses]
         assert statuses == ["confirmed"] * 3 + ["waitlisted"] * 2 + [None]
         assert [response.json()["registration"]["waitlist_ahead"] for response in responses[3:5]] == [0, 1]
@@ -56,7 +56,7 @@ async def test_same_idempotency_key_and_body_replay_the_response():
 async def test_refusal_is_replayed_for_the_same_idempotency_key():
     async with running_platform() as platform:
         event = await platform.open_event(waitlist=None)
-        await platform.register(event, person("A", 3))
+        await platform.register(event, order_body("A", 3))
         key = new_idempotency_key()
         first = await platform.register(event, idempotency_key=key)
         replay = await platform.register(event, idempotency_key=key)
@@ -69,8 +69,8 @@ async def test_idempotency_key_reused_with_another_body_returns_422():
     async with running_platform() as platform:
         event = await platform.open_event()
         key = new_idempotency_key()
-        await platform.register(event, person("Ada"), idempotency_key=key)
-        other = await platform.register(event, person("Eve"), idempotency_key=key)
+        await platform.register(event, order_body("Ada"), idempotency_key=key)
+        other = await platform.register(event, order_body("Eve"), idempotency_key=key)
         assert other.status_code == 422
         assert other.json()["type"] == "urn:veltrix:problem:key_reused"
 
@@ -79,7 +79,7 @@ async def test_server_generates_a_missing_idempotency_key():
     async with running_platform() as platform:
         event = await platform.open_event()
         path = f"/v1/events/{event}/registrations"
-        first = await platform.public.post(path, json=person())
+        first = await platform.public.post(path, json=order_body())
         key = first.json()["idempotency_key"]
         replay = await platform.register(event, idempotency_key=key)
         assert replay.json()["registration"] == first.json()["registration"]
@@ -90,7 +90,7 @@ async def test_respond_async_returns_202_and_a_receipt_for_the_decision():
         event = await platform.open_event()
         await platform.stop_processing()
         first = await platform.register(event, prefer="respond-async")
-        second = await platform.register(event, person("Eve"), prefer="respond-async")
+        second = await platform.register(event, order_body("Eve"), prefer="respond-async")
         assert first.status_code == second.status_code == 202
         assert first.headers["preference-applied"] == "respond-async"
         assert [first.json()["place_in_line"], second.json()["place_in_line"]] == [0, 1]
@@ -138,7 +138,7 @@ async def test_wait_timeout_returns_202_and_keeps_the_command_queued():
 async def test_invalid_body_returns_422_with_field_fault_and_remedy(change, field):
     async with running_platform() as platform:
         event = await platform.open_event()
-        response = await platform.register(event, person() | change)
+        response = await platform.register(event, order_body() | change)
         assert response.status_code == 422
         assert response.json()["type"] == "urn:veltrix:problem:invalid_body"
         faults = response.json()["errors"]

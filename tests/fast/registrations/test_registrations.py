@@ -13,7 +13,7 @@ import json
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
+from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform
 
 HOLDS = {"holds": {"ttl_s": 600}}
 FORM = {
@@ -28,7 +28,7 @@ FORM = {
 
 async def create_registration(platform, event, **body):
     """Register Ada with two tickets and return the response body."""
-    response = await platform.register(event, person("Ada", 2) | body)
+    response = await platform.register(event, order_body("Ada", 2) | body)
     assert response.status_code == 201, response.text
     return response.json()
 
@@ -95,8 +95,8 @@ async def test_waitlisted_registration_reports_its_position():
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 2}])
         await create_registration(platform, event)
-        first = await platform.register(event, person("Eve"))
-        second = await platform.register(event, person("Eva"))
+        first = await platform.register(event, order_body("Eve"))
+        second = await platform.register(event, order_body("Eva"))
         read = await platform.public.get(f"/v1/registrations/{second.json()['link']}")
         assert read.json()["registration"]["waitlist_ahead"] == 1
         assert first.json()["registration"]["waitlist_ahead"] == 0
@@ -369,13 +369,13 @@ async def test_strongly_consistent_reads_call_the_ledger_barrier():
     async with running_platform() as platform:
         created = await create_registration(platform, await platform.open_event())
         barrier_calls = []
-        barrier = platform.ledger.barrier
+        barrier = platform.ledger.sync_reads
 
         async def counting_barrier():
             barrier_calls.append(1)
             await barrier()
 
-        platform.ledger.barrier = counting_barrier
+        platform.ledger.sync_reads = counting_barrier
         for path in (
             f"/v1/registrations/{created['link']}",
             f"/v1/events/{created['registration']['event']}/seats",
@@ -434,7 +434,7 @@ async def test_patch_racing_with_a_transfer_gets_a_version_conflict():
 
 async def test_only_the_first_concurrent_request_with_the_same_if_match_succeeds():
     async with running_platform() as platform:
-        created = (await platform.register(await platform.open_event(), person("Ada", 3))).json()
+        created = (await platform.register(await platform.open_event(), order_body("Ada", 3))).json()
         path, seats = f"/v1/registrations/{created['link']}/cancel", created["registration"]["seats"]
         headers = {"prefer": "respond-async", "if-match": '"1"'}
         await platform.stop_processing()
@@ -456,7 +456,7 @@ async def test_patch_racing_with_an_erasure_does_not_restore_personal_data():
             f"/v1/registrations/{created['registration']['id']}",
             {"prefer": "respond-async"},
         )
-        other = (await platform.register(event, person("Eve"))).json()["registration"]["id"]
+        other = (await platform.register(event, order_body("Eve"))).json()["registration"]["id"]
         await platform.organizer.patch(f"/v1/registrations/{other}", json={"metadata": {"table": "1"}})
         await platform.stop_processing()
         await platform.organizer.post(
@@ -483,7 +483,9 @@ async def test_a_refusal_keeps_its_reason_after_a_transfer():
         refused = await platform.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
         receipt = refused.headers["location"]
         assert (await platform.public.get(receipt)).json()["refusal"] == "not_held"
-        transfer = await platform.public.post(f"{path}/transfer", json={"contact": person("Mary")["contact"]})
+        transfer = await platform.public.post(
+            f"{path}/transfer", json={"contact": order_body("Mary")["contact"]}
+        )
         assert transfer.status_code == 200
         assert (await platform.public.get(receipt)).json()["refusal"] == "not_held"
 
@@ -495,7 +497,7 @@ async def test_new_holders_no_op_receipt_is_valid_until_the_next_transfer(frozen
             wall_clock.freeze()
         created = await create_registration(platform, await platform.open_event(holds={"ttl_s": 600}))
         await platform.public.post(f"/v1/registrations/{created['link']}/confirm")
-        mary, eve = ({"contact": person(name)["contact"]} for name in ("Mary", "Eve"))
+        mary, eve = ({"contact": order_body(name)["contact"]} for name in ("Mary", "Eve"))
         await platform.public.post(f"/v1/registrations/{created['link']}/transfer", json=mary)
         path = f"/v1/registrations/{platform.signer.link(created['registration']['id'], 2)}"
         unchanged = await platform.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
@@ -533,7 +535,7 @@ async def test_private_email_domain_is_accepted_only_if_configured():
     for domains, status in (((), 422), (("office.local",), 201)):
         async with running_platform(fast_settings(private_domains=domains)) as platform:
             event = await platform.open_event()
-            body = person() | {"contact": {"name": "Ada", "email": "ada@office.local"}}
+            body = order_body() | {"contact": {"name": "Ada", "email": "ada@office.local"}}
             response = await platform.register(event, body)
             assert response.status_code == status
             if status == 422:
@@ -544,7 +546,7 @@ async def test_private_email_domain_is_accepted_only_if_configured():
 async def test_pasted_email_addresses_are_stripped_of_surrounding_text():
     async with running_platform() as platform:
         event = await platform.open_event()
-        body = person() | {"contact": {"name": "Ada", "email": "\u200bAda <Ada@example.org>"}}
+        body = order_body() | {"contact": {"name": "Ada", "email": "\u200bAda <Ada@example.org>"}}
         body["seats"][0]["attendee"] = {"name": "Bob", "email": "mailto:bob@example.org"}
         created = (await platform.register(event, body)).json()
         shown = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()

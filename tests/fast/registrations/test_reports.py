@@ -10,7 +10,7 @@ from datetime import date
 from pypdfium2 import PdfDocument
 from python_calamine import CalamineWorkbook
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.printing import text_of
 from tests.support.registrations.reports import EVENT, order_with_diet
 from veltrix.ports.people_search import ReportQuery
@@ -76,7 +76,7 @@ async def test_report_sums_the_tax_of_ticket_parts_with_different_rates():
             payment={"at_door": True},
         )
         for name in ("Ada", "Bob"):
-            await platform.register(event, person(name))
+            await platform.register(event, order_body(name))
         (sold,) = (await fetch_report(platform, event))["tickets"]
         assert (sold["amount_minor"], sold["tax_minor"]) == (28080, 2 * (1900 + 140))
         assert "Includes VAT." in (await platform.public.get(f"/e/{event}", follow_redirects=True)).text

@@ -16,7 +16,7 @@ import pytest
 
 from tests.support.filling.money import MERCHANT, PRICE_MINOR
 from tests.support.released.questions import is_refusal, unanswered
-from tests.support.released.stored import RELEASES, RequestKey, Responses, unexplained
+from tests.support.released.stored import RELEASES, RequestKey, Responses, unexplained_differences
 
 FIRST_COMPLETE = [release.folder.name for release in RELEASES].index("0.7.0")
 
@@ -156,5 +156,5 @@ def test_refund_differing_by_one_cent_is_reported(recorded_responses):
     changed = copy.deepcopy(recorded)
     refunds = [refund for item in items(changed, "events/*/online-payments") for refund in item["refunds"]]
     refunds[0]["amount_minor"] += 1
-    (difference,) = unexplained(recorded, changed).splitlines()
+    (difference,) = unexplained_differences(recorded, changed).splitlines()
     assert "items[].refunds[].amount_minor" in difference

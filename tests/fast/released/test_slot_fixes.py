@@ -13,8 +13,8 @@ from tests.support.domain.partition import (
     dummy_payload,
     event_spec,
     make_ticket_type,
+    partition_with_rules,
     text,
-    under_rules,
     with_capacity,
 )
 from veltrix.domain.commands import CancelDay, ChangeEvent, CreateEvent, Move
@@ -30,7 +30,7 @@ def test_swapping_add_ons_of_equal_price_keeps_the_invoice(version):
 
     `addon_to=()` makes a workshop an add-on to any ticket. It is ticket number 2 of the order.
     """
-    partition = under_rules(version)
+    partition = partition_with_rules(version)
     workshops = [
         make_ticket_type(key, price_minor=4000, addon_to=(), group="noon") for key in ("knots", "radar")
     ]
@@ -47,7 +47,7 @@ def test_swapping_add_ons_of_equal_price_keeps_the_invoice(version):
 @both_versions
 def test_a_ticket_for_only_a_cancelled_day_is_off_sale(version):
     """The first day's check-in list admits only "std", so "sun" is valid only on the cancelled second day."""
-    partition = under_rules(version)
+    partition = partition_with_rules(version)
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     lists = (CheckInList("day-1", text("Saturday"), ("std",)),)
     event = partition.create(
@@ -69,14 +69,14 @@ def test_ticket_type_may_use_seven_pools(version):
         categories=(make_ticket_type("std", *"abcdefg"),),
     )
     assert (
-        under_rules(version).submit(CreateEvent(spec, "key")).decision.refusal
+        partition_with_rules(version).submit(CreateEvent(spec, "key")).decision.refusal
         == {11: "invalid_change", 12: None}[version]
     )
 
 
 @both_versions
 def test_capacity_of_a_cancelled_day_does_not_limit_sales(version):
-    partition = under_rules(version)
+    partition = partition_with_rules(version)
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     pools = PoolSpec("day-1", capacity=1), PoolSpec("day-2", capacity=2)
     spec = event_spec(pools=pools, categories=(make_ticket_type("std", "day-1", "day-2"),), waitlist=None)

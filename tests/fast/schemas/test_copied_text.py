@@ -10,7 +10,7 @@ import json
 
 import pytest
 
-from tests.support.platform import new_idempotency_key, person, running_platform
+from tests.support.platform import new_idempotency_key, order_body, running_platform
 from veltrix.spreadsheets.csv_writer import csv_line
 
 FORM = {"questions": [{"key": "note", "label": "Any\u200bthing?\n"}]}
@@ -19,7 +19,7 @@ FORM = {"questions": [{"key": "note", "label": "Any\u200bthing?\n"}]}
 async def test_invisible_characters_are_stripped_from_a_registration():
     async with running_platform() as platform:
         event = await platform.open_event(form=FORM)
-        body = person()
+        body = order_body()
         body["contact"]["name"] = "\u202aAda\u00a0Love\u00adlace\u202c\t"
         body["seats"] = [{"category": "std\u200b ", "attendee": {"name": "نمی\u200cخواهم\r\n"}}]
         body |= {
@@ -44,7 +44,7 @@ async def test_request_with_invisible_characters_is_idempotent():
         event = await platform.open_event()
         headers = {"idempotency_key": new_idempotency_key()}
         first, again = [
-            await platform.register(event, person("A\u200bda\u00ad"), **headers) for _ in range(2)
+            await platform.register(event, order_body("A\u200bda\u00ad"), **headers) for _ in range(2)
         ]
         assert (first.status_code, again.status_code) == (201, 201)
         assert first.json()["registration"]["id"] == again.json()["registration"]["id"]
@@ -53,10 +53,10 @@ async def test_request_with_invisible_characters_is_idempotent():
 async def test_nul_characters_and_lone_surrogates_are_rejected():
     async with running_platform() as platform:
         event = await platform.open_event()
-        response = await platform.register(event, person("A\0d\0a\0"))
+        response = await platform.register(event, order_body("A\0d\0a\0"))
         assert response.status_code == 422
         assert [error["field"] for error in response.json()["errors"]] == ["/contact/name", "/contact/email"]
-        lone_surrogate = json.dumps(person("Ada \ud83d")).encode()
+        lone_surrogate = json.dumps(order_body("Ada \ud83d")).encode()
         sent = await platform.public.post(
             f"/v1/events/{event}/registrations",
             content=lone_surrogate,
@@ -71,8 +71,8 @@ async def test_nul_characters_and_lone_surrogates_are_rejected():
 async def test_access_code_matches_despite_case_dashes_and_invisible_characters(copied):
     async with running_platform() as platform:
         event = await platform.open_event(access_codes=[{"code": "EARLY-BIRD"}])
-        assert (await platform.register(event, person(access_code="late-bird"))).status_code == 403
-        assert (await platform.register(event, person(access_code=copied))).status_code == 201
+        assert (await platform.register(event, order_body(access_code="late-bird"))).status_code == 403
+        assert (await platform.register(event, order_body(access_code=copied))).status_code == 201
 
 
 async def test_event_texts_are_sanitized_but_keep_soft_hyphens():

@@ -9,10 +9,10 @@ import icalendar
 import pytest
 
 from tests.support.console.browsing import mails
-from tests.support.platform import new_idempotency_key, person, running_platform
-from tests.support.series.bookings import book, booking
+from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.date_changes import submit_date_change
-from tests.support.series.series import create_weekly_series, dates, wait_for_series
+from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from veltrix.domain import limits
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -61,12 +61,12 @@ async def test_changing_and_cancelling_later_occurrences_replaces_each_entry():
     """
     async with running_platform(partitions=3) as platform:
         series = await create_weekly_series(platform, changeable_until=24)
-        events = [occurrence["event"] for occurrence in await dates(platform, series)]
+        events = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
         guest = {"category": "std", "attendee": {"name": "Cy", "email": "cy@example.org"}}
         first = (
-            await platform.register(events[1], person("Ada") | {"seats": [{"category": "std"}, guest]})
+            await platform.register(events[1], order_body("Ada") | {"seats": [{"category": "std"}, guest]})
         ).json()
-        second = (await platform.register(events[0], person("Ada"))).json()
+        second = (await platform.register(events[0], order_body("Ada"))).json()
         original = await download_entry(platform, second["link"])
         rebooked = (
             (await submit_date_change(platform, second["link"], events[2]))
@@ -78,7 +78,7 @@ async def test_changing_and_cancelling_later_occurrences_replaces_each_entry():
         ]
         assert_replaces(before[1:], [original])
         for name in ("Di", "Bo"):
-            assert (await platform.register(events[1], person(name))).status_code == 201
+            assert (await platform.register(events[1], order_body(name))).status_code == 201
         await update_later_dates(platform, series, event=events[1], patch={"venue": "Quay 12"})
         changed = invitations(platform, "ada", "REQUEST")
         assert_replaces(changed, before)
@@ -95,9 +95,10 @@ async def test_changing_and_cancelling_later_occurrences_replaces_each_entry():
 async def test_a_booking_adds_its_entries_and_its_cancellation_removes_them():
     async with running_platform() as platform:
         events = [
-            occurrence["event"] for occurrence in await dates(platform, await create_weekly_series(platform))
+            occurrence["event"]
+            for occurrence in await fetch_dates(platform, await create_weekly_series(platform))
         ]
-        links = [date["link"] for date in (await book(platform, booking(events[:3]))).json()["dates"]]
+        links = [date["link"] for date in (await book(platform, booking_body(events[:3]))).json()["dates"]]
         (file,) = files_for(platform, "ada")
         added = file.events
         assert file["method"] == "PUBLISH"
@@ -115,8 +116,8 @@ async def test_many_entries_share_one_file(monkeypatch):
     monkeypatch.setattr(limits, "MAIL_INVITATIONS_MAX", 2)
     async with running_platform() as platform:
         series = await create_weekly_series(platform)
-        events = [occurrence["event"] for occurrence in await dates(platform, series)]
-        await book(platform, booking(events[:3]))
+        events = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
+        await book(platform, booking_body(events[:3]))
         (added,) = files_for(platform, "ada")
         await update_later_dates(platform, series, event=events[0], what="cancel")
         (removed,) = files_for(platform, "ada")

@@ -11,7 +11,7 @@ import pytest
 from tests.support.payments.refunds import BO, buy_online, wait_for_recorded_refund
 from tests.support.payments.shop import online_shop, start_online_payment
 from tests.support.series.date_changes import create_rebookable_series, link_of, submit_date_change
-from tests.support.site.order_page import read
+from tests.support.site.order_page import fetch_page_text
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.notices import paying_previous_holders
 
@@ -37,7 +37,7 @@ async def visible_to(platform, link):
     """Return the order page, the exported events and the invoices that a link shows."""
     export = (await platform.public.get(f"/v1/registrations/{link}/export")).json()
     invoices = (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()
-    return await read(platform, f"/r/{link}"), export["events"], invoices
+    return await fetch_page_text(platform, f"/r/{link}"), export["events"], invoices
 
 
 async def test_refunded_giver_sees_no_change_when_the_recipient_buys_another_date(whole):
@@ -67,7 +67,7 @@ async def test_giver_sees_the_date_that_the_givers_money_pays_for(whole):
         _, events = await create_rebookable_series(platform, **PAID_ONLINE)
         giver_link, _, recipient_id = await give_away_and_cancel_date(platform, provider, events[0], whole)
         await submit_date_change(platform, await link_of(platform, recipient_id), events[1])
-        assert re.search(r"25\sMar", await read(platform, f"/r/{giver_link}"))
+        assert re.search(r"25\sMar", await fetch_page_text(platform, f"/r/{giver_link}"))
 
 
 async def test_rules_12_still_charge_the_refunded_giver(whole):
@@ -79,4 +79,4 @@ async def test_rules_12_still_charge_the_refunded_giver(whole):
         await platform.organizer.post(f"/v1/registrations/{recipient_id}/money-returns", json={})
         await wait_for_recorded_refund(platform, provider, payment, 2500)
         await submit_date_change(platform, await link_of(platform, recipient_id), events[1])
-        assert "€25 to pay" in await read(platform, f"/r/{giver_link}")
+        assert "€25 to pay" in await fetch_page_text(platform, f"/r/{giver_link}")

@@ -12,9 +12,9 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.payments.shop import start_online_payment
-from tests.support.platform import person, running_platform
-from tests.support.series.bookings import book, booking
-from tests.support.series.date_changes import registration
+from tests.support.platform import order_body, running_platform
+from tests.support.series.bookings import book, booking_body
+from tests.support.series.date_changes import fetch_registration
 from tests.support.series.passes import post_as_holder
 from tests.support.series.priced_series import (
     EARLY_BIRD,
@@ -26,7 +26,7 @@ from tests.support.series.priced_series import (
     ticket_type,
 )
 from tests.support.series.processes import IN_REQUEST, Process, simulate
-from tests.support.site.order_page import words_on
+from tests.support.site.order_page import main_text
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.series.rebooking.job import RebookingJob
 
@@ -47,7 +47,7 @@ async def move(platform, link, event):
 
 async def cancel_tickets_in_turn(platform, link, indexes):
     """Cancel the tickets at `indexes` in turn. Return (refund, remaining total) in cents after each."""
-    tickets, amounts = (await registration(platform, link))["seats"], []
+    tickets, amounts = (await fetch_registration(platform, link))["seats"], []
     for index in indexes:
         returned = accepted(await post_as_holder(platform, link, "cancel", seat=tickets[index]["number"]))
         payment = returned["registration"]["payment"]
@@ -120,7 +120,7 @@ async def test_a_moved_ticket_keeps_its_codes_use_on_the_original_date(seed):
             event = random.choice(list(uses))
             if not orders or random.random() < 0.4:
                 response = await platform.register(
-                    event, person(f"P{step}", access_code="HALF", payment="at_door")
+                    event, order_body(f"P{step}", access_code="HALF", payment="at_door")
                 )
                 assert response.is_success == (uses[event] < 2)
                 if response.is_success:
@@ -151,9 +151,9 @@ async def test_a_single_use_code_gives_one_ticket():
             for event in events[:2]
         ]
         await move(platform, await paid_order(platform, events[0], access_code=first), events[1])
-        again = await platform.register(events[0], person("Bo", access_code=first))
+        again = await platform.register(events[0], order_body("Bo", access_code=first))
         assert "access_code_used_up" in again.text
-        accepted(await platform.register(events[1], person("Bo", access_code=second)))
+        accepted(await platform.register(events[1], order_body("Bo", access_code=second)))
 
 
 async def test_a_moved_code_still_lowers_the_price_of_an_upgrade():
@@ -188,13 +188,13 @@ async def test_the_conditions_of_a_new_purchase_do_not_refuse_a_move(target_sett
             {"category": "std", "answers": {"diet": "vegan"}},
             {"category": "std", "answers_later": True},
         ]
-        link = accepted(await platform.register(events[0], person(payment="transfer") | {"seats": tickets}))[
-            "link"
-        ]
+        link = accepted(
+            await platform.register(events[0], order_body(payment="transfer") | {"seats": tickets})
+        )["link"]
         accepted(await as_staff(platform, link, "payments", amount_minor=8000))
         await change_event(platform, events[1], **target_settings)
         link = await move(platform, link, events[1])
-        moved = await registration(platform, link)
+        moved = await fetch_registration(platform, link)
         assert (moved["status"], moved["seats"][0]["answers"]) == ("confirmed", {"diet": "vegan"})
         assert await cancel_tickets_in_turn(platform, link, [0]) == [(4000, 4000)]
 
@@ -210,7 +210,7 @@ async def test_only_staff_can_move_to_a_pricier_unopened_closed_or_already_booke
         for event in events[1:5]:
             assert (await post_as_holder(platform, link, "other-dates", event=event)).status_code == 409
             link = accepted(await as_staff(platform, link, "other-dates", event=event))["link"]
-        assert (await registration(platform, link))["payment"]["total_minor"] == 4000
+        assert (await fetch_registration(platform, link))["payment"]["total_minor"] == 4000
 
 
 @pytest.mark.parametrize("rules", [12, NEWEST_RULES])
@@ -224,7 +224,7 @@ async def test_early_bird_tickets_move_to_the_next_price_step(rules):
         offers = accepted(await platform.public.get(f"/v1/registrations/{link}/other-dates"))["items"]
         assert offers[0]["event"] == events[2 if rules == 12 else 1]
         link = await move(platform, link, offers[0]["event"])
-        assert (await registration(platform, link))["payment"]["total_minor"] == 4500
+        assert (await fetch_registration(platform, link))["payment"]["total_minor"] == 4500
         assert await cancel_tickets_in_turn(platform, link, [0]) == [(1500, 3000)]
 
 
@@ -245,7 +245,7 @@ async def test_a_change_that_began_under_rules_12_finishes_after_the_update(monk
         assert await cancel_tickets_in_turn(platform, await move(platform, link, events[1]), [0]) == [
             (4000, 0)
         ]
-        assert (await registration(platform, link))["status"] == "cancelled"
+        assert (await fetch_registration(platform, link))["status"] == "cancelled"
 
 
 @pytest.mark.parametrize("seed", seeds(quick=1, full=4))
@@ -286,7 +286,7 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
             await asyncio.sleep(120)
             statuses = await simulation.statuses(origin) + await simulation.statuses(target)
             assert statuses.count("confirmed") == sum(await simulation.taken([origin, target])) == order_count
-            payment = (await registration(platform, await move(platform, link, target)))["payment"]
+            payment = (await fetch_registration(platform, await move(platform, link, target)))["payment"]
             assert (payment["total_minor"], payment["paid_minor"]) == (2000, 2000)
         pytest.fail(f"the request never ends, or was interrupted only in the states {interrupted_states}")
 
@@ -311,7 +311,7 @@ def test_an_online_booking_with_two_orders_on_one_date_is_refunded_in_full():
             platform, payment={"online": {"minutes": 30}}, quantity_discounts=[discount]
         )
         dates = [{"event": event, "seats": [{"category": "std"}] * 3} for event in events[:3]]
-        booked = accepted(await book(platform, booking([], dates=dates, payment="online")))
+        booked = accepted(await book(platform, booking_body([], dates=dates, payment="online")))
         first, second, third = (date["link"] for date in booked["dates"])
         assert provider.pay((await start_online_payment(platform, first))["id"])
         await simulation.wait_hours(1)
@@ -335,9 +335,11 @@ async def test_option_to_cancel_all_dates_does_not_show_a_single_dates_refund_te
     async with running_platform() as platform:
         _, events = await priced_series(platform)
         await change_event(platform, events[0], refund_steps=[{"hours": 24, "percent": 50}])
-        link = accepted(await book(platform, booking(events[:2], payment="transfer")))["dates"][1]["link"]
+        link = accepted(await book(platform, booking_body(events[:2], payment="transfer")))["dates"][1][
+            "link"
+        ]
         accepted(await as_staff(platform, link, "dates/payments", amount_minor=8000))
-        this_date, all_dates = words_on((await platform.public.get(f"/r/{link}/cancel")).text).split(
+        this_date, all_dates = main_text((await platform.public.get(f"/r/{link}/cancel")).text).split(
             "All dates"
         )[:2]
         assert "Full refund until" in this_date

@@ -12,11 +12,11 @@ from msgspec.structs import replace
 
 from tests.support.console.browsing import mails
 from tests.support.payments.shop import start_online_payment
-from tests.support.platform import new_idempotency_key, person
+from tests.support.platform import new_idempotency_key, order_body
 from tests.support.series import passes
-from tests.support.series.bookings import book, booking, open_dates, paid_dates
+from tests.support.series.bookings import book, booking_body, open_dates, paid_dates
 from tests.support.series.processes import simulate
-from tests.support.series.series import dates
+from tests.support.series.series import fetch_dates
 from veltrix.domain.commands import ConfirmHold
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.jobs.system_commands import SystemCommands
@@ -24,8 +24,8 @@ from veltrix.ports.errors import Unavailable
 from veltrix.records.bookings import BookingStage
 from veltrix.series.passes.visits import PassVisits
 
-both_outages = pytest.mark.parametrize("part", ["processing", "log"])
-both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+with_processing_and_log_outage = pytest.mark.parametrize("part", ["processing", "log"])
+with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 RECOVERY_S = 120
 
 
@@ -72,7 +72,7 @@ async def buy_pass(platform):
     """Return the link of a pass with three visits, and the occurrences after its withdrawal period."""
     series, sale = await passes.create_pass_sale(platform)
     return await passes.buy_pass(platform, sale), [
-        date["event"] for date in (await dates(platform, series))[2:]
+        date["event"] for date in (await fetch_dates(platform, series))[2:]
     ]
 
 
@@ -90,7 +90,7 @@ def test_booking_stays_atomic_after_a_kill_at_any_step():
             process, key, body = (
                 await simulation.start_process(),
                 new_idempotency_key(),
-                booking(events, f"P{writes}"),
+                booking_body(events, f"P{writes}"),
             )
             process.writes_left = writes
             if await book(process, body, key) is not None:
@@ -105,7 +105,7 @@ def test_booking_stays_atomic_after_a_kill_at_any_step():
     assert simulate(scenario) > 8
 
 
-@both_outages
+@with_processing_and_log_outage
 def test_a_booking_that_began_in_an_outage_leaves_no_hold(part):
     """The request has ended by the time the first hold is decided. A retry starts a new booking."""
 
@@ -113,12 +113,12 @@ def test_a_booking_that_began_in_an_outage_leaves_no_hold(part):
         platform, key = simulation.platform, new_idempotency_key()
         events = await open_dates(platform, [1] * 3)
         async with Outage(simulation, part):
-            assert (await book(platform, booking(events), key)).json()["state"] == "taking"
+            assert (await book(platform, booking_body(events), key)).json()["state"] == "taking"
         assert (await simulation.taken(events), await booking_stages(platform)) == (
             [0] * 3,
             {BookingStage.RELEASED},
         )
-        assert (await book(platform, booking(events), key)).json()["state"] == "confirmed"
+        assert (await book(platform, booking_body(events), key)).json()["state"] == "confirmed"
         assert await simulation.taken(events) == [1] * 3
 
     simulate(scenario)
@@ -137,7 +137,7 @@ def test_a_booking_of_release_0_7_0_is_finished(stage, delayed_holds, taken):
             await open_dates(platform, [1] * 3),
             platform.service.features.bookings.coordinator,
         )
-        gateway, in_transit = platform.service.base.submitter.gateway, []
+        gateway, in_transit = platform.service.foundation.submitter.gateway, []
 
         async def append(envelope):
             await gateway.append_and_wait(
@@ -153,7 +153,7 @@ def test_a_booking_of_release_0_7_0_is_finished(stage, delayed_holds, taken):
 
         coordinator.take_holds = take_holds_like_0_7_0
         async with Outage(simulation, "processing"):
-            await book(platform, booking(events))
+            await book(platform, booking_body(events))
         for envelope in in_transit:
             await append(envelope)
         await asyncio.sleep(1)
@@ -163,7 +163,7 @@ def test_a_booking_of_release_0_7_0_is_finished(stage, delayed_holds, taken):
     simulate(scenario, rules_version=10)
 
 
-@both_rules
+@with_legacy_and_newest_rules
 def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monkeypatch, rules):
     """The occurrence that was confirmed is cancelled again, and no confirmation is mailed."""
 
@@ -177,7 +177,7 @@ def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monk
             return await submit(self, entry, command, *arguments)
 
         monkeypatch.setattr(SystemCommands, "submit_named", drop_second_confirmation)
-        await book(platform, booking(events))
+        await book(platform, booking_body(events))
         await simulation.wait_hours(3)
         monkeypatch.undo()
         await asyncio.sleep(RECOVERY_S)
@@ -190,8 +190,8 @@ def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monk
     simulate(scenario, rules_version=rules)
 
 
-@both_rules
-@both_outages
+@with_legacy_and_newest_rules
+@with_processing_and_log_outage
 def test_a_booking_that_is_paid_online_during_an_outage_keeps_its_seats(part, rules):
     """The holds last only 30 minutes, and every date has a waitlist."""
 
@@ -200,10 +200,10 @@ def test_a_booking_that_is_paid_online_during_an_outage_keeps_its_seats(part, ru
         assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
         events = await paid_dates(platform, [1] * 3)
         payment = await start_online_payment(
-            platform, (await book(platform, booking(events))).json()["dates"][0]["link"]
+            platform, (await book(platform, booking_body(events))).json()["dates"][0]["link"]
         )
         for event in events:
-            await platform.register(event, person("Bo"))
+            await platform.register(event, order_body("Bo"))
         async with Outage(simulation, part):
             assert simulation.provider.pay(payment["id"])
         assert [await simulation.statuses(event) for event in events] == [["confirmed", "waitlisted"]] * 3
@@ -235,7 +235,7 @@ def test_a_visit_is_booked_after_a_kill_at_any_step():
     assert simulate(scenario) >= 5
 
 
-@both_outages
+@with_processing_and_log_outage
 def test_a_visit_that_was_requested_in_an_outage_is_booked(part):
     """The request need not be repeated."""
 
@@ -259,7 +259,7 @@ def test_retry_restarts_an_abandoned_visit(monkeypatch):
     async def scenario(simulation):
         platform, key = simulation.platform, new_idempotency_key()
         link, events = await buy_pass(platform)
-        monkeypatch.setattr(PassVisits, "_envelope_if_wanted", abandon_visit)
+        monkeypatch.setattr(PassVisits, "_envelope_if_still_valid", abandon_visit)
         assert (await passes.book(platform, link, events[0], key)).status_code == 503
         assert await visits_left(platform, link) == 3
         monkeypatch.undo()
@@ -279,7 +279,7 @@ def test_a_visit_is_not_booked_for_the_next_holder_of_the_pass():
         process.writes_left = 3  # the idempotency key, the visit and its deduction
         await passes.book(process, link, events[0])
         registration = platform.signer.read_link(link).registration
-        body = {"contact": person("Bo")["contact"]}
+        body = {"contact": order_body("Bo")["contact"]}
         assert (
             await platform.organizer.post(f"/v1/registrations/{registration}/transfer", json=body)
         ).is_success

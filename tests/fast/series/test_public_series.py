@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.support.platform import running_platform
-from tests.support.series.series import create_weekly_series, dates, wait_for_series
+from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 
 
 async def test_public_date_list_is_paginated_and_omits_drafts_and_excluded_dates():
@@ -13,12 +13,12 @@ async def test_public_date_list_is_paginated_and_omits_drafts_and_excluded_dates
     """
     async with running_platform() as platform:
         series = await create_weekly_series(platform)
-        events = [date["event"] for date in await dates(platform, series)]
+        events = [date["event"] for date in await fetch_dates(platform, series)]
         assert (await platform.register(events[1])).status_code == 201
         patch = {"without": ["2031-03-25"], "dates": ["2031-03-20T19:00"], "open": False}
         await platform.organizer.patch(f"/v1/series/{series}", json=patch)
         await wait_for_series(platform, series)
-        assert len(await dates(platform, series)) == 7
+        assert len(await fetch_dates(platform, series)) == 7
         path = f"/v1/organizers/acme/series/{series}"
         view = (await platform.public.get(path)).json()
         assert set(view) == {"id", "title", "time_zone", "only_together", "url", "calendar_url"}

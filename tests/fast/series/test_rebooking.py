@@ -1,8 +1,9 @@
 """Tests rebooking, which moves a registration and its payments to another date of the series.
 
 The old registration is cancelled, and a new one with a new secret link replaces it. The sample series has six
-Tuesdays from 18 March 2031 and allows rebooking until 24 hours before a date (`changeable_until`). `TERMS`
-holds the payment settings, and `notice_kinds` lists (event, kind) for each mail that is due.
+Tuesdays from 18 March 2031 and allows rebooking until 24 hours before a date (`changeable_until`).
+`TRANSFER_PAYMENT` holds the payment settings, and `notice_kinds` lists (event, kind) for each mail that is
+due.
 """
 
 from __future__ import annotations
@@ -14,17 +15,17 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.invoices.business import SELLER
-from tests.support.payments.shop import TERMS as ONLINE
+from tests.support.payments.shop import ONLINE_PAYMENT as ONLINE
 from tests.support.payments.shop import create_held_order, eventually, online_shop, start_online_payment
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import EVENT, person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import EVENT, order_body, running_platform
 from tests.support.series.date_changes import (
     create_rebookable_series,
+    fetch_registration,
     notice_kinds,
-    registration,
     submit_date_change,
 )
-from tests.support.series.series import create_weekly_series, dates, wait_for_series
+from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from veltrix.domain import limits
 from veltrix.series.rebooking import offers
 
@@ -35,9 +36,9 @@ async def test_rebooking_moves_all_tickets_to_a_date_with_enough_capacity():
     async with running_platform() as platform:
         _, events = await create_rebookable_series(platform, pools=[{"key": "main", "capacity": 3}])
         for _ in range(2):
-            assert (await platform.register(events[1], person("Bo"))).status_code == 201
+            assert (await platform.register(events[1], order_body("Bo"))).status_code == 201
         friend = {"name": "Cy", "email": "cy@example.org"}
-        body = person("Ada") | {"seats": [{"category": "std"}, {"category": "std", "attendee": friend}]}
+        body = order_body("Ada") | {"seats": [{"category": "std"}, {"category": "std", "attendee": friend}]}
         link = (await platform.register(events[0], body)).json()["link"]
         page = (await platform.public.get(f"/r/{link}/date")).text
         assert re.findall(r'<option value="(evt_\w+)"', page) == events[2:]
@@ -45,9 +46,9 @@ async def test_rebooking_moves_all_tickets_to_a_date_with_enough_capacity():
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
         assert "Your date has been changed." in (await platform.public.get(moved.headers["location"])).text
-        rebooked = await registration(platform, new_link)
+        rebooked = await fetch_registration(platform, new_link)
         assert (rebooked["event"], rebooked["status"], len(rebooked["seats"])) == (events[3], "confirmed", 2)
-        assert (await registration(platform, link))["status"] == "cancelled"
+        assert (await fetch_registration(platform, link))["status"] == "cancelled"
         people = (await platform.organizer.get(f"/v1/events/{events[3]}/registrations")).json()["items"]
         assert people[0]["seats"][1]["attendee"] == friend
         again = await submit_date_change(platform, link, events[4])
@@ -57,7 +58,7 @@ async def test_rebooking_moves_all_tickets_to_a_date_with_enough_capacity():
 async def test_rebooking_through_the_api_works_by_link_or_id_and_is_idempotent():
     async with running_platform() as platform:
         _, events = await create_rebookable_series(platform)
-        created = (await platform.register(events[0], person("Ada"))).json()
+        created = (await platform.register(events[0], order_body("Ada"))).json()
         path = f"/v1/registrations/{created['link']}/other-dates"
         offered = (await platform.public.get(path)).json()
         assert [item["event"] for item in offered["items"]] == events[1:]
@@ -70,27 +71,27 @@ async def test_rebooking_through_the_api_works_by_link_or_id_and_is_idempotent()
             "instead": first_rebooking,
             "next_cursor": None,
         }
-        assert (await registration(platform, created["link"]))["status"] == "cancelled"
+        assert (await fetch_registration(platform, created["link"]))["status"] == "cancelled"
         path = f"/v1/registrations/{first_rebooking['registration']}/other-dates"
         assert (await platform.public.post(path, json={"event": events[1]})).status_code == 401
         second_rebooking = (await platform.organizer.post(path, json={"event": events[1]})).json()
-        rebooked = await registration(platform, second_rebooking["link"])
+        rebooked = await fetch_registration(platform, second_rebooking["link"])
         assert (rebooked["event"], rebooked["status"]) == (events[1], "confirmed")
 
 
 async def test_rebooking_moves_the_payment():
     async with running_platform() as platform:
         ticket_types = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await create_rebookable_series(platform, categories=ticket_types, **TERMS)
-        created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
+        _, events = await create_rebookable_series(platform, categories=ticket_types, **TRANSFER_PAYMENT)
+        created = (await platform.register(events[0], order_body("Ada", payment="transfer"))).json()
         path = f"/v1/registrations/{created['registration']['id']}/payments"
         assert (await platform.organizer.post(path, json={"amount_minor": 3500})).status_code == 200
         moved = await submit_date_change(platform, created["link"], events[1])
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
         rebooked, original = (
-            await registration(platform, new_link),
-            await registration(platform, created["link"]),
+            await fetch_registration(platform, new_link),
+            await fetch_registration(platform, created["link"]),
         )
         assert (rebooked["status"], rebooked["payment"]["paid_minor"], rebooked["payment"]["due_minor"]) == (
             "confirmed",
@@ -107,8 +108,8 @@ async def test_rebooking_moves_the_payment():
 async def test_rebooking_sends_only_a_confirmation_mail():
     async with running_platform() as platform:
         ticket_types = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await create_rebookable_series(platform, categories=ticket_types, **TERMS)
-        created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
+        _, events = await create_rebookable_series(platform, categories=ticket_types, **TRANSFER_PAYMENT)
+        created = (await platform.register(events[0], order_body("Ada", payment="transfer"))).json()
         path = f"/v1/registrations/{created['registration']['id']}/payments"
         assert (await platform.organizer.post(path, json={"amount_minor": 3500})).status_code == 200
         before = await notice_kinds(platform)
@@ -119,7 +120,7 @@ async def test_rebooking_sends_only_a_confirmation_mail():
 async def test_rebooking_keeps_the_calendar_uid_and_raises_the_sequence():
     async with running_platform(partitions=3) as platform:
         _, events = await create_rebookable_series(platform)
-        link = (await platform.register(events[0], person("Ada"))).json()["link"]
+        link = (await platform.register(events[0], order_body("Ada"))).json()["link"]
         uids, sequences = [], []
         for event in (*events[1:4], None):
             file = (await platform.public.get(f"/r/{link}/calendar.ics")).text
@@ -135,12 +136,12 @@ async def test_rebooking_keeps_the_calendar_uid_and_raises_the_sequence():
 async def test_rebooking_an_unpaid_order_holds_the_new_date():
     async with running_platform() as platform:
         ticket_types = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await create_rebookable_series(platform, categories=ticket_types, **TERMS)
-        link = (await platform.register(events[0], person("Ada", payment="transfer"))).json()["link"]
+        _, events = await create_rebookable_series(platform, categories=ticket_types, **TRANSFER_PAYMENT)
+        link = (await platform.register(events[0], order_body("Ada", payment="transfer"))).json()["link"]
         before = await notice_kinds(platform)
         moved = await submit_date_change(platform, link, events[1])
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        assert (await registration(platform, new_link))["status"] == "held"
+        assert (await fetch_registration(platform, new_link))["status"] == "held"
         assert (await notice_kinds(platform))[len(before) :] == [(events[1], "held")]
 
 
@@ -154,7 +155,7 @@ async def test_card_payment_moves_with_a_rebooking_and_stays_refundable():
         moved = await submit_date_change(platform, link, events[1])
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        rebooked = await registration(platform, new_link)
+        rebooked = await fetch_registration(platform, new_link)
         assert (rebooked["status"], rebooked["payment"]["due_minor"]) == ("confirmed", 0)
         (page,) = provider.pages.values()
         assert page.refunded_minor == 0
@@ -172,7 +173,7 @@ async def test_cancelled_date_can_be_rebooked_even_if_rebooking_is_disabled():
         series, events = await create_rebookable_series(platform)
         await platform.organizer.patch(f"/v1/series/{series}", json={"changeable_until": None})
         await wait_for_series(platform, series)
-        link = (await platform.register(events[0], person("Ada"))).json()["link"]
+        link = (await platform.register(events[0], order_body("Ada"))).json()["link"]
         assert (await submit_date_change(platform, link, events[1])).status_code == 409
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).status_code == 200
         assert "Choose another date" in (await platform.public.get(f"/r/{link}")).text
@@ -182,8 +183,10 @@ async def test_cancelled_date_can_be_rebooked_even_if_rebooking_is_disabled():
 
 async def test_rebooking_after_a_refund_requires_a_new_payment():
     async with running_platform() as platform:
-        _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
-        created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
+        _, events = await create_rebookable_series(
+            platform, categories=EVENT["categories"], **TRANSFER_PAYMENT
+        )
+        created = (await platform.register(events[0], order_body("Ada", payment="transfer"))).json()
         path = f"/v1/registrations/{created['registration']['id']}"
         assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2500})).is_success
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
@@ -193,7 +196,7 @@ async def test_rebooking_after_a_refund_requires_a_new_payment():
         assert "another one costs €25" in page
         assert "moves to the new date" not in page
         moved = await submit_date_change(platform, created["link"], events[1])
-        new = await registration(platform, moved.headers["location"].split("/r/")[1].partition("?")[0])
+        new = await fetch_registration(platform, moved.headers["location"].split("/r/")[1].partition("?")[0])
         assert (new["status"], new["payment"]["due_minor"]) == ("held", 2500)
 
 
@@ -207,15 +210,15 @@ async def test_rebooking_to_later_dates_does_not_renew_a_passed_refund_deadline(
             ends_at=f"{soon:%Y-%m-%dT21:00}",
             categories=[{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}],
             refund_steps=[{"hours": 168, "percent": 100}, {"hours": 24, "percent": 50}],
-            **TERMS,
+            **TRANSFER_PAYMENT,
         )
         series = await create_weekly_series(
             platform, event=event, rule="FREQ=WEEKLY;COUNT=3", changeable_until=24
         )
-        created = (await platform.register(event, person("Ada", payment="transfer"))).json()
+        created = (await platform.register(event, order_body("Ada", payment="transfer"))).json()
         path, link = f"/v1/registrations/{created['registration']['id']}", created["link"]
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
-        for item in (await dates(platform, series))[1:]:
+        for item in (await fetch_dates(platform, series))[1:]:
             page = (await platform.public.get(f"/r/{link}/date")).text
             assert ("Refund deadlines stay the same" in page) == bool(fee_minor)
             link = (
@@ -225,7 +228,7 @@ async def test_rebooking_to_later_dates_does_not_renew_a_passed_refund_deadline(
                 .partition("?")[0]
             )
         assert (await platform.public.post(f"/v1/registrations/{link}/cancel")).is_success
-        assert (await registration(platform, link))["payment"]["total_minor"] == fee_minor
+        assert (await fetch_registration(platform, link))["payment"]["total_minor"] == fee_minor
 
 
 @pytest.mark.parametrize("reason", ["too_late", "disabled"])
@@ -234,7 +237,7 @@ async def test_rebooking_is_refused_when_too_late_or_disabled(reason):
         series, events = await create_rebookable_series(platform)
         if reason == "disabled":
             await platform.organizer.patch(f"/v1/series/{series}", json={"changeable_until": None})
-        link = (await platform.register(events[0], person("Ada"))).json()["link"]
+        link = (await platform.register(events[0], order_body("Ada"))).json()["link"]
         if reason == "too_late":
             wall_clock.move_to(1_931_594_400_000)  # some hours before the first date
         assert not re.search(
@@ -242,7 +245,7 @@ async def test_rebooking_is_refused_when_too_late_or_disabled(reason):
         )
         refused = await submit_date_change(platform, link, events[1])
         assert refused.status_code == 409
-        assert (await registration(platform, link))["status"] == "confirmed"
+        assert (await fetch_registration(platform, link))["status"] == "confirmed"
 
 
 async def test_rules_10_cancel_and_reissue_the_invoice_on_rebooking(monkeypatch):
@@ -250,16 +253,18 @@ async def test_rules_10_cancel_and_reissue_the_invoice_on_rebooking(monkeypatch)
     async with running_platform(rules_version=10) as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         ticket_types = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
-        _, events = await create_rebookable_series(platform, categories=ticket_types, **TERMS)
-        body = person("Ada", payment="transfer", invoice={"name": "Example Engines Ltd", "city": "London"})
+        _, events = await create_rebookable_series(platform, categories=ticket_types, **TRANSFER_PAYMENT)
+        body = order_body(
+            "Ada", payment="transfer", invoice={"name": "Example Engines Ltd", "city": "London"}
+        )
         created = (await platform.register(events[0], body)).json()
         path = f"/v1/registrations/{created['registration']['id']}"
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
         monkeypatch.setattr(limits, "INVOICE_ADDRESS_ABOVE_MINOR", {"EUR": 3000})  # now requires an address
         moved = await submit_date_change(platform, created["link"], events[1])
-        new_id = (await registration(platform, moved.headers["location"].split("/r/")[1].partition("?")[0]))[
-            "id"
-        ]
+        new_id = (
+            await fetch_registration(platform, moved.headers["location"].split("/r/")[1].partition("?")[0])
+        )["id"]
         original_invoices = (await platform.organizer.get(f"{path}/invoices")).json()["items"]
         assert [item["about"] for item in original_invoices] == [None, original_invoices[0]["number"]]
         (new_invoice,) = (await platform.organizer.get(f"/v1/registrations/{new_id}/invoices")).json()[
@@ -270,15 +275,15 @@ async def test_rules_10_cancel_and_reissue_the_invoice_on_rebooking(monkeypatch)
         assert (await notice_kinds(platform))[-1] == (events[0], "invoice"), "the buyer gets the credit note"
 
 
-@pytest.mark.parametrize("terms", [{}, TERMS, TERMS | {"waitlist": None}])
+@pytest.mark.parametrize("terms", [{}, TRANSFER_PAYMENT, TRANSFER_PAYMENT | {"waitlist": None}])
 async def test_date_refused_as_full_can_be_chosen_once_a_seat_is_free(monkeypatch, terms):
-    monkeypatch.setattr(offers, "_can_take", lambda *_: True)  # simulate a stale page
+    monkeypatch.setattr(offers, "_has_room_for", lambda *_: True)  # simulate a stale page
     async with running_platform() as platform:
         _, events = await create_rebookable_series(
             platform, **terms | {"pools": [{"key": "main", "capacity": 1}], "returning": True}
         )
-        link = (await platform.register(events[0], person("Ada"))).json()["link"]
-        bo_link = (await platform.register(events[1], person("Bo"))).json()["link"]
+        link = (await platform.register(events[0], order_body("Ada"))).json()["link"]
+        bo_link = (await platform.register(events[1], order_body("Bo"))).json()["link"]
         for _ in range(2):
             assert (await submit_date_change(platform, link, events[1])).status_code == 409
         await platform.public.post(f"/v1/registrations/{bo_link}/cancel", json={})
@@ -288,8 +293,8 @@ async def test_date_refused_as_full_can_be_chosen_once_a_seat_is_free(monkeypatc
 async def test_registration_is_rebooked_only_once_and_not_to_an_already_booked_date():
     async with running_platform() as platform:
         _, events = await create_rebookable_series(platform)
-        link = (await platform.register(events[0], person("Ada"))).json()["link"]
-        await platform.register(events[1], person("Ada"))
+        link = (await platform.register(events[0], order_body("Ada"))).json()["link"]
+        await platform.register(events[1], order_body("Ada"))
         assert (await submit_date_change(platform, link, events[1])).status_code == 409, (
             "Ada already has this date"
         )
@@ -303,8 +308,10 @@ async def test_registration_is_rebooked_only_once_and_not_to_an_already_booked_d
 
 async def test_page_explains_that_no_date_has_the_same_price():
     async with running_platform() as platform:
-        series, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
-        link = (await platform.register(events[0], person("Ada", payment="transfer"))).json()["link"]
+        series, events = await create_rebookable_series(
+            platform, categories=EVENT["categories"], **TRANSFER_PAYMENT
+        )
+        link = (await platform.register(events[0], order_body("Ada", payment="transfer"))).json()["link"]
         pricier = [EVENT["categories"][0] | {"price": {"amount_minor": 2600}}, *EVENT["categories"][1:]]
         for event in events[1:]:
             assert (
@@ -320,14 +327,14 @@ async def test_page_of_a_cancelled_date_says_when_rebooking_is_impossible():
     async with running_platform(rules_version=10) as platform:
         series, events = await create_rebookable_series(platform, passing_on=True)
         created = (
-            await platform.register(events[0], person("Ada") | {"seats": [{"category": "std"}] * 2})
+            await platform.register(events[0], order_body("Ada") | {"seats": [{"category": "std"}] * 2})
         ).json()
         ticket_number = created["registration"]["seats"][1]["number"]
         offer = await platform.public.post(
             f"/v1/registrations/{created['link']}/offers", json={"seat": ticket_number}
         )
         accepted = await platform.public.post(
-            f"/v1/offers/{offer.json()['offer']}/accept", json={"contact": person("Bo")["contact"]}
+            f"/v1/offers/{offer.json()['offer']}/accept", json={"contact": order_body("Bo")["contact"]}
         )
         assert accepted.is_success, accepted.text
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success

@@ -11,14 +11,14 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from tests.support.invoices.business import SELLER
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import EVENT, person, running_platform
-from tests.support.series.bookings import book, booking
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import EVENT, order_body, running_platform
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.date_changes import (
     create_rebookable_series,
+    fetch_registration,
     link_of,
     notice_kinds,
-    registration,
     submit_date_change,
 )
 from tests.support.series.processes import simulate
@@ -36,17 +36,21 @@ from veltrix.series.rebooking.replacement import Replacements
 from veltrix.web.problems import Problem
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
-both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
-PRICED = TERMS | {"categories": EVENT["categories"], "returning": True}
-BOB = {"contact": person("Bob")["contact"]}
+with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+PRICED = TRANSFER_PAYMENT | {"categories": EVENT["categories"], "returning": True}
+BOB = {"contact": order_body("Bob")["contact"]}
 
 
-async def create_paid_order(platform, seats=1, terms=None, **order):
+async def create_paid_order(platform, ticket_count=1, terms=None, **order):
     """Register Ada and pay €25 per ticket. Return her link, her API path and all events."""
     _, events = await create_rebookable_series(platform, **PRICED | (terms or {}))
-    created = (await platform.register(events[0], person("Ada", seats, payment="transfer", **order))).json()
+    created = (
+        await platform.register(events[0], order_body("Ada", ticket_count, payment="transfer", **order))
+    ).json()
     path = f"/v1/registrations/{created['registration']['id']}"
-    assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2500 * seats})).is_success
+    assert (
+        await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2500 * ticket_count})
+    ).is_success
     return created["link"], path, events
 
 
@@ -56,7 +60,7 @@ async def rebook(platform, link, event):
 
 async def status_and_amounts(platform, link):
     """Return the status, the total and the amount paid."""
-    view = await registration(platform, link)
+    view = await fetch_registration(platform, link)
     return view["status"], view["payment"]["total_minor"], view["payment"]["paid_minor"]
 
 
@@ -79,18 +83,18 @@ async def test_fee_or_undecided_refund_stays_with_the_old_registration(steps, fe
     Without refund steps, its refund is for the organizer to decide.
     """
     async with running_platform(partitions=3) as platform:
-        link, _, events = await create_paid_order(platform, seats=2, terms={"refund_steps": steps})
+        link, _, events = await create_paid_order(platform, ticket_count=2, terms={"refund_steps": steps})
         assert (await platform.public.post(f"/v1/registrations/{link}/cancel", json={"seat": 2})).is_success
         new_link = (await rebook(platform, link, events[1])).json()["link"]
         assert await status_and_amounts(platform, link) == ("cancelled", fee_minor, 2500)
         assert await status_and_amounts(platform, new_link) == ("confirmed", 2500, 2500)
 
 
-@both_rules
+@with_legacy_and_newest_rules
 async def test_payments_with_and_without_a_reference_are_both_moved(rules):
     async with running_platform(rules_version=rules) as platform:
         _, events = await create_rebookable_series(platform, **PRICED)
-        created = (await platform.register(events[0], person("Ada", payment="at_door"))).json()
+        created = (await platform.register(events[0], order_body("Ada", payment="at_door"))).json()
         for payment in (
             {"amount_minor": 1000},
             {"amount_minor": 1500, "source": "provider", "reference": "pi_1"},
@@ -107,18 +111,18 @@ async def test_payments_with_and_without_a_reference_are_both_moved(rules):
 async def test_a_change_before_leaving_ends_the_job_without_a_trace(monkeypatch, action, body):
     """The new seats are released without a mail, and the holder can try again."""
     async with running_platform() as platform:
-        link, path, events = await create_paid_order(platform, seats=2)
+        link, path, events = await create_paid_order(platform, ticket_count=2)
         before_leaving(monkeypatch, lambda: platform.organizer.post(f"{path}/{action}", json=body))
         assert (await rebook(platform, link, events[1])).status_code == 409
         listed = (await platform.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"]
         assert [item["status"] for item in listed] == ["cancelled"]
         assert [kind for event, kind in await notice_kinds(platform) if event == events[1]] == []
         link = await link_of(platform, path.rpartition("/")[2])
-        assert (await registration(platform, link))["status"] == "confirmed"
+        assert (await fetch_registration(platform, link))["status"] == "confirmed"
         assert (await rebook(platform, link, events[1])).is_success
 
 
-@both_rules
+@with_legacy_and_newest_rules
 @pytest.mark.parametrize("body", [{}, {"seat": 1}])
 async def test_a_cancellation_before_the_new_seats_are_held_ends_the_job(monkeypatch, rules, body):
     """Nothing is left to rebook, so no seat is taken."""
@@ -162,7 +166,7 @@ async def test_holder_can_rebook_again_if_the_target_was_cancelled_at_the_last_m
 async def test_payment_recorded_just_before_leaving_is_moved(monkeypatch):
     async with running_platform() as platform:
         _, events = await create_rebookable_series(platform, **PRICED)
-        created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
+        created = (await platform.register(events[0], order_body("Ada", payment="transfer"))).json()
         path = f"/v1/registrations/{created['registration']['id']}/payments"
         before_leaving(monkeypatch, lambda: platform.organizer.post(path, json={"amount_minor": 2500}))
         new_link = (await rebook(platform, created["link"], events[1])).json()["link"]
@@ -197,7 +201,9 @@ async def test_restore_resumes_an_unfinished_rebooking_from_the_log(monkeypatch)
             assert (await rebook(platform, link, events[1])).status_code == 503
         platform.documents._documents = backup
         service = platform.service
-        await recover_bookings(RestoreSession(service.base, service.features, Mock(), limits.NEWEST_RULES))
+        await recover_bookings(
+            RestoreSession(service.foundation, service.features, Mock(), limits.NEWEST_RULES)
+        )
         (job,) = await service.jobs.records.page("acme", limit=1)
         assert (await service.jobs.wait_for(job, limits.WAIT_MAX_S)).value.status == "done"
         new_link = (await platform.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"][
@@ -241,7 +247,7 @@ async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
 async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_left_is_cancelled(monkeypatch):
     """The ticket has already been recreated at the new occurrence."""
     async with running_platform(rules_version=10) as platform:
-        link, path, events = await create_paid_order(platform, seats=2)
+        link, path, events = await create_paid_order(platform, ticket_count=2)
         move = LegacyRebookingJob._move_payments
 
         async def transfer_afterwards(*arguments):
@@ -271,15 +277,15 @@ async def test_money_in_a_refund_file_does_not_pay_for_another_occurrence():
         assert await status_and_amounts(platform, new_link) == ("held", 2500, 0)
 
 
-@both_rules
+@with_legacy_and_newest_rules
 @pytest.mark.parametrize("terms", [{}, PRICED], ids=["free", "priced"])
 async def test_a_new_holder_who_rebooks_is_no_part_of_the_booking(rules, terms):
     """Buyer and new holder cannot see each other's links. The buyer's own rebooking stays in the booking."""
     async with running_platform(rules_version=rules) as platform:
         _, events = await create_rebookable_series(platform, **terms)
-        booked = (await book(platform, booking(events[:3], payment="at_door"))).json()
+        booked = (await book(platform, booking_body(events[:3], payment="at_door"))).json()
         kept, moving, transferred = (occurrence["link"] for occurrence in booked["dates"])
-        transferred_id = (await registration(platform, transferred))["id"]
+        transferred_id = (await fetch_registration(platform, transferred))["id"]
         assert (
             await platform.organizer.post(f"/v1/registrations/{transferred_id}/transfer", json=BOB)
         ).is_success
@@ -290,7 +296,7 @@ async def test_a_new_holder_who_rebooks_is_no_part_of_the_booking(rules, terms):
             assert [occurrence["link"] for occurrence in listed] == expected
 
 
-@both_rules
+@with_legacy_and_newest_rules
 @pytest.mark.parametrize("whole", [False, True])
 async def test_a_new_holder_who_rebooks_does_not_get_the_buyers_invoice(rules, whole):
     async with running_platform(rules_version=rules) as platform:
@@ -307,7 +313,7 @@ async def test_a_new_holder_who_rebooks_does_not_get_the_buyers_invoice(rules, w
         assert (await platform.public.get(f"/v1/registrations/{new_link}/invoices")).json()["items"] == []
 
 
-@both_rules
+@with_legacy_and_newest_rules
 def test_concurrent_retry_by_api_or_form_returns_the_same_registration(rules):
 
     async def scenario(simulation):
@@ -315,7 +321,7 @@ def test_concurrent_retry_by_api_or_form_returns_the_same_registration(rules):
         _, events = await create_rebookable_series(platform, pools=[{"key": "main", "capacity": 50}])
         first, second = await simulation.start_process(), await simulation.start_process()
         for number, gap_s in enumerate([0, 0.02, 0.05, 0.1, 0.2, 0.3, 0.4, 0.6, 0.8, 1.2, 5]):
-            link = (await platform.register(events[0], person(f"P{number}"))).json()["link"]
+            link = (await platform.register(events[0], order_body(f"P{number}"))).json()["link"]
             original = asyncio.create_task(rebook(first, link, events[1]))
             await asyncio.sleep(gap_s)
             repeated, form = await asyncio.gather(

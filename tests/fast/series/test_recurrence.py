@@ -15,7 +15,7 @@ import pytest
 from tests.support.platform import running_platform
 from tests.support.series.changes import change_later_dates
 from tests.support.series.rules import ZONE, random_rule, random_start, starts_of
-from tests.support.series.series import create_weekly_series, dates, wait_for_series
+from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from veltrix.domain import limits
 from veltrix.schemas.recurrence import Recurrence, parse_rule, truncate_recurrence, validate_recurrence
 from veltrix.schemas.recurrence_input import read_recurrence, written_rule
@@ -185,7 +185,7 @@ async def test_exceptions_apply_after_the_series_is_rescheduled():
         patch = {"rule": "FREQ=WEEKLY;COUNT=7", "without": [*without, "2031-04-30T16:00Z"]}
         assert (await platform.organizer.patch(f"/v1/series/{series}", json=patch)).is_success
         await wait_for_series(platform, series)
-        starts = [date["starts_at"] for date in await dates(platform, series)]
+        starts = [date["starts_at"] for date in await fetch_dates(platform, series)]
         assert starts == [FIRST_START, "2031-03-26T18:00", "2031-04-23T18:00"]
 
 
@@ -200,7 +200,9 @@ async def test_a_first_date_that_is_an_exception_is_not_sold(is_booked):
         series = await create_weekly_series(
             platform, event=event, rule="FREQ=WEEKLY;COUNT=3", without=[FIRST_START[:10]]
         )
-        listed = [(date["status"], date["taken"], date["extra"]) for date in await dates(platform, series)]
+        listed = [
+            (date["status"], date["taken"], date["extra"]) for date in await fetch_dates(platform, series)
+        ]
         assert listed == [("closed", 1, True)] * is_booked + [("open", 0, False)] * 2
 
 

@@ -12,9 +12,9 @@ from unittest.mock import Mock
 from tests.support.payments.shop import online_shop
 from tests.support.platform import running_platform
 from tests.support.series import passes
-from tests.support.series.bookings import book, booking, open_dates, paid_dates
+from tests.support.series.bookings import book, booking_body, open_dates, paid_dates
 from tests.support.series.course_transfers import ACCOUNT
-from tests.support.series.series import dates
+from tests.support.series.series import fetch_dates
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.ops.restoring.bookings import recover_bookings
 from veltrix.ops.restoring.session import RestoreSession
@@ -23,7 +23,7 @@ from veltrix.ops.restoring.session import RestoreSession
 async def restore(platform, backup):
     """Reset the document store to `backup` and run the recovery."""
     platform.documents._documents, service = backup, platform.service
-    await recover_bookings(RestoreSession(service.base, service.features, Mock(), NEWEST_RULES))
+    await recover_bookings(RestoreSession(service.foundation, service.features, Mock(), NEWEST_RULES))
 
 
 async def book_and_restore(platform, events):
@@ -32,7 +32,7 @@ async def book_and_restore(platform, events):
     Return the response body and the recovered record after its next processing step.
     """
     backup, service = dict(platform.documents._documents), platform.service
-    response = await book(platform, booking(events))
+    response = await book(platform, booking_body(events))
     assert response.status_code == 200, response.text
     await restore(platform, backup)
     coordinator = service.features.bookings.coordinator
@@ -71,9 +71,9 @@ async def test_cancelled_visit_returns_to_its_pass_after_a_restore():
         series, sale = await passes.create_pass_sale(platform)
         link, visits = await passes.buy_pass(platform, sale), platform.service.features.passes.visits
         backup = dict(platform.documents._documents)
-        visit_link = (await passes.book(platform, link, (await dates(platform, series))[0]["event"])).json()[
-            "link"
-        ]
+        visit_link = (
+            await passes.book(platform, link, (await fetch_dates(platform, series))[0]["event"])
+        ).json()["link"]
         await restore(platform, backup)
         (record,) = await visits.records.page("acme", limit=2)
         assert (await visits.advance(record)).value.stage == "booked"

@@ -14,11 +14,11 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.payments.shop import online_shop, send_payment_webhook, start_online_payment
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import new_idempotency_key, person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import new_idempotency_key, order_body, running_platform
 from tests.support.series.changes import series_mails
-from tests.support.series.date_changes import registration, submit_date_change
-from tests.support.series.series import dates, wait_for_series
+from tests.support.series.date_changes import fetch_registration, submit_date_change
+from tests.support.series.series import fetch_dates, wait_for_series
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
@@ -63,12 +63,12 @@ async def test_weekly_class_handles_a_cancellation_a_new_room_and_a_moved_date()
             changeable_until=24,
         )
         await clock.advance_to("2031-02-20T10:00")
-        course = [occurrence["event"] for occurrence in await dates(platform, series)]
+        course = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
         assert len(course) == 7
         links = {}
         for name in ("Ada", "Bo"):
             for event in course:
-                links[name, event] = (await platform.register(event, person(name))).json()["link"]
+                links[name, event] = (await platform.register(event, order_body(name))).json()["link"]
         page = (await platform.public.get(f"/e/acme/{series}")).text
         assert page.count("Sold out") + page.count("Waitlist") >= 5, "all evenings are full"
         cancelled = await platform.public.post(f"/v1/registrations/{links['Bo', course[2]]}/cancel", json={})
@@ -101,17 +101,17 @@ async def test_cancelled_theatre_performance_is_rebooked_or_refunded():
     async with running_platform() as platform:
         clock = SeriesClock(platform)
         opening = {"starts_at": "2031-10-03T19:30", "ends_at": "2031-10-03T22:00"}
-        ticketing = {"pools": [{"key": "main", "capacity": 5}], **TERMS}
+        ticketing = {"pools": [{"key": "main", "capacity": 5}], **TRANSFER_PAYMENT}
         ticketing["categories"] = [{"key": "std", "title": "Seat", "price": {"amount_minor": 1800}}]
         additional_dates = ["2031-10-04T19:30", "2031-10-05T15:00", "2031-10-31T19:30", "2031-11-01T19:30"]
         series = await start_series(platform, "Hamlet", "", opening | ticketing, dates=additional_dates)
         await clock.advance_to("2031-09-01T10:00")
-        evenings = [occurrence["event"] for occurrence in await dates(platform, series)]
+        evenings = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
         matinee = (await platform.organizer.get(f"/v1/events/{evenings[2]}")).json()
         assert (matinee["starts_at"], matinee["ends_at"]) == ("2031-10-05T15:00", "2031-10-05T17:30")
         links, paths = {}, {}
         for name in ("Ada", "Bo"):
-            created = (await platform.register(evenings[3], person(name, payment="transfer"))).json()
+            created = (await platform.register(evenings[3], order_body(name, payment="transfer"))).json()
             path = f"/v1/registrations/{created['registration']['id']}"
             await platform.organizer.post(f"{path}/payments", json={"amount_minor": 1800})
             links[name] = created["link"]
@@ -122,11 +122,11 @@ async def test_cancelled_theatre_performance_is_rebooked_or_refunded():
         moved = await submit_date_change(platform, links["Ada"], evenings[4])
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        assert (await registration(platform, new_link))["payment"]["due_minor"] == 0
+        assert (await fetch_registration(platform, new_link))["payment"]["due_minor"] == 0
         refund = await platform.organizer.post(f"{paths['Bo']}/money-returns")
         assert refund.status_code == 200, refund.text
-        assert (await registration(platform, links["Bo"]))["payment"]["due_minor"] == -1800
-        assert (await registration(platform, links["Ada"]))["payment"]["due_minor"] == 0
+        assert (await fetch_registration(platform, links["Bo"]))["payment"]["due_minor"] == -1800
+        assert (await fetch_registration(platform, links["Ada"]))["payment"]["due_minor"] == 0
         await clock.advance_to("2031-11-02T10:00")
         assert (await platform.organizer.get(f"/v1/series/{series}")).json()["coming"] == 0
 
@@ -138,7 +138,7 @@ async def test_endless_meetup_keeps_future_dates_until_it_is_cancelled():
         morning = {"starts_at": "2031-01-08T10:00", "ends_at": "2031-01-08T11:00"}
         free = {"categories": [{"key": "std", "title": "Seat"}]}
         series = await start_series(platform, "Meetup", "FREQ=WEEKLY;BYDAY=WE", morning | free)
-        assert len(await dates(platform, series)) == 17, "dates are generated four months ahead"
+        assert len(await fetch_dates(platform, series)) == 17, "dates are generated four months ahead"
         summer_break = [f"2031-08-{day:02}" for day in (6, 13, 20, 27)]
         await platform.organizer.patch(f"/v1/series/{series}", json={"without": summer_break})
         for month in range(2, 12):
@@ -146,7 +146,7 @@ async def test_endless_meetup_keeps_future_dates_until_it_is_cancelled():
             await wait_for_series(platform, series)
             coming = (await platform.organizer.get(f"/v1/series/{series}")).json()["coming"]
             assert 13 <= coming <= 18, (month, coming)
-        occurrences = await dates(platform, series, limit=200)
+        occurrences = await fetch_dates(platform, series, limit=200)
         assert {occurrence["starts_at"][11:] for occurrence in occurrences} == {"10:00"}
         assert len({occurrence["event"] for occurrence in occurrences}) == len(occurrences)
         days = [datetime.fromisoformat(occurrence["starts_at"]) for occurrence in occurrences]
@@ -163,7 +163,7 @@ async def test_endless_meetup_keeps_future_dates_until_it_is_cancelled():
         assert (
             max(
                 occurrence["starts_at"]
-                for occurrence in await dates(platform, series, limit=200)
+                for occurrence in await fetch_dates(platform, series, limit=200)
                 if occurrence["status"] != "cancelled"
             )
             < "2031-12-20"
@@ -188,7 +188,7 @@ async def test_course_payments_add_up_across_all_dates():
         series = await start_series(
             platform, "Pottery", rule, evening | options | {"payment": payment}, only_together=True
         )
-        course = [occurrence["event"] for occurrence in await dates(platform, series)]
+        course = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
         links = {}
         for name, method in (("Ada", "at_door"), ("Bo", "online"), ("Cy", "at_door")):
             form = {

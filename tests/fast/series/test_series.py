@@ -16,8 +16,8 @@ from python_calamine import CalamineWorkbook
 
 from tests.support.clock import wall_clock
 from tests.support.payments.shop import eventually
-from tests.support.platform import person, running_platform
-from tests.support.series.series import TUESDAYS, create_weekly_series, dates, wait_for_series
+from tests.support.platform import order_body, running_platform
+from tests.support.series.series import TUESDAYS, create_weekly_series, fetch_dates, wait_for_series
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.schemas.recurrence import Recurrence, expand_recurrence, validate_recurrence
@@ -68,7 +68,7 @@ async def test_a_time_that_summer_time_skips_is_an_hour_later(starts, ends, expe
     """The generated date does not count as manually edited."""
     async with running_platform() as platform:
         event = await platform.open_event(starts_at=f"2031-03-29T{starts}", ends_at=f"2031-03-29T{ends}")
-        _, dst_day, next_day = await dates(
+        _, dst_day, next_day = await fetch_dates(
             platform, await create_weekly_series(platform, event=event, rule="FREQ=DAILY;COUNT=3")
         )
         created = (await platform.organizer.get(f"/v1/events/{dst_day['event']}")).json()
@@ -128,7 +128,7 @@ def test_invalid_or_unsatisfiable_rule_is_rejected(rule):
 async def test_each_occurrence_copies_the_first_event_with_its_own_slug_and_capacity():
     async with running_platform() as platform:
         series = await create_weekly_series(platform, without=["2031-04-08"])
-        occurrences = await dates(platform, series)
+        occurrences = await fetch_dates(platform, series)
         days = ("03-18", "03-25", "04-01", "04-15", "04-22")
         assert [date["starts_at"] for date in occurrences] == [f"2031-{day}T19:00" for day in days]
         assert {(date["status"], date["free"], date["by_hand"], date["extra"]) for date in occurrences} == {
@@ -140,11 +140,11 @@ async def test_each_occurrence_copies_the_first_event_with_its_own_slug_and_capa
         assert event["series"] == series
         first = (await platform.organizer.get(f"/v1/events/{occurrences[0]['event']}")).json()
         assert (first["slug"], first["series"]) == ("pottery", series)
-        assert (await platform.register(occurrences[2]["event"], person("Ada"))).status_code == 201
-        assert [date["taken"] for date in await dates(platform, series)] == [0, 0, 1, 0, 0]
+        assert (await platform.register(occurrences[2]["event"], order_body("Ada"))).status_code == 201
+        assert [date["taken"] for date in await fetch_dates(platform, series)] == [0, 0, 1, 0, 0]
         view = (await platform.organizer.get(f"/v1/series/{series}")).json()
         assert (view["coming"], view["next_at"], view["open"]) == (5, "2031-03-18T19:00", True)
-        between = await dates(platform, series, **{"from": "2031-04-01", "to": "2031-04-15"})
+        between = await fetch_dates(platform, series, **{"from": "2031-04-01", "to": "2031-04-15"})
         assert [date["starts_at"] for date in between] == ["2031-04-01T19:00", "2031-04-15T19:00"]
 
 
@@ -186,7 +186,7 @@ async def test_generator_failures_neither_skip_nor_duplicate_an_occurrence(monke
 
         monkeypatch.setattr(requests, "send", send_then_fail_once)
         series = await create_weekly_series(platform)
-        occurrences = await dates(platform, series)
+        occurrences = await fetch_dates(platform, series)
         assert len(failed_requests) == 11, "one event was linked, five were created and opened"
         assert [item["status"] for item in occurrences] == ["open"] * 6
         assert len((await platform.organizer.get("/v1/events?limit=200")).json()["items"]) == 6
@@ -196,7 +196,7 @@ async def test_concurrent_generator_runs_extend_an_endless_series_once():
     async with running_platform() as platform:
         series = await create_weekly_series(platform, rule="FREQ=MONTHLY", event=await platform.open_event(
             slug="meetup", starts_at="2031-01-01T10:00", ends_at="2031-01-01T12:00"))  # fmt: skip
-        initial_dates = await dates(platform, series)
+        initial_dates = await fetch_dates(platform, series)
         wall_clock.move_to("2031-01-15T00:00")
         await asyncio.gather(
             platform.service.features.series.generator.work.run_round(),
@@ -205,7 +205,7 @@ async def test_concurrent_generator_runs_extend_an_endless_series_once():
         await wait_for_series(platform, series)
         await platform.service.features.series.generator.work.run_round()
         await wait_for_series(platform, series)
-        extended_starts = [date["starts_at"] for date in await dates(platform, series)]
+        extended_starts = [date["starts_at"] for date in await fetch_dates(platform, series)]
         assert [date["starts_at"] for date in initial_dates] == ["2031-01-01T10:00"]
         assert extended_starts == [f"2031-0{month}-01T10:00" for month in (1, 2, 3, 4, 5)]
 
@@ -213,20 +213,20 @@ async def test_concurrent_generator_runs_extend_an_endless_series_once():
 async def test_excluded_date_is_deleted_unless_it_has_registrations():
     async with running_platform() as platform:
         series = await create_weekly_series(platform)
-        occurrences = await dates(platform, series)
+        occurrences = await fetch_dates(platform, series)
         await platform.register(occurrences[1]["event"])
         patch = {"without": ["2031-03-25", "2031-04-01"], "dates": ["2031-03-30T11:00"]}
         changed = await platform.organizer.patch(f"/v1/series/{series}", json=patch)
         assert changed.status_code == 200, changed.text
         await wait_for_series(platform, series)
-        remaining = await dates(platform, series)
+        remaining = await fetch_dates(platform, series)
         days = ["03-18", "03-25", "03-30", "04-08", "04-15", "04-22"]
         assert [date["starts_at"][5:10] for date in remaining] == days
         assert [date["starts_at"][5:10] for date in remaining if date["extra"]] == ["03-25"]
         assert (await platform.organizer.get(f"/v1/events/{occurrences[2]['event']}")).status_code == 404
         await platform.organizer.patch(f"/v1/series/{series}", json={"without": []})
         await wait_for_series(platform, series)
-        assert "2031-04-01T19:00" in [date["starts_at"] for date in await dates(platform, series)]
+        assert "2031-04-01T19:00" in [date["starts_at"] for date in await fetch_dates(platform, series)]
 
 
 @pytest.mark.parametrize("seconds_since_start", [0, 1, 30, 59, 60, 3600])
@@ -250,7 +250,7 @@ async def test_series_is_hidden_from_other_organizers():
         for path in ("", "/dates"):
             assert (await other.get(f"/v1/series/{series}{path}")).json()["type"].endswith("unknown_series")
         assert (await other.delete(f"/v1/series/{series}")).status_code == 404
-        event = (await dates(platform, series))[0]["event"]
+        event = (await fetch_dates(platform, series))[0]["event"]
         assert (await other.post("/v1/series", json={"event": event})).status_code == 404
         assert (await platform.organizer.delete(f"/v1/series/{series}")).status_code == 204
         assert (await platform.organizer.get(f"/v1/events/{event}")).status_code == 200
@@ -302,15 +302,15 @@ async def test_series_export_has_the_attendees_and_questions_of_all_dates():
         event = await platform.open_event(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
         series = await create_weekly_series(platform, event=event)
         await wait_for_series(platform, series)
-        occurrences = [item["event"] for item in await dates(platform, series)]
+        occurrences = [item["event"] for item in await fetch_dates(platform, series)]
         size = {"key": "size", "label": "Size", "kind": "text"}
         patch = {"form": {"version": 2, "questions": [size]}}
         changed = await platform.organizer.patch(f"/v1/events/{occurrences[1]}", json=patch)
         assert changed.status_code == 200, changed.text
-        body_with_answer = person("Bo") | {"answers": {"size": "XL"}}
+        body_with_answer = order_body("Bo") | {"answers": {"size": "XL"}}
         booked = await platform.register(occurrences[1], body_with_answer)
         assert booked.status_code == 201, booked.text
-        assert (await platform.register(occurrences[0], person("Ada"))).status_code == 201
+        assert (await platform.register(occurrences[0], order_body("Ada"))).status_code == 201
         response = await platform.organizer.get(
             f"/v1/series/{series}/export", headers={"accept-language": "de"}
         )
@@ -351,7 +351,7 @@ async def test_scheduled_messages_are_copied_to_each_date_at_the_same_local_time
             return not (await platform.organizer.get(f"/v1/series/{series}")).json()["unmade"]
 
         await eventually(all_generated)
-        third = (await dates(platform, series))[2]
+        third = (await fetch_dates(platform, series))[2]
         listed = (await platform.organizer.get(f"/v1/events/{third['event']}/messages")).json()["items"]
         schedules = sorted((message["send"]["when"], message["send"].get("time")) for message in listed)
         assert schedules == [("at", "2031-03-31T09:00:00+02:00"), ("before_start", None)]
@@ -365,7 +365,7 @@ async def test_series_check_is_scheduled_for_the_low_attendance_warning():
             await create_weekly_series(platform, warn={"people": 1, "days": 3}),
             platform.service.features.series.generator,
         )
-        first = (await dates(platform, series))[0]["event"]
+        first = (await fetch_dates(platform, series))[0]["event"]
         await platform.register(first)
 
         async def next_check_ms(now_ms):
@@ -375,7 +375,7 @@ async def test_series_check_is_scheduled_for_the_low_attendance_warning():
 
         today_ms, due_ms = wall_clock.now_ms(), instant_ms("2031-03-15T19:00", ZONE)
         assert await next_check_ms(due_ms - 60_000) == due_ms
-        assert await next_check_ms(due_ms) == due_ms + limits.SERIES_AGAIN_MS
+        assert await next_check_ms(due_ms) == due_ms + limits.SERIES_RECHECK_MS
         wall_clock.move_to(today_ms)
         wall_clock.resume()
         assert (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import new_idempotency_key, person
+from tests.support.platform import new_idempotency_key, order_body
 
 
 async def test_content_type_is_ignored_when_an_optional_body_is_absent():
@@ -19,7 +19,7 @@ async def test_content_type_is_ignored_when_an_optional_body_is_absent():
                 if method == "get" or operation.get("requestBody", {}).get("required"):
                     continue
                 event = await platform.open_event(holds={"ttl_s": 60})
-                link = (await platform.register(event, person())).json()["link"]
+                link = (await platform.register(event, order_body())).json()["link"]
                 path_values = {"event": event, "link": link, "ref": link, "registration": link}
                 url = re.sub(
                     r"\{(\w+)\}", lambda name, path_values=path_values: path_values.get(name[1], "x"), path

@@ -7,7 +7,7 @@ import json
 import httpx
 import pytest
 
-from tests.support.platform import new_idempotency_key, person, running_platform
+from tests.support.platform import new_idempotency_key, order_body, running_platform
 
 ACCEPT_PATCH = "application/merge-patch+json, application/json"
 JSON = {"content-type": "application/json"}
@@ -37,7 +37,7 @@ async def test_a_whole_number_is_an_integer_however_it_is_written(number):
     """JSON Schema counts 1.0 as an integer."""
     async with running_platform() as platform:
         event = await platform.open_event()
-        sent = json.dumps(person(form_version="N")).replace('"N"', number)
+        sent = json.dumps(order_body(form_version="N")).replace('"N"', number)
         headers = JSON | {"idempotency-key": new_idempotency_key()}
         created = await platform.public.post(
             f"/v1/events/{event}/registrations", content=sent, headers=headers
@@ -81,7 +81,7 @@ async def test_fractional_or_out_of_range_number_is_rejected_for_an_integer_fiel
 async def test_json_media_type_variants_and_byte_order_mark_are_accepted(content_type):
     async with running_platform() as platform:
         event = await platform.open_event()
-        body = b"\xef\xbb\xbf" + json.dumps(person()).encode()
+        body = b"\xef\xbb\xbf" + json.dumps(order_body()).encode()
         response = await platform.public.post(
             f"/v1/events/{event}/registrations", content=body, headers={"content-type": content_type}
         )

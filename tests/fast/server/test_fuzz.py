@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.support.platform import EVENT, Platform, person, running_platform
+from tests.support.platform import EVENT, Platform, order_body, running_platform
 from veltrix.observability.logging import ERROR, captured
 
 JSON = st.recursive(
@@ -35,7 +35,7 @@ class FuzzTarget:
     def __init__(self) -> None:
         self.runner = asyncio.Runner()
         self.platform = Platform()
-        self.paths = self.runner.run(self._open())
+        self.routes = self.runner.run(self._open())
 
     async def _open(self) -> list[tuple[str, str]]:
         platform = self.platform
@@ -84,7 +84,7 @@ def assert_no_server_error(response: Any) -> None:
 @given(data=st.data(), content=st.binary(max_size=200) | JSON.map(lambda value: json.dumps(value).encode()))
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=300)
 def test_arbitrary_body_causes_no_server_error(fuzz_target, data, content):
-    method, path = data.draw(st.sampled_from(fuzz_target.paths))
+    method, path = data.draw(st.sampled_from(fuzz_target.routes))
     with captured(ERROR) as errors:
         assert_no_server_error(
             fuzz_target.send(method, path, content, data.draw(HEADERS) | {"prefer": "wait=0"})
@@ -102,22 +102,22 @@ def test_arbitrary_value_in_a_valid_body_causes_no_server_error(fuzz_target, dat
                 ("POST", "/v1/events", EVENT),
                 *(
                     (route_method, route_path, EVENT)
-                    for route_method, route_path in fuzz_target.paths
+                    for route_method, route_path in fuzz_target.routes
                     if route_method == "PATCH" and "/events/" in route_path
                 ),
                 *(
-                    (route_method, route_path, person("Ada", 2))
-                    for route_method, route_path in fuzz_target.paths
+                    (route_method, route_path, order_body("Ada", 2))
+                    for route_method, route_path in fuzz_target.routes
                     if route_path.endswith("/registrations") and route_method == "POST"
                 ),
                 *(
                     (route_method, route_path, {"contact": {}, "seat": 1})
-                    for route_method, route_path in fuzz_target.paths
+                    for route_method, route_path in fuzz_target.routes
                     if route_path.endswith("/transfer")
                 ),
                 *(
                     (route_method, route_path, {"answers": {}, "seats": []})
-                    for route_method, route_path in fuzz_target.paths
+                    for route_method, route_path in fuzz_target.routes
                     if route_method == "PATCH" and "/reg" in route_path
                 ),
             ]
@@ -173,7 +173,7 @@ def test_arbitrary_path_and_query_cause_no_server_error(fuzz_target, path, query
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=100)
 def test_arbitrary_form_fields_cause_no_server_error(fuzz_target, values, data):
     forms = [
-        path for method, path in fuzz_target.paths if method == "POST" and path.startswith(("/e/", "/r/"))
+        path for method, path in fuzz_target.routes if method == "POST" and path.startswith(("/e/", "/r/"))
     ]
     path = data.draw(st.sampled_from(forms))
     with captured(ERROR) as errors:
@@ -223,7 +223,7 @@ async def test_chunked_body_returns_413_as_soon_as_it_exceeds_the_limit():
         assert response.status_code == 413
         assert response.headers["connection"] == "close"
         assert bytes_read <= 70_000
-        body_within_limit = b" " * 60_000 + json.dumps(person()).encode()
+        body_within_limit = b" " * 60_000 + json.dumps(order_body()).encode()
 
         async def chunks_within_limit() -> Any:
             for offset in range(0, len(body_within_limit), 999):

@@ -19,7 +19,7 @@ from tests.support.paths import GOLDEN
 from tests.support.platform import Platform, running_platform
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.orders.registration import SHOWN
+from veltrix.domain.orders.registration import VISIBLE_STATUSES
 from veltrix.ports.registration import ConsolePorts
 from veltrix.server.openapi_examples import MISSING_EXAMPLE_PREFIX
 from veltrix.server.openapi_schemas import FIELD_ENUMS, field_descriptions
@@ -276,7 +276,7 @@ def test_timestamps_have_a_format_and_statuses_are_enums():
         if name in schemas:
             assert schemas[name]["properties"][field]["enum"], (name, field)
     assert {*schemas["EventOut"]["properties"]["status"]["enum"]} == {*EventStatus} - {EventStatus.DELETED}
-    assert schemas["RegistrationOut"]["properties"]["status"]["enum"] == [*SHOWN]
+    assert schemas["RegistrationOut"]["properties"]["status"]["enum"] == [*VISIBLE_STATUSES]
 
 
 def test_enum_constant_names_are_globally_unique():

@@ -3,7 +3,7 @@ lost.
 
 The ledger is the database of decided state. The processor publishes each change as a sequentially numbered
 fact, which keeps the service's event cache current. All events here are in partition 0. The ledger's
-`barrier()` waits until reads include all earlier writes.
+`sync_reads()` waits until reads include all earlier writes.
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from veltrix.commands.settings import Settings
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.feed import Published
+from veltrix.ports.feed import FactBatch
 
 
 class SwitchableLedger:
@@ -40,7 +40,7 @@ class SwitchableLedger:
 
 def reset_ledger_spy(platform: Any) -> SwitchableLedger:
     """Return the service's ledger wrapper with its recorded calls cleared."""
-    ledger = platform.service.base.ports.queries
+    ledger = platform.service.foundation.ports.queries
     ledger.calls.clear()
     return ledger
 
@@ -51,11 +51,11 @@ async def test_only_cached_events_accept_registrations_while_the_ledger_is_down(
         assert (await platform.register(event)).status_code == 201
         ledger = reset_ledger_spy(platform)
         ledger.is_down = True
-        base = platform.service.base
+        base = platform.service.foundation
         base.event_cache._entries.pop(uncached_event, None)
         base.event_cache.mark_stale(partition=0)
-        assert (await platform.register(event, person("Eve"))).status_code == 201
-        refused = await platform.register(uncached_event, person("Eve"))
+        assert (await platform.register(event, order_body("Eve"))).status_code == 201
+        refused = await platform.register(uncached_event, order_body("Eve"))
         assert refused.status_code == 503
         assert int(refused.headers["retry-after"]) >= 1
 
@@ -65,9 +65,9 @@ async def test_stale_event_is_refreshed_once_in_the_background():
         event = await platform.open_event()
         assert (await platform.register(event)).status_code == 201
         ledger = reset_ledger_spy(platform)
-        event_cache = platform.service.base.event_cache
+        event_cache = platform.service.foundation.event_cache
         event_cache.mark_stale(partition=0)
-        responses = await asyncio.gather(*(platform.register(event, person(f"P{n}")) for n in range(20)))
+        responses = await asyncio.gather(*(platform.register(event, order_body(f"P{n}")) for n in range(20)))
         assert {response.status_code for response in responses} <= {201, 202, 409}
         await asyncio.gather(*event_cache._refreshing)
         assert ledger.calls.count("event") == 1
@@ -82,13 +82,13 @@ async def test_republished_facts_keep_the_cache_fresh_but_a_gap_invalidates_it()
     async with running_platform() as platform:
         event = await platform.open_event()
         facts = await platform.ledger.facts(partition=0, after_seq=0, limit=100)
-        platform.service._facts._apply(Published(partition=0, facts=facts, next_offset=2))
-        platform.service._facts._apply(Published(partition=0, facts=facts[-1:], next_offset=2))
-        assert not platform.service.base.event_cache.get_cached(event).stale
+        platform.service._facts._apply(FactBatch(partition=0, facts=facts, next_offset=2))
+        platform.service._facts._apply(FactBatch(partition=0, facts=facts[-1:], next_offset=2))
+        assert not platform.service.foundation.event_cache.get_cached(event).stale
         facts_after_gap = [fact for fact in facts if fact.seq == facts[-1].seq]
         facts_after_gap[0].seq += 5
-        platform.service._facts._apply(Published(partition=0, facts=facts_after_gap, next_offset=3))
-        assert platform.service.base.event_cache._entries[event].stale
+        platform.service._facts._apply(FactBatch(partition=0, facts=facts_after_gap, next_offset=3))
+        assert platform.service.foundation.event_cache._entries[event].stale
 
 
 async def test_waiting_requests_share_ledger_polls_when_replies_are_lost():
@@ -100,17 +100,17 @@ async def test_waiting_requests_share_ledger_polls_when_replies_are_lost():
         event = await platform.open_event()
         assert (await platform.register(event)).status_code == 201
         ledger = reset_ledger_spy(platform)
-        platform.service.base.submitter.gateway._receive = lambda replies: None
+        platform.service.foundation.submitter.gateway._receive = lambda replies: None
         platform.replies.listen(lambda replies: None)
         platform.service._tasks[0].cancel()  # the fact feed task
-        waiting = [asyncio.create_task(platform.register(event, person(f"P{n}"))) for n in range(30)]
+        waiting = [asyncio.create_task(platform.register(event, order_body(f"P{n}"))) for n in range(30)]
         responses = await asyncio.gather(*waiting)
         assert {response.status_code for response in responses} <= {201, 409}
         assert 1 <= ledger.calls.count("head") <= 5
 
 
 class StaleLedger:
-    """A ledger wrapper that finds no registrations until `barrier()` has been called."""
+    """A ledger wrapper that finds no registrations until `sync_reads()` has been called."""
 
     def __init__(self, ledger: Any) -> None:
         self._ledger = ledger
@@ -122,7 +122,7 @@ class StaleLedger:
     async def registration(self, registration: str, **options: Any) -> Any:
         return await self._ledger.registration(registration, **options) if self.barriers_passed else None
 
-    async def barrier(self) -> None:
+    async def sync_reads(self) -> None:
         self.barriers_passed += 1
         await asyncio.sleep(0)
 
@@ -130,7 +130,7 @@ class StaleLedger:
 async def test_stale_read_is_retried_after_a_shared_barrier():
     async with running_platform(wrap_ledger=StaleLedger) as platform:
         created = (await platform.register(await platform.open_event())).json()
-        stale = platform.service.base.ports.queries
+        stale = platform.service.foundation.ports.queries
         stale.barriers_passed = 0
         async with platform.client() as client:
             requests = [client.get(f"/v1/registrations/{created['link']}") for _ in range(20)]

@@ -28,7 +28,7 @@ async def test_changed_wait_limits_apply_only_to_new_requests():
         event = await platform.open_event()
         await platform.stop_processing()
         waiting = asyncio.create_task(platform.register(event))
-        await until(lambda: platform.service.base.submitter.gateway.held == 1)
+        await until(lambda: platform.service.foundation.submitter.gateway.waiting_requests == 1)
         platform.service.reconfigure(fast_settings(held_requests_max=1, wait_default_s=5.0))
         assert (await platform.register(event)).status_code == 202
         platform.service.reconfigure(fast_settings(wait_default_s=0.0))

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.support.platform import EVENT, Platform, new_idempotency_key, person, running_platform
+from tests.support.platform import EVENT, Platform, new_idempotency_key, order_body, running_platform
 from tests.support.site.outline import Outline
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.texts import texts
@@ -37,10 +37,10 @@ FORM_DATA = {
 async def every_page(platform: Platform) -> dict[str, str]:
     """Return the HTML of each kind of page, by path."""
     event = await platform.open_event(form=FORM, pools=[{"key": "main", "capacity": 9}], holds={"ttl_s": 60})
-    created = (await platform.register(event, person("Ada", 2, answers={"how": "a"}))).json()
+    created = (await platform.register(event, order_body("Ada", 2, answers={"how": "a"}))).json()
     await platform.public.post(f"/v1/registrations/{created['link']}/confirm")
     await platform.stop_processing()
-    waiting = await platform.register(event, person("Eve", answers={"how": "a"}), prefer="respond-async")
+    waiting = await platform.register(event, order_body("Eve", answers={"how": "a"}), prefer="respond-async")
     token = waiting.headers["location"].rpartition("/")[2]
     paths = ["/", "/docs", f"/e/{event}?seats=3", f"/r/{created['link']}", f"/d/{token}", "/e/evt_none"]
     paths += [f"/e/{event}?seats=3&step=details", "/docs?operation=register"]
@@ -167,9 +167,11 @@ async def test_waiting_page_refreshes_until_it_can_show_the_decision():
     async with running_platform() as platform:
         event = await platform.open_event(form=FORM)
         await platform.stop_processing()
-        waiting = await platform.register(event, person("Eve", answers={"how": "a"}), prefer="respond-async")
+        waiting = await platform.register(
+            event, order_body("Eve", answers={"how": "a"}), prefer="respond-async"
+        )
         refused = await platform.register(
-            event, person("Eve", 11, answers={"how": "a"}), prefer="respond-async"
+            event, order_body("Eve", 11, answers={"how": "a"}), prefer="respond-async"
         )
         pages = [f"/d/{response.headers['location'].rpartition('/')[2]}" for response in (waiting, refused)]
         page = await platform.public.get(pages[1])
@@ -189,7 +191,7 @@ async def test_waiting_page_refreshes_until_it_can_show_the_decision():
 async def test_a_registration_is_confirmed_and_cancelled_by_its_buttons():
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}], holds={"ttl_s": 600})
-        created = (await platform.register(event, person("Ada", 2))).json()
+        created = (await platform.register(event, order_body("Ada", 2))).json()
         path = f"/r/{created['link']}"
         page = await platform.public.get(path)
         assert "Reserved for you" in page.text
@@ -222,7 +224,7 @@ async def test_a_registration_is_confirmed_and_cancelled_by_its_buttons():
 
 async def test_names_and_answers_are_corrected_on_a_page():
     async with running_platform() as platform:
-        body = person("Ada", 2, answers={"how": "a"})
+        body = order_body("Ada", 2, answers={"how": "a"})
         body["seats"] = [
             {"category": "std"},
             {"category": "std", "attendee": ATTENDEE, "answers": {"diet": "x"}},
@@ -263,7 +265,7 @@ async def test_stale_change_form_does_not_overwrite_concurrent_changes():
             {"category": "std", "attendee": {"name": name}, "answers": {"diet": diet, "photos": True}}
             for name, diet in (("Ada", "fish"), ("Bob", "nuts"), ("Cleo", "milk"))
         ]
-        body = person("Ada", 3, answers={"how": "a", "news": True}) | {"seats": tickets}
+        body = order_body("Ada", 3, answers={"how": "a", "news": True}) | {"seats": tickets}
         created = (await platform.register(await platform.open_event(form=form), body)).json()
         path, registration_id = f"/r/{created['link']}", created["registration"]["id"]
         first, _, third = (ticket["number"] for ticket in created["registration"]["seats"])
@@ -297,7 +299,7 @@ async def test_registration_page_has_a_hidden_bounce_notice(language, words):
     """The page's script reveals the notice if the ticket mail bounces."""
     async with running_platform() as platform:
         event = await platform.open_event()
-        link = (await platform.register(event, person("Ada"))).json()["link"]
+        link = (await platform.register(event, order_body("Ada"))).json()["link"]
         page = (await platform.public.get(f"/r/{link}?lang={language}&done=register")).text
         [script] = re.findall(r'src="([^"]*registration[^"]*)"', page)
         assert '"mail-returned"' in (await platform.public.get(script)).text
@@ -334,7 +336,7 @@ async def test_user_supplied_text_is_html_escaped():
     async with running_platform() as platform:
         evil = "<script>alert(1)</script>'\"&"
         event = await platform.open_event(title=evil, description=evil, venue=evil)
-        body = person("Ada")
+        body = order_body("Ada")
         body["contact"]["name"] = evil
         created = (await platform.register(event, body)).json()
         for path in (f"/e/{event}", f"/r/{created['link']}"):
@@ -410,7 +412,7 @@ async def test_transfer_or_check_in_receipt_does_not_reveal_the_registration_lin
     async with running_platform() as platform:
         event = await platform.open_event()
         created = (await platform.register(event)).json()
-        guest = (await platform.register(event, person("Eve"))).json()["registration"]["seats"][0]
+        guest = (await platform.register(event, order_body("Eve"))).json()["registration"]["seats"][0]
         scan, async_headers = {"ticket": guest["ticket"], "scan_id": "1"}, {"prefer": "respond-async"}
         await platform.stop_processing()
         transferred = await platform.public.post(
@@ -431,7 +433,9 @@ async def test_transfer_or_check_in_receipt_does_not_reveal_the_registration_lin
 
 async def test_status_message_uses_a_language_that_the_event_offers():
     async with running_platform() as platform:
-        created = (await platform.register(await platform.open_event(languages=["en"]), person("Ada"))).json()
+        created = (
+            await platform.register(await platform.open_event(languages=["en"]), order_body("Ada"))
+        ).json()
         page = (await platform.public.get(f"/r/{created['link']}?lang=de&done=pending")).text
         assert texts("en", "pages")["done_pending"] in page
         assert texts("de", "pages")["done_pending"] not in page

@@ -19,7 +19,7 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.failing_database import FAULTS, FailingDatabase
-from tests.support.payments.shop import create_held_order, online_shop, start_online_payment, status
+from tests.support.payments.shop import create_held_order, fetch_status, online_shop, start_online_payment
 from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import blank_form, registrations
@@ -160,10 +160,10 @@ async def test_a_hold_that_runs_out_during_a_failover_can_still_be_paid(database
         async with asyncio.timeout(FAILOVER_S + 5):
             page = await platform.public.post(f"/r/{link}/pay", data={"key": new_idempotency_key()})
         assert 'id="provider"' in page.text
-        assert await status(platform, abandoned) == "held"
+        assert await fetch_status(platform, abandoned) == "held"
         wall_clock.advance(limits.OUTAGE_HOLD_S * 1000)
         await asyncio.sleep(1)
-        assert await status(platform, abandoned) == "expired"
+        assert await fetch_status(platform, abandoned) == "expired"
 
 
 @pytest.mark.parametrize("error", [Unavailable("no leader"), OutcomeUnknown("no leader")], ids=type)
@@ -295,7 +295,7 @@ async def test_a_waiting_payer_does_not_wait_for_the_lease_of_a_dead_worker(monk
         with monkeypatch.context() as patch:
             patch.setattr(provider, "open", AsyncMock(side_effect=Unavailable("no route")))
             payment = await start_online_payment(platform, link)
-        records = platform.service.base.stores.payments
+        records = platform.service.foundation.stores.payments
         record = await records.get("acme", payment["id"])
         await records.change(
             record, record.value, due_ms=platform.clock.now_ms() + int(limits.WORK_LEASE_S * 1000)

@@ -1,8 +1,8 @@
 """Tests for parsing form answers and names when an organizer imports a guest list from a spreadsheet.
 
-Most tests give an event one form question, with the key "it" and the column heading "It". `send` uploads a
-file to the in-memory platform, and `people` lists who was registered. "std" is the event's ticket type. Among
-the dates, 33231 is Excel's serial number for 24 December 1990.
+Most tests give an event one form question, with the key "it" and the column heading "It". `import_file`
+uploads a file to the in-memory platform, and `registered_people` lists who was registered. "std" is the
+event's ticket type. Among the dates, 33231 is Excel's serial number for 24 December 1990.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import io
 import pytest
 import xlsxwriter
 
-from tests.support.imports.files import people, send
+from tests.support.imports.files import import_file, registered_people
 from tests.support.imports.sheets import ODS, XLSX, delimited, ods
 from tests.support.platform import running_platform
 from veltrix.domain.events.event import QuestionKind
@@ -30,8 +30,8 @@ async def import_cells(kind, cells, query="", separator=",", **question):
         event = await platform.open_event(**AMPLE_CAPACITY, form=form)
         table = [["Name", "E-Mail", "Ticket", "It"]]
         table += [[f"P{index}", f"p{index}@example.org", "std", cell] for index, cell in enumerate(cells)]
-        rows, _ = await send(platform, event, delimited(table, separator).encode(), query=query)
-        imported = {name: answers.get("it") for name, _, answers in await people(platform, event)}
+        rows, _ = await import_file(platform, event, delimited(table, separator).encode(), query=query)
+        imported = {name: answers.get("it") for name, _, answers in await registered_people(platform, event)}
         return [
             imported.get(f"P{index}", row.get("errors", [{}])[0].get("fault"))
             for index, row in enumerate(rows)
@@ -193,8 +193,8 @@ async def test_numbers_keep_the_zeros_that_a_workbook_shows(code, value, shown):
         event = await platform.open_event(
             **AMPLE_CAPACITY, form={"questions": [{"key": "it", "label": "It"}]}
         )
-        await send(platform, event, workbook_with_formatted_number(code, value), XLSX)
-        assert [answers for _, _, answers in await people(platform, event)] == [{"it": shown}]
+        await import_file(platform, event, workbook_with_formatted_number(code, value), XLSX)
+        assert [answers for _, _, answers in await registered_people(platform, event)] == [{"it": shown}]
 
 
 async def test_numbers_keep_the_zeros_that_libreoffice_shows():
@@ -205,8 +205,8 @@ async def test_numbers_keep_the_zeros_that_libreoffice_shows():
         event = await platform.open_event(
             **AMPLE_CAPACITY, form={"questions": [{"key": "it", "label": "It"}]}
         )
-        await send(platform, event, content, ODS)
-        assert [answers for _, _, answers in await people(platform, event)] == [{"it": "01067"}]
+        await import_file(platform, event, content, ODS)
+        assert [answers for _, _, answers in await registered_people(platform, event)] == [{"it": "01067"}]
 
 
 async def test_last_name_first_is_reordered_if_the_whole_column_uses_it():
@@ -217,8 +217,11 @@ async def test_last_name_first_is_reordered_if_the_whole_column_uses_it():
             ["Müller, Hans", "h@example.org", "std"],
             ["King, Ada", "a@example.org", "std"],
         ]
-        await send(platform, event, delimited(table).encode())
-        assert [name for name, _, _ in await people(platform, event)] == ["Hans Müller", "Ada King"]
+        await import_file(platform, event, delimited(table).encode())
+        assert [name for name, _, _ in await registered_people(platform, event)] == [
+            "Hans Müller",
+            "Ada King",
+        ]
     assert not last_names_first(["King, PhD", "Ada King, née Byron"])
     assert not last_names_first(["Hans Müller", "King, Ada"])
 
@@ -237,8 +240,11 @@ async def test_total_row_does_not_prevent_reordering_names(heading, second_name_
             [second_name_cell or "King, Ada", "a@example.org", "std"],
             ["Total", "", "2"],
         ]
-        await send(platform, event, delimited(table).encode())
-        assert [name for name, _, _ in await people(platform, event)] == ["Hans Müller", "Ada King"]
+        await import_file(platform, event, delimited(table).encode())
+        assert [name for name, _, _ in await registered_people(platform, event)] == [
+            "Hans Müller",
+            "Ada King",
+        ]
 
 
 async def test_rows_without_required_answers_are_imported_with_warnings_on_request():
@@ -246,9 +252,9 @@ async def test_rows_without_required_answers_are_imported_with_warnings_on_reque
         form = {"questions": [{"key": "rules", "label": "Rules", "kind": "consent", "required": True}]}
         event = await platform.open_event(**AMPLE_CAPACITY, form=form)
         content = b"Name,E-Mail,Ticket\nAda,a@example.org,std\nAda,a@example.org,std\n"
-        rows, _ = await send(platform, event, content)
+        rows, _ = await import_file(platform, event, content)
         assert [row["result"] for row in rows] == ["invalid", "invalid"]
-        rows, _ = await send(platform, event, content, query="?unanswered=accept")
+        rows, _ = await import_file(platform, event, content, query="?unanswered=accept")
         assert [row["result"] for row in rows] == ["accepted", "accepted"]
         faults = [[warning["fault"] for warning in row["warnings"]] for row in rows]
         assert faults == [["is not answered"], ["is not answered", "is also in row 2"]]

@@ -13,7 +13,7 @@ from tests.support.invitations import InvitingOrganizer
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import in_simulated_time
 from tests.support.tasks.organization import advance_to_task_review, running_organization, tasks_of_kind
-from veltrix.ports.notification.channel import Attempt, Sent
+from veltrix.ports.notification.channel import Attempt, SendOutcome
 
 
 @in_simulated_time
@@ -24,7 +24,7 @@ async def test_bounced_entry_is_a_task_until_it_is_corrected_or_the_draw_has_clo
     """
 
     async def refuse(_mail):
-        return Attempt(Sent.REFUSED, "550 5.1.1 No such user")
+        return Attempt(SendOutcome.REFUSED, "550 5.1.1 No such user")
 
     async with running_organization() as organization:
         draw = await open_draw(organization.platform, beacon=False)

@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.outages import in_simulated_time
 from tests.support.payments.questions import EventPaymentsClient, StatementImporter, statement
-from tests.support.payments.transfers import TERMS
+from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.tasks import causes
 from tests.support.tasks.organization import (
     advance_to_task_review,
@@ -25,7 +25,7 @@ from veltrix.payments.online.purchases import Purchases
 DAY_MINUTES = 24 * 60
 
 
-async def _dispute(shop, name):
+async def create_disputed_order(shop, name):
     buyer = await shop.buy(name)
     shop.double.dispute(buyer.page)
     await shop.settle()
@@ -40,9 +40,9 @@ async def test_each_dispute_gets_a_reminder_before_its_response_is_due():
     Each dispute causes a mail and a reminder. A subject names the earliest deadline that has not passed.
     """
     async with running_organization() as shop:
-        await _dispute(shop, "Ada")
+        await create_disputed_order(shop, "Ada")
         await advance_to_task_review(5 * DAY_MINUTES)
-        await _dispute(shop, "Bo")
+        await create_disputed_order(shop, "Bo")
         for _ in range(6):
             await advance_to_task_review(2 * DAY_MINUTES)
         subjects = [subject for subject, _ in await mails(shop) if "disputed" in subject]
@@ -54,7 +54,7 @@ async def test_each_dispute_gets_a_reminder_before_its_response_is_due():
 async def test_a_decided_dispute_needs_no_response(outcome_method, deadlines):
     """Only a lost dispute leaves a task."""
     async with running_organization() as shop:
-        getattr(shop.double, outcome_method)((await _dispute(shop, "Ada")).page)
+        getattr(shop.double, outcome_method)((await create_disputed_order(shop, "Ada")).page)
         await shop.settle()
         assert await tasks_of_kind(shop, "disputes") == []
         assert [task["deadline"] for task in await tasks_of_kind(shop, "lost_disputes")] == deadlines
@@ -69,9 +69,12 @@ async def test_unmatched_transfer_gets_a_reminder_before_the_event(row):
     """
     async with running_organization() as shop:
         payments = EventPaymentsClient(
-            shop.platform, await shop.platform.open_event(**TERMS, **causes.starting_in(shop, days=20))
+            shop.platform,
+            await shop.platform.open_event(**TRANSFER_PAYMENT, **causes.starting_in(shop, days=20)),
         )
-        await payments.send(row.format(**(await payments.registered("Ada Berg"))["payment"]))
+        await payments.import_statement(
+            row.format(**(await payments.create_held_order("Ada Berg"))["payment"])
+        )
         for minutes, mail_count in ((6, 1), (17 * DAY_MINUTES, 1), (DAY_MINUTES, 2), (DAY_MINUTES, 2)):
             await advance_to_task_review(minutes)
             assert sum("/payments" in text for _, text in await mails(shop)) == mail_count
@@ -86,20 +89,20 @@ async def test_bank_statement_is_requested_before_reservations_expire():
     """
     async with running_organization() as shop:
         payments, importer = (
-            EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS)),
+            EventPaymentsClient(shop.platform, await shop.platform.open_event(**TRANSFER_PAYMENT)),
             StatementImporter(shop.platform),
         )
-        await payments.send("Rent;1,00")
+        await payments.import_statement("Rent;1,00")
         for name in ("Ada", "Bo", "Cleo"):
-            await payments.registered(name)
+            await payments.create_held_order(name)
             await advance_to_task_review(DAY_MINUTES)
         days_with_task, file = [], statement("2031-03-05,1.00,Bank,,Interest")
         for day in range(4, 15):
-            await importer.send(file, "?dry_run=true")
+            await importer.import_statement(file, "?dry_run=true")
             await advance_to_task_review(DAY_MINUTES)
             if await tasks_of_kind(shop, "transfers_due"):
                 days_with_task.append(day)
-                await importer.send(file)
+                await importer.import_statement(file)
         assert days_with_task == [9, 11]
         assert sum("Import your bank file" in text for _, text in await mails(shop)) == 2
 

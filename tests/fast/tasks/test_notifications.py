@@ -104,7 +104,7 @@ async def test_task_that_arose_before_the_process_started_is_found(has_snapshot)
             assert await tasks_of_kind(shop, "applications") == []
         await register(shop, shop.event)
         await shop.back_up()
-        owner, sign_ins = await member(shop), shop.platform.service.base.sign_ins
+        owner, sign_ins = await member(shop), shop.platform.service.foundation.sign_ins
         (stored,) = await sign_ins.members.members("acme")
         await sign_ins.members.save(sign_ins.with_profile(stored, Profile("Owner", "owner@example.org")))
         await advance_to_task_review()

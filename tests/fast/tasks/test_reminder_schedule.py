@@ -12,5 +12,5 @@ from veltrix.tasks.news import NotificationState
 
 def test_open_task_gets_a_reminder_after_a_week_and_then_monthly():
     history = NotificationState()
-    listing = SimpleNamespace(tasks=[Task.of(TaskKind.REFUNDS, "evt_1", ["reg_1"])], outdated=())
+    listing = SimpleNamespace(tasks=[Task.from_cases(TaskKind.REFUNDS, "evt_1", ["reg_1"])], outdated=())
     assert [day for day in range(1, 70) if history.take_tasks(listing, day * DAY_MS)] == [1, 8, 38, 68]

@@ -7,18 +7,18 @@ from __future__ import annotations
 from tests.support.console.browsing import running_console
 from tests.support.invitations import ADA, FREE, GRACE, InvitingOrganizer
 from tests.support.outages import in_simulated_time
-from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import person
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
+from tests.support.platform import order_body
 from tests.support.tasks.organization import advance_to_task_review, running_organization
 from veltrix.domain import limits
 
 
 async def test_console_search_finds_own_orders_by_name_or_payment_reference():
-    """`TERMS` enables bank transfers, so Ada's order has a payment reference."""
+    """`TRANSFER_PAYMENT` enables bank transfers, so Ada's order has a payment reference."""
     async with running_console() as (platform, _, sign_in):
-        event, owner = await platform.open_event(**TERMS), await sign_in()
+        event, owner = await platform.open_event(**TRANSFER_PAYMENT), await sign_in()
         ada = await order_by_transfer(platform, event, "Ada")
-        await platform.register(await platform.open_event(), person("Bo"))
+        await platform.register(await platform.open_event(), order_body("Bo"))
         for text in ("ada", ada["payment"]["reference"]):
             page = await owner.open(f"/console?q={text}")
             assert f"/console/events/{event}/people/{ada['id']}" in page and "bo@" not in page
@@ -55,6 +55,6 @@ async def test_an_invited_person_is_found_before_answering():
         page = await organization.owner.open("/console?q=lovelace")
         assert f"/console/events/{organizer.event}/invitations?q=lovelace" in page
         assert "No answer" in page and GRACE not in page
-        await organization.platform.register(organizer.event, person("Ada"))
+        await organization.platform.register(organizer.event, order_body("Ada"))
         (match,) = (await organization.get("/v1/search?q=ada"))["events"]
         assert (len(match["orders"]), match["invitations"]) == (1, [])

@@ -30,7 +30,7 @@ def test_google_wallet_link_fits_and_gets_new_ids_when_the_event_moves(files):
     place = "Great Hall of the Old University, Unter den Linden 6, 10117 Berlin, Germany"
     content = WalletPassContent(
         f"reg_{'0' * 32}",
-        seat=1,
+        ticket_number=1,
         holder=0,
         event=f"evt_{'0' * 32}",
         title="Annual conference of the society for old instruments",
@@ -40,8 +40,8 @@ def test_google_wallet_link_fits_and_gets_new_ids_when_the_event_moves(files):
         ends_at="2031-10-04T22:00:00+02:00",
         name="Ada Lovelace",
         category="Members with workshop",
-        code=f"https://tickets.example.org/t/{'a' * 9}",
-        ticket="ABCD-EFGH-JKLM",
+        qr_url=f"https://tickets.example.org/t/{'a' * 9}",
+        ticket_code="ABCD-EFGH-JKLM",
         colour="#336699",
         language="en",
     )
@@ -63,7 +63,7 @@ def test_an_updated_google_pass_of_a_course_shows_one_day(files):
     last_day_end = "2031-12-04T22:00:00+01:00"
     content = WalletPassContent(
         "reg",
-        seat=1,
+        ticket_number=1,
         holder=0,
         event="evt",
         title="Clay",
@@ -73,8 +73,8 @@ def test_an_updated_google_pass_of_a_course_shows_one_day(files):
         ends_at=last_day_end,
         name="",
         category="",
-        code="",
-        ticket="",
+        qr_url="",
+        ticket_code="",
         colour="",
         language="en",
         day_ends_at=first_day_end,

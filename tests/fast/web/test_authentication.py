@@ -1,7 +1,8 @@
 """Tests for API key authentication, and for rate limiting by client address.
 
 An API token has the form `vk_<32-character id>_<secret>`. `RateLimiter.take` returns 0 if a request is
-allowed, and otherwise the seconds to wait. Repeated calls with the same `once` value count as one request.
+allowed, and otherwise the seconds to wait. Repeated calls with the same `dedup_key` value count as one
+request.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.platform import EVENT, fast_settings, person, running_platform
+from tests.support.platform import EVENT, fast_settings, order_body, running_platform
 from veltrix.adapters.memory import MemoryAccess
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain import limits
@@ -122,7 +123,7 @@ async def test_revoked_key_stops_working_within_two_seconds():
 
 def test_limiter_allows_a_burst_and_then_the_rate_per_address():
     clock = ManualClock()
-    limiter = RateLimiter(clock, rate_per_s=2.0, burst=3.0, trusted=())
+    limiter = RateLimiter(clock, rate_per_s=2.0, burst=3.0, trusted_proxies=())
     assert [limiter.take("a") for _ in range(4)] == [0, 0, 0, 1]
     assert limiter.take("b") == 0
     clock.now_s = 0.5
@@ -133,20 +134,24 @@ def test_limiter_allows_a_burst_and_then_the_rate_per_address():
 
 def test_limits_are_per_event_and_a_repeated_guess_counts_once():
     clock = ManualClock()
-    limiter = RateLimiter(clock, rate_per_s=1.0, burst=2.0, trusted=())
-    assert [limiter.take("a", "evt_1", once="sumer") for _ in range(5)] == [0] * 5
-    assert [limiter.take("a", "evt_1", once=guess) for guess in ("somer", "simmer", "sumer")] == [0, 1, 0]
+    limiter = RateLimiter(clock, rate_per_s=1.0, burst=2.0, trusted_proxies=())
+    assert [limiter.take("a", "evt_1", dedup_key="sumer") for _ in range(5)] == [0] * 5
+    assert [limiter.take("a", "evt_1", dedup_key=guess) for guess in ("somer", "simmer", "sumer")] == [
+        0,
+        1,
+        0,
+    ]
     assert limiter.wait_s("a", "evt_1") == 1
     assert limiter.wait_s("a", "evt_2") == limiter.wait_s("a") == 0
     clock.now_s = 2.0
-    assert [limiter.take("a", "evt_1", once="sumer") for _ in range(2)] == [0, 0]
+    assert [limiter.take("a", "evt_1", dedup_key="sumer") for _ in range(2)] == [0, 0]
     assert limiter.take("a", "evt_1") == 0
     assert limiter.take("a", "evt_1") == 1
 
 
 def test_address_table_is_bounded_and_an_ipv6_subnet_counts_as_one_address():
     limiter = RateLimiter(
-        ManualClock(), rate_per_s=1.0, burst=1.0, trusted=(), times=LocalBucketStore(most=10)
+        ManualClock(), rate_per_s=1.0, burst=1.0, trusted_proxies=(), buckets=LocalBucketStore(max_keys=10)
     )
     for number in range(100):
         limiter.take(f"10.0.0.{number}")
@@ -171,7 +176,7 @@ def test_address_table_is_bounded_and_an_ipv6_subnet_counts_as_one_address():
     ],
 )
 def test_forwarded_header_is_honoured_only_from_trusted_proxies(peer, forwarded, expected):
-    limiter = RateLimiter(ManualClock(), rate_per_s=1.0, burst=1.0, trusted=("10.0.0.0/8",))
+    limiter = RateLimiter(ManualClock(), rate_per_s=1.0, burst=1.0, trusted_proxies=("10.0.0.0/8",))
     headers = {b"x-forwarded-for": forwarded.encode()} if forwarded else {}
     assert limiter.address({"client": (peer, 1)}, headers) == expected
     assert limiter.address({"client": None}, {}) == ""
@@ -193,7 +198,7 @@ async def test_a_key_registers_people_only_if_it_may_write():
         event = await platform.open_event(access_codes=[{"code": "secret"}])
         for scope, status in (("check-in", 403), ("read", 403), ("write", 201)):
             client = platform.client(await platform.new_key(scope))
-            response = await client.post(f"/v1/events/{event}/registrations", json=person(scope))
+            response = await client.post(f"/v1/events/{event}/registrations", json=order_body(scope))
             assert response.status_code == status, scope
 
 
@@ -207,7 +212,7 @@ async def test_check_in_key_cannot_read_a_draft():
 
 def test_conflicting_forwarding_headers_fall_back_to_the_peer_address():
     """A proxy sets one of the two headers and passes the other through, so a client could forge it."""
-    limiter = RateLimiter(ManualClock(), rate_per_s=1.0, burst=1.0, trusted=("10.0.0.0/8",))
+    limiter = RateLimiter(ManualClock(), rate_per_s=1.0, burst=1.0, trusted_proxies=("10.0.0.0/8",))
     scope = {"client": ("10.0.0.1", 5)}
     honest = {b"x-forwarded-for": b"198.51.100.7"}
     assert limiter.address(scope, honest) == "198.51.100.7"

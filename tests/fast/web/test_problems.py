@@ -22,17 +22,17 @@ from tests.support.clock import wall_clock
 from tests.support.draws import open_draw
 from tests.support.invoices.business import SELLER, TAXED_EVENT, request_invoice
 from tests.support.payments.refund_files import IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS, begin_bank_refund
+from tests.support.payments.transfers import TRANSFER_PAYMENT, begin_bank_refund
 from tests.support.platform import (
     EVENT,
     Platform,
     fast_settings,
     new_idempotency_key,
-    person,
+    order_body,
     running_platform,
 )
-from tests.support.seats import THEATRE, moves, party
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.seats import THEATRE, party, seat_change_body
+from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.site.camp import CAMP, PDF
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
@@ -88,15 +88,17 @@ WITHOUT_TRIGGER = {
 }
 
 
-async def register_for_link(platform: Platform, event: str, name: str = "Ada", seats: int = 1) -> str:
+async def register_for_link(platform: Platform, event: str, name: str = "Ada", ticket_count: int = 1) -> str:
     """Register a person, and return the secret token of the order's link."""
-    link: str = (await platform.register(event, person(name, seats))).json()["link"]
+    link: str = (await platform.register(event, order_body(name, ticket_count))).json()["link"]
     return link
 
 
 async def register_for_ticket_code(platform: Platform, event: str, name: str = "Ada") -> str:
     """Register a person, and return the code of the first ticket."""
-    ticket: str = (await platform.register(event, person(name))).json()["registration"]["seats"][0]["ticket"]
+    ticket: str = (await platform.register(event, order_body(name))).json()["registration"]["seats"][0][
+        "ticket"
+    ]
     return ticket
 
 
@@ -110,13 +112,15 @@ async def scan(platform: Platform, event: str, ticket: str, scan_id: str, **fiel
     )
 
 
-async def register_and_transfer(platform: Platform, event: str, seat: int | None = None) -> tuple[str, str]:
+async def register_and_transfer(
+    platform: Platform, event: str, ticket_index: int | None = None
+) -> tuple[str, str]:
     """Register and transfer, and return the old link and the first ticket's old code."""
-    created = (await platform.register(event, person("Ada", 2))).json()
+    created = (await platform.register(event, order_body("Ada", 2))).json()
     tickets = created["registration"]["seats"]
     body = {"contact": {"name": "Eve", "email": "eve@example.org"}}
-    if seat is not None:
-        body["seat"] = tickets[seat]["number"]
+    if ticket_index is not None:
+        body["seat"] = tickets[ticket_index]["number"]
     response = await platform.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
     assert response.status_code == 200, response.text
     return created["link"], tickets[0]["ticket"]
@@ -158,7 +162,7 @@ async def event_ended(platform):
     wall_clock.resume()
     response = await platform.register(event)
     while response.json().get("refusal") != "event_ended":  # the ticker ends it in its next round
-        response = await platform.register(event, person("Ada", 3))
+        response = await platform.register(event, order_body("Ada", 3))
     return response
 
 
@@ -186,20 +190,20 @@ async def access_code_required(platform):
 
 async def access_code_invalid(platform):
     event = await platform.open_event(access_codes=[{"code": "summer"}])
-    return await platform.register(event, person(access_code="winter"))
+    return await platform.register(event, order_body(access_code="winter"))
 
 
 async def access_code_used_up(platform):
     event = await platform.open_event(access_codes=[{"code": "summer", "uses": 1}])
-    await platform.register(event, person("Ada", access_code="Summer"))
-    return await platform.register(event, person("Eve", access_code="summer"))
+    await platform.register(event, order_body("Ada", access_code="Summer"))
+    return await platform.register(event, order_body("Eve", access_code="summer"))
 
 
 async def too_many_invitations(platform):
     event = await platform.open_event()
     stored = (await platform.ledger.event(event)).event
     invitations = [Invitation("bob@example.org", "", "en", "bob")]
-    await platform.service.base.stores.invitations.add(
+    await platform.service.foundation.stores.invitations.add(
         stored, limits.INVITATIONS_PER_EVENT_MAX + 1, invitations, ""
     )
     return await platform.organizer.post(
@@ -208,15 +212,15 @@ async def too_many_invitations(platform):
 
 
 async def not_invited(platform):
-    return await platform.register(await platform.open_event(invited_only=True), person())
+    return await platform.register(await platform.open_event(invited_only=True), order_body())
 
 
 async def form_version_outdated(platform):
-    return await platform.register(await platform.open_event(), person(form_version=2))
+    return await platform.register(await platform.open_event(), order_body(form_version=2))
 
 
 async def unknown_category(platform):
-    return await platform.register(await platform.open_event(), person(category="gold"))
+    return await platform.register(await platform.open_event(), order_body(category="gold"))
 
 
 async def category_not_on_sale(platform):
@@ -225,7 +229,7 @@ async def category_not_on_sale(platform):
 
 
 async def party_too_large(platform):
-    return await platform.register(await platform.open_event(), person(seats=11))
+    return await platform.register(await platform.open_event(), order_body(seats=11))
 
 
 WORKSHOP_ADDON = {"key": "rust", "addon_to": [], "pools": ["main"]}
@@ -233,12 +237,14 @@ WORKSHOP_ADDON = {"key": "rust", "addon_to": [], "pools": ["main"]}
 
 async def slot_not_offered(platform):
     ticket = {"category": "std", "slot": "entry/1"}
-    return await platform.register(await platform.open_event(), person() | {"seats": [ticket]})
+    return await platform.register(await platform.open_event(), order_body() | {"seats": [ticket]})
 
 
 async def spot_not_offered(platform, spot="Z/1"):
     created = await platform.register(await platform.open_event(**THEATRE), party("Ada", "A/1", "A/2"))
-    return await platform.public.post(f"/v1/registrations/{created.json()['link']}/spots", json=moves(spot))
+    return await platform.public.post(
+        f"/v1/registrations/{created.json()['link']}/spots", json=seat_change_body(spot)
+    )
 
 
 async def spot_taken(platform):
@@ -247,23 +253,23 @@ async def spot_taken(platform):
 
 async def addon_not_allowed(platform):
     event = await platform.open_event(categories=[*EVENT["categories"], WORKSHOP_ADDON])
-    return await platform.register(event, person(category="rust"))
+    return await platform.register(event, order_body(category="rust"))
 
 
 async def price_refused(platform):
     event = await platform.open_event()
     ticket = {"category": "std", "price_minor": 5}
-    return await platform.register(event, person() | {"seats": [ticket]})
+    return await platform.register(event, order_body() | {"seats": [ticket]})
 
 
 async def payment_refused(platform):
     event = await platform.open_event(payment={"at_door": True})
-    return await platform.register(event, person(payment="transfer"))
+    return await platform.register(event, order_body(payment="transfer"))
 
 
 async def refund_in_progress(platform):
-    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-    ada = await refund_client.paid("Ada", amount=3000)
+    refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+    ada = await refund_client.create_paid_order("Ada", amount=3000)
     await begin_bank_refund(platform, ada["id"], amount_minor=500)
     return await platform.organizer.post(
         f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": -500}
@@ -317,7 +323,7 @@ async def already_registered(platform):
 
 async def seats_per_person(platform):
     event = await platform.open_event(seats_per_person=1)
-    return await platform.register(event, person(seats=2))
+    return await platform.register(event, order_body(seats=2))
 
 
 async def unknown_registration(platform):
@@ -385,7 +391,7 @@ async def seat_checked_in(platform):
 
 async def ticket_replaced(platform):
     event = await platform.open_event()
-    _, ticket = await register_and_transfer(platform, event, seat=0)
+    _, ticket = await register_and_transfer(platform, event, ticket_index=0)
     return await scan(platform, event, ticket, "1")
 
 
@@ -429,31 +435,31 @@ async def not_checked_in(platform):
 
 
 async def full(platform):
-    return await platform.register(await platform.open_event(waitlist=None), person(seats=4))
+    return await platform.register(await platform.open_event(waitlist=None), order_body(seats=4))
 
 
 async def waitlist_full(platform):
     event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 1})
     for name in ("Ada", "Eve"):
-        await platform.register(event, person(name))
+        await platform.register(event, order_body(name))
     return await platform.register(event)
 
 
-async def further_unpaid_order(platform, name):
+async def place_third_unpaid_order(platform, name):
     event = await platform.open_event(
         payment={"at_door": True}, seats_per_registration=1, unpaid_limit={"mailbox_seats": 1}
     )
     for earlier_buyer in ("Ada", "Bo"):
-        await platform.register(event, person(earlier_buyer, payment="at_door"))
-    return await platform.register(event, person(name, payment="at_door"))
+        await platform.register(event, order_body(earlier_buyer, payment="at_door"))
+    return await platform.register(event, order_body(name, payment="at_door"))
 
 
 async def mailbox_unpaid(platform):
-    return await further_unpaid_order(platform, "Ada")
+    return await place_third_unpaid_order(platform, "Ada")
 
 
 async def network_unpaid(platform):
-    return await further_unpaid_order(platform, "Eve")
+    return await place_third_unpaid_order(platform, "Eve")
 
 
 async def malformed_json(platform):
@@ -653,8 +659,8 @@ async def scan_reused(platform):
 
 async def key_reused(platform):
     event, key = await platform.open_event(), new_idempotency_key()
-    await platform.register(event, person("Ada"), idempotency_key=key)
-    return await platform.register(event, person("Eve"), idempotency_key=key)
+    await platform.register(event, order_body("Ada"), idempotency_key=key)
+    return await platform.register(event, order_body("Eve"), idempotency_key=key)
 
 
 async def too_many_requests(platform):
@@ -664,7 +670,7 @@ async def too_many_requests(platform):
 
 
 async def internal(platform):
-    platform.service.base.ports.queries.events = None
+    platform.service.foundation.ports.queries.events = None
     return await platform.organizer.get("/v1/events")
 
 
@@ -706,7 +712,7 @@ async def stopping(platform):
 
 async def too_many_streams(platform):
     event = await platform.open_event()
-    platform.service.base.hub._max_streams = 0
+    platform.service.foundation.stream_hub._max_streams = 0
     return await platform.public.get(f"/v1/events/{event}/seats/stream")
 
 
@@ -785,7 +791,7 @@ async def no_payouts(platform):
 async def dates_refused(platform):
     event = await platform.open_event()
     await platform.organizer.post(f"/v1/events/{event}/close")
-    body = {"contact": person()["contact"], "dates": [{"event": event, "seats": [{"category": "std"}]}]}
+    body = {"contact": order_body()["contact"], "dates": [{"event": event, "seats": [{"category": "std"}]}]}
     return await platform.public.post("/v1/bookings", json=body)
 
 
@@ -795,16 +801,16 @@ async def no_bank_account(platform):
 
 
 async def no_refund_by_file(platform):
-    event = await platform.open_event(**TERMS)
+    event = await platform.open_event(**TRANSFER_PAYMENT)
     return await platform.organizer.post(f"/v1/events/{event}/refund-files")
 
 
 async def create_refund_file(platform):
     """Create a refund file, and return its path and the refunded registration."""
-    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-    ada = await refund_client.paid("Ada", IBAN)
+    refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+    ada = await refund_client.create_paid_order("Ada", IBAN)
     await refund_client.refund(ada)
-    return f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}", ada
+    return f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}", ada
 
 
 async def refund_file_closed(platform):
@@ -821,9 +827,9 @@ async def refund_in_file(platform):
 
 async def payment_being_recorded(platform):
     events = await open_dates(platform, [3, 3], categories=EVENT["categories"], payment={"at_door": True})
-    assert (await book(platform, booking(events, payment="at_door"))).is_success
+    assert (await book(platform, booking_body(events, payment="at_door"))).is_success
     (booked,) = (await platform.organizer.get(f"/v1/events/{events[0]}/registrations")).json()["items"]
-    path, appended = f"/v1/registrations/{booked['id']}/dates/payments", await platform.appended()
+    path, appended = f"/v1/registrations/{booked['id']}/dates/payments", await platform.log_length()
     await platform.stop_processing()
     first = asyncio.create_task(platform.organizer.post(path, json={"amount_minor": 5000}))
     await platform.until_appended(appended + 1)
@@ -841,7 +847,7 @@ async def refund_file_outdated(platform):
 
 async def refunds_unconfirmed(platform):
     path, _ = await create_refund_file(platform)
-    await platform.service.base.stores.restores.save(
+    await platform.service.foundation.stores.restores.save(
         Restore(backup_ms=0, restored_ms=platform.clock.now_ms() + 1)
     )
     return await platform.organizer.get(path)
@@ -856,7 +862,7 @@ async def request_receipt(platform, **event):
     await platform.organizer.put("/v1/invoice-details", json={"name": "River Trust", "receipts": True})
     gala = {"key": "std", "title": "Gala", "price": {"amount_minor": 2500}}
     event = await platform.open_event(categories=[gala], **event)
-    registration = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
+    registration = (await platform.register(event, order_body("Ada"))).json()["registration"]["id"]
     path = f"/v1/registrations/{registration}/invoices"
     return path, await platform.organizer.post(path, json={})
 
@@ -895,7 +901,7 @@ async def practice_invoice(platform):
 async def real_payment(platform):
     event, payment = await platform.open_event(), "pay_" + "1" * 32
     record = PaymentRecord("reg_1", "stripe", "en", closes_ms=0, stage=Stage.PAID, account="stripe")
-    await platform.service.base.stores.payments.put("acme", payment, None, record, 1, event=event)
+    await platform.service.foundation.stores.payments.put("acme", payment, None, record, 1, event=event)
     return await platform.organizer.post(f"/v1/events/{event}/online-payments/{payment}/mark-as-test")
 
 
@@ -994,8 +1000,8 @@ async def test_refusal_without_a_trigger_still_maps_to_a_problem(code):
             refusal=Refusal(code),
         )
         request = anonymous_request()
-        problem = platform.service.base.submitter.refused(
-            request, DecidedCommand(decision, own=None, replayed=False)
+        problem = platform.service.foundation.submitter.refusal_problem(
+            request, DecidedCommand(decision, result_fact=None, replayed=False)
         )
         assert problem.body("en", "").type.endswith(code)
         assert problem.status == STATUS[code]
@@ -1008,8 +1014,8 @@ async def test_quarantined_command_raises_a_problem():
         )
         request = anonymous_request()
         with pytest.raises(Problem, match="quarantined"):
-            await platform.service.base.submitter.decided(
-                request, DecidedCommand(decision, own=None, replayed=False)
+            await platform.service.foundation.submitter.decided_response(
+                request, DecidedCommand(decision, result_fact=None, replayed=False)
             )
 
 
@@ -1049,7 +1055,7 @@ async def test_only_organizers_get_the_technical_explanation_of_a_refusal():
     async with running_platform() as platform:
         event = await platform.open_event()
         path = f"/v1/events/{event}/registrations"
-        public_response = await platform.public.post(path, json=person(seats=11))
-        organizer_response = await platform.organizer.post(path, json=person(seats=11))
+        public_response = await platform.public.post(path, json=order_body(seats=11))
+        organizer_response = await platform.organizer.post(path, json=order_body(seats=11))
         assert "explanation" not in public_response.json()
         assert "11 seats" in organizer_response.json()["explanation"]

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
+from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform
 from veltrix.web.public_path import URL_ATTRIBUTES
 
 PUBLIC_URL = "https://example.org/tickets"
@@ -41,7 +41,7 @@ async def test_links_assets_forms_redirects_and_cookies_have_the_prefix(forwarde
         assert "Ada" in order_page.text
         assert "Path=/tickets/e/" in order_page.headers["set-cookie"]
         api = await platform.organizer.post(
-            f"{forwarded_prefix}/v1/events/{event}/registrations", json=person("Bo")
+            f"{forwarded_prefix}/v1/events/{event}/registrations", json=order_body("Bo")
         )
         assert api.status_code == 201, api.text
         assert (await via_proxy("GET", api.headers["location"])).status_code == 200
@@ -53,7 +53,7 @@ async def test_202_response_has_the_prefix_in_header_and_body():
         event = await platform.open_event()
         await platform.stop_processing()
         platform.service.reconfigure(fast_settings(base_url=PUBLIC_URL, wait_default_s=0.01))
-        response = await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Ada"))
+        response = await platform.organizer.post(f"/v1/events/{event}/registrations", json=order_body("Ada"))
         assert response.status_code == 202
         assert response.headers["location"].startswith("/tickets/v1/decisions/")
         assert response.json()["location"] == response.headers["location"]

@@ -34,7 +34,7 @@ async def test_pages_ignore_unknown_query_parameters_but_the_api_rejects_them(qu
     async with running_platform() as platform:
         event = await platform.open_event(slug="autumn")
         link = (await platform.register(event)).json()["link"]
-        unsubscribe_token = platform.signer.choice("acme", "0" * 32, "reminder")
+        unsubscribe_token = platform.signer.unsubscribe_token("acme", "0" * 32, "reminder")
         pages = ["/", "/docs", f"/e/{event}", "/e/acme/autumn", f"/r/{link}", f"/r/{link}/change"]
         for path in [*pages, f"/r/{link}/mail", f"/u/acme/reminder/{unsubscribe_token}"]:
             for variant, language in ((query, "en"), (f"lang=de&{query}", "de")):
@@ -84,7 +84,7 @@ async def test_mangled_links_open_their_pages():
     async with running_platform() as platform:
         event = await platform.open_event()
         created = await platform.register(event)
-        unsubscribe_token = platform.signer.choice("acme", "0" * 32, "reminder")
+        unsubscribe_token = platform.signer.unsubscribe_token("acme", "0" * 32, "reminder")
         await platform.stop_processing()
         waiting = await platform.register(event, prefer="respond-async")
         receipt = waiting.headers["location"].rpartition("/")[2]
@@ -102,7 +102,7 @@ async def test_mangled_links_open_their_pages():
 async def test_a_form_may_be_sent_to_a_mangled_address():
     """A mail client's unsubscribe button posts to the link unchanged, and follows no redirect."""
     async with running_platform() as platform:
-        unsubscribe_token = platform.signer.choice("acme", "0" * 32, "reminder")
+        unsubscribe_token = platform.signer.unsubscribe_token("acme", "0" * 32, "reminder")
         response = await platform.public.post(
             f"/u/acme/reminder/{unsubscribe_token}/", data={"List-Unsubscribe": "One-Click"}
         )

@@ -7,11 +7,11 @@ that are stored outside the ledger, such as payment disputes.
 import asyncio
 from dataclasses import dataclass, field
 
-from tests.support.platform import POLL_S, person
+from tests.support.platform import POLL_S, order_body
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicDispute
 from veltrix.encoding.public_facts import is_public
 
-ROOMY = {"pools": [{"key": "main", "capacity": 5_000}]}
+AMPLE_CAPACITY = {"pools": [{"key": "main", "capacity": 5_000}]}
 
 
 @dataclass
@@ -39,13 +39,13 @@ class ChangeReader:
         return self.changes
 
 
-async def dispute(platform, event, payment):
+async def report_dispute(platform, event, payment):
     data = ChangeData(
         "acme",
         event,
         dispute=PublicDispute(payment, "reg_1", disputed=True, withdrawn_minor=100, currency="EUR"),
     )
-    await platform.service.base.record_webhooks.queue(ChangeKind.DISPUTE_OPENED, payment, "", data)
+    await platform.service.foundation.record_webhooks.queue(ChangeKind.DISPUTE_OPENED, payment, "", data)
 
 
 async def sell_while_reading(platform, reader, events, numbers):
@@ -53,8 +53,8 @@ async def sell_while_reading(platform, reader, events, numbers):
 
     async def buy(number):
         event = events[number % len(events)]
-        assert (await platform.register(event, person(f"P{number}"))).status_code == 201
-        await asyncio.gather(*(dispute(platform, event, f"pay_{number}") for _ in range(2)))
+        assert (await platform.register(event, order_body(f"P{number}"))).status_code == 201
+        await asyncio.gather(*(report_dispute(platform, event, f"pay_{number}") for _ in range(2)))
 
     writers = asyncio.gather(*map(buy, numbers))
     while not writers.done():

@@ -21,24 +21,24 @@ from tests.support.messaging.bounces import NOTICE, dsn, recipient_status
 from tests.support.payments import refunds, shop
 from tests.support.payments.questions import StatementImporter, statement
 from tests.support.payments.refund_files import IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS
+from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.planning import CALIBRATION
-from tests.support.platform import EVENT, POLL_S, person
-from tests.support.seats import THEATRE, moves
-from tests.support.series.bookings import booking
-from tests.support.series.date_changes import registration
+from tests.support.platform import EVENT, POLL_S, order_body
+from tests.support.seats import THEATRE, seat_change_body
+from tests.support.series.bookings import booking_body
+from tests.support.series.date_changes import fetch_registration
 from tests.support.series.passes import OFFER, buy_pass
-from tests.support.series.series import dates
+from tests.support.series.series import fetch_dates
 from tests.support.site.camp import CAMP, PDF, child, family
 from tests.support.site.links import link_in
 from tests.support.site.my_tickets import ticket_link_tokens
-from tests.support.slots import MUSEUM, visit
+from tests.support.slots import MUSEUM, slot_order_body
 from veltrix.encoding.encryption import Person
 from veltrix.payments.online.unaccounted import Unaccounted, UnaccountedKind, derived_id
 from veltrix.planning.store import save_calibration
-from veltrix.ports.notification.notices import Notice, Planned
+from veltrix.ports.notification.notices import Notice, PlannedNotices
 
-BO, CY = ({"contact": person(name)["contact"]} for name in ("Bo", "Cy"))
+BO, CY = ({"contact": order_body(name)["contact"]} for name in ("Bo", "Cy"))
 AMPLE_CAPACITY = {"pools": [{"key": "main", "capacity": 50}]}
 
 
@@ -87,13 +87,13 @@ async def answer_files(walk):
 async def days(walk):
     rule = {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00", "rule": "FREQ=WEEKLY;COUNT=3"}
     times = {"starts_at": rule["starts_at"], "ends_at": "2031-10-18T22:00"}
-    walk.params["event"] = await walk.platform.open_event(**TERMS, **times, days=rule)
+    walk.params["event"] = await walk.platform.open_event(**TRANSFER_PAYMENT, **times, days=rule)
     await walk.register("Ada", payment="transfer")
     await walk.read("getDayImpact", "listAttendance", "getCancellationImpact", day="day-2")
     await walk("moveDay", other={"starts_at": "2031-10-13T19:00", "ends_at": "2031-10-13T22:00"}, day="day-2")
     await walk("cancelDay", other={"refund": False})
     walk.params["event"] = await walk.platform.open_event(**MUSEUM)
-    await walk.platform.register(walk.params["event"], visit("Ada", "entry/1", "roof/1"))
+    await walk.platform.register(walk.params["event"], slot_order_body("Ada", "entry/1", "roof/1"))
     await walk.read("listSlots", "listSlotBookings")
     await walk("cancelSlots", other={"slots": ["tour/2"]})
     await walk.read("getRescheduleImpact")
@@ -103,7 +103,7 @@ async def days(walk):
 async def reserved_seats(walk):
     walk.params["event"] = await walk.platform.open_event(**THEATRE)
     await walk.register("Ada")
-    await walk("changeSpots", other=moves("C/2"))
+    await walk("changeSpots", other=seat_change_body("C/2"))
     await walk.read("getSpots")
 
 
@@ -112,8 +112,10 @@ async def registrations(walk):
         *EVENT["categories"],
         {"key": "lunch", "title": "Lunch", "addon_to": [], "price": OFFER["price"]},
     ]
-    event = await walk.platform.open_event(**AMPLE_CAPACITY, **TERMS, categories=categories)
-    created = await walk("register", person(payment="transfer"), person("Bo"), public=True, event=event)
+    event = await walk.platform.open_event(**AMPLE_CAPACITY, **TRANSFER_PAYMENT, categories=categories)
+    created = await walk(
+        "register", order_body(payment="transfer"), order_body("Bo"), public=True, event=event
+    )
     await walk("extendRegistration", other={"ttl_s": 800}, ref=created["registration"]["id"])
     await walk("confirmRegistration", other={"external_ref": "4711"})
     await walk("moveRegistration", {"seat": 1, "category": "vip"}, {"seat": 1, "category": "std"})
@@ -151,7 +153,7 @@ async def draws(walk):
 
 
 async def holders(walk):
-    walk.params["event"] = await walk.platform.open_event(**TERMS)
+    walk.params["event"] = await walk.platform.open_event(**TRANSFER_PAYMENT)
     link = (await walk.register("Ed", seats=2, payment="at_door"))["link"]
     await walk("askForAddress", {"email": "edward@example.org"}, public=True, ref=link)
     mail_token = link_in(mails(walk.platform)[-1][1]).removeprefix("/a/")
@@ -159,7 +161,7 @@ async def holders(walk):
     offer = await walk("offerTicket", {"seat": 2}, public=True, ref=link)
     await walk.read("getOffer", offer=offer["offer"])
     await walk("acceptOffer", CY, BO, public=True, offer=offer["offer"])
-    await walk.platform.service.base.combined_mails.send(
+    await walk.platform.service.foundation.combined_mails.send(
         "acme", walk.params["event"], Person("Cy", "cy@example.org")
     )
     (mail_token,) = ticket_link_tokens(walk.platform)
@@ -170,7 +172,7 @@ async def holders(walk):
 
 
 async def door(walk):
-    walk.params["event"] = await walk.platform.open_event(**TERMS)
+    walk.params["event"] = await walk.platform.open_event(**TRANSFER_PAYMENT)
     created = (await walk.register("Ada", payment="at_door"))["registration"]
     cash = {"registration": created["id"], "amount_minor": 2500, "scan_id": "scan-0001"}
     await walk("recordDoorPayment", cash, cash | {"amount_minor": 1})
@@ -178,7 +180,7 @@ async def door(walk):
     await walk("checkIn", scan, scan | {"undo": True})
     sale = {"category": "std", "scan_id": "scan-0003", "paid": True}
     await walk("registerWalkIn", sale, sale | {"category": "vip"})
-    walk.params["event"] = await walk.platform.open_event(**TERMS)
+    walk.params["event"] = await walk.platform.open_event(**TRANSFER_PAYMENT)
     basket = {"seats": [{"category": "std"}] * 2, "scan_id": "scan-0004", "paid_by": "terminal"}
     sold = await walk("sellAtDoor", basket, basket | {"paid_by": "at_door"})
     await walk("refundAtDoor", *({"ticket": code, "scan_id": "scan-0005"} for code in sold["codes"]))
@@ -191,7 +193,7 @@ async def door(walk):
 
 
 async def jobs(walk):
-    rows = [json.dumps(person(name)) for name in ("Ada", "Bo")]
+    rows = [json.dumps(order_body(name)) for name in ("Ada", "Bo")]
     await walk("importRegistrations", *rows, event=await walk.platform.open_event())
     await walk.read("readSeatingPlan", body="Row,Seat\nA,1\n")
     upload = await walk("uploadList", "name,email\nCy,cy@example.org\n")
@@ -264,7 +266,7 @@ async def bounces(walk):
         id=NOTICE, organizer="acme", event=event, partition=0, seq=1, kind=kind, registration=stored.id,
         recipient=stored.person, channel="email", key_id=key_id, created_ms=1,
     )  # fmt: skip
-    await walk.platform.notices.record(0, after_seq=0, upto_seq=1, planned=Planned(notices=[notice]))
+    await walk.platform.notices.record(0, after_seq=0, upto_seq=1, planned=PlannedNotices(notices=[notice]))
     assert (await walk("reportBounce", dsn(recipient_status())))["suppressed"]
     await walk.read("listBounces", "listNotices", "getNotice", notice=NOTICE)
 
@@ -276,10 +278,12 @@ async def series(walk):
     )
     created = await walk("createSeries", {"event": first_event, "rule": "FREQ=WEEKLY;COUNT=4"})
     await walk("changeSeries", {"changeable_until": 24}, series=created["id"])
-    event_ids = [occurrence["event"] for occurrence in await dates(walk.platform, created["id"])]
-    link = (await walk("bookDates", booking(event_ids[:2]), public=True))["dates"][0]["link"]
+    event_ids = [occurrence["event"] for occurrence in await fetch_dates(walk.platform, created["id"])]
+    link = (await walk("bookDates", booking_body(event_ids[:2]), public=True))["dates"][0]["link"]
     await walk(
-        "recordDatesPayment", {"amount_minor": 5000}, ref=(await registration(walk.platform, link))["id"]
+        "recordDatesPayment",
+        {"amount_minor": 5000},
+        ref=(await fetch_registration(walk.platform, link))["id"],
     )
     await walk.read("listDatesTogether", "listSeries", "getSeries", "listSeriesDates", "getSeriesMoney")
     await walk.read("exportSeries")
@@ -294,14 +298,14 @@ async def series(walk):
     link = await buy_pass(walk.platform, (await walk("offerCard", OFFER))["event"], "Cy")
     await walk("useCard", {"event": event_ids[2]}, public=True, ref=link)
     await walk.read("readCard", "getCards")
-    await walk("correctCard", other={"more": 2}, ref=(await registration(walk.platform, link))["id"])
+    await walk("correctCard", other={"more": 2}, ref=(await fetch_registration(walk.platform, link))["id"])
     await walk("withdraw", public=True, ref=link)
     await walk("changeLaterDates", {"event": event_ids[3], "what": "cancel"})
     await walk("deleteSeries")
 
 
 async def bank_statements(walk):
-    walk.params["event"] = await walk.platform.open_event(**AMPLE_CAPACITY, **TERMS)
+    walk.params["event"] = await walk.platform.open_event(**AMPLE_CAPACITY, **TRANSFER_PAYMENT)
     columns = {"columns": {"A": "day", "B": "amount", "E": "text"}}
     for day, (import_operation, upload_operation, record_upload, operation_suffix) in [
         (1, ("importPayments", "uploadPayments", "recordUploadedPayments", "QuestionedPayment")),
@@ -324,7 +328,7 @@ async def bank_statements(walk):
 async def bank_refunds(walk):
     await walk.platform.organizer.put("/v1/invoice-details", json=SELLER)
     categories = [EVENT["categories"][0] | {"tax_percent": 19}]
-    walk.params["event"] = event = await walk.platform.open_event(**TERMS, categories=categories)
+    walk.params["event"] = event = await walk.platform.open_event(**TRANSFER_PAYMENT, categories=categories)
     created = (await walk.register("Ada", payment="transfer"))["registration"]
     await walk("writeInvoice", {"buyer": COMPANY})
     payment = (await walk("recordPayment", other={"amount_minor": 1}))["payment"]
@@ -366,7 +370,7 @@ async def legal_texts(walk):
 async def online_payments(walk):
     platform, provider = walk.platform, walk.provider
     await walk("savePaymentAccount", {"provider": "stripe", "secret": "rk_live_1"})
-    event = await platform.open_event(**shop.TERMS)
+    event = await platform.open_event(**shop.ONLINE_PAYMENT)
     registration_id, link = await shop.create_held_order(platform, event)
     payment = (await walk("payOnline", public=True, ref=link))["id"]
     provider.pay(payment)
@@ -388,13 +392,13 @@ async def online_payments(walk):
         currency="EUR",
         at_ms=now_ms,
     )
-    await platform.service.base.stores.unaccounted.add("acme", "excess", excess, now_ms, event)
+    await platform.service.foundation.stores.unaccounted.add("acme", "excess", excess, now_ms, event)
     await walk.read("listUnaccountedPayments", "getWaitingRefunds")
     await walk("settleUnaccountedPayment", {"action": "handled"}, payment=derived_id("excess"))
     await walk("checkPaymentAccount")
     await walk("continueAccountCheck")
     await walk.read("getAccountCheck")
-    await platform.service.base.stores.payments.update(
+    await platform.service.foundation.stores.payments.update(
         "acme", payment, lambda value: msgspec.structs.replace(value, account=""), now_ms
     )
     await walk("markTestPayment", event=event, payment=payment)
@@ -431,7 +435,7 @@ async def documents_and_payouts(walk):
     assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
     await platform.organizer.put("/v1/invoice-details", json=SELLER)
     categories = [EVENT["categories"][0] | {"tax_percent": 19}]
-    walk.params["event"] = await platform.open_event(**shop.TERMS, categories=categories)
+    walk.params["event"] = await platform.open_event(**shop.ONLINE_PAYMENT, categories=categories)
     for name in "Ada", "Bo":
         link = (await walk.register(name))["link"]
         path = f"/v1/registrations/{walk.params['ref']}"
@@ -448,7 +452,7 @@ async def documents_and_payouts(walk):
     await walk.read("getPayout", "downloadPayout", payout=double.payouts[0].id)
     invoice = (await platform.organizer.post(f"{path}/invoices", json={"buyer": COMPANY})).json()["items"][0]
     await walk.read("getInvoiceFile", "getElectronicInvoice", invoice=str(invoice["id"]))
-    ticket = (await registration(platform, link))["seats"][0]["ticket"]
+    ticket = (await fetch_registration(platform, link))["seats"][0]["ticket"]
     await walk.read("printBadge", query={"ticket": ticket})
     await walk.read("printCertificates", query={"checked_in": "false"})
     await walk.read("printBadges", "printAttendanceList", "printAnswers", "previewPrint", "downloadReport")

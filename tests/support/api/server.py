@@ -10,11 +10,11 @@ from dataclasses import dataclass
 
 import uvicorn
 
-from tests.support.platform import Platform, fast_settings, person
+from tests.support.platform import Platform, fast_settings, order_body
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.domain.identifiers import notice_id
 from veltrix.ports.access import Scope
-from veltrix.ports.notification.notices import WEBHOOK, Notice, Planned
+from veltrix.ports.notification.notices import WEBHOOK, Notice, PlannedNotices
 from veltrix.ports.registration import ConsolePorts
 
 START_TIMEOUT_S = 60.0
@@ -29,10 +29,10 @@ class Server:
     event: str
     links: list[str]
     registrations: list[str]
-    tokens: list[str]
+    polling_tokens: list[str]
     """The tokens for polling the results of two asynchronous registrations."""
     endpoint: str
-    signing: str
+    signing_secret_id: str
     """The id of the webhook endpoint's signing secret."""
     notice: str
     """The id of a queued webhook delivery."""
@@ -54,11 +54,11 @@ async def _add_sample_data(platform: Platform, url: str) -> Server:
         form={"version": 1, "questions": questions},
         seats_per_registration=50,
     )
-    responses = [await platform.register(event, person(f"P{number}", 2)) for number in range(8)]
+    responses = [await platform.register(event, order_body(f"P{number}", 2)) for number in range(8)]
     registration_bodies = [response.json() for response in responses]
     for body in registration_bodies[:2]:
         await platform.public.post(f"/v1/registrations/{body['link']}/confirm")
-    async_response = await platform.register(event, person("Late"), prefer="respond-async")
+    async_response = await platform.register(event, order_body("Late"), prefer="respond-async")
     created = await platform.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/hooks"})
     endpoint = created.json()["endpoint"]
     endpoint_id = endpoint["id"]
@@ -76,9 +76,9 @@ async def _add_sample_data(platform: Platform, url: str) -> Server:
         key_id="",
         created_ms=now_ms,
     )
-    await platform.notices.record(0, after_seq=0, upto_seq=1, planned=Planned([notice]))
+    await platform.notices.record(0, after_seq=0, upto_seq=1, planned=PlannedNotices([notice]))
     refused_response = await platform.register(
-        event, person("Many", 50) | {"form_version": 9}, prefer="respond-async"
+        event, order_body("Many", 50) | {"form_version": 9}, prefer="respond-async"
     )
     return Server(
         url,

@@ -17,7 +17,7 @@ import httpx
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.filling.served import FirstEventOnly
 from tests.support.outages import in_simulated_time, simulated_platform
-from tests.support.platform import Platform, fast_settings, new_idempotency_key, person, running_platform
+from tests.support.platform import Platform, fast_settings, new_idempotency_key, order_body, running_platform
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -54,7 +54,7 @@ class Step:
     async def send(self, query: dict[str, Any] | None = None, **headers: str) -> httpx.Response:
         """Send the request, with additional query parameters and headers."""
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
-        if self.operation.keyed:
+        if self.operation.accepts_idempotency_key:
             headers["idempotency-key"] = new_idempotency_key()
         if self.body is not None:
             headers["content-type"] = self.operation.body[0].media_type
@@ -95,7 +95,7 @@ class Walk:
             await self._take_step(name, body, self.params | params, query or {}, public=False)
 
     async def register(self, name, **overrides):
-        response = await self.platform.register(self.params["event"], person(name, **overrides))
+        response = await self.platform.register(self.params["event"], order_body(name, **overrides))
         self.params["ref"] = response.json()["registration"]["id"]
         return response.json()
 
@@ -120,7 +120,7 @@ def with_stripe(scenario):
     return scenario
 
 
-def play(scenario, create_walk=Walk) -> Walk:
+def run_scenario(scenario, create_walk=Walk) -> Walk:
     """Run a scenario on a new platform."""
     walks, options = [], {"settings": _UNLIMITED, "console": ConsolePorts(MemoryMembers())}
 

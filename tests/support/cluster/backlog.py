@@ -17,7 +17,7 @@ from veltrix.domain import limits
 from veltrix.encoding.wire import decode_fact
 from veltrix.journal.conversion import concerns_journal
 
-HORIZON_S = 2 * limits.INVOICE_QUIET_S
+HORIZON_S = 2 * limits.INVOICE_DEBOUNCE_S
 """How far ahead scheduled work counts as pending.
 
 This covers leases, retries and invoice delays, but not reminders or polls of open checkouts.

@@ -16,7 +16,7 @@ LEDGER, VAULT = "veltrix", "veltrix_vault"
 
 def back_up(cluster, directory):
     """Dump the ledger, take a snapshot of the brokers' disks, and dump the vault."""
-    brokers = cluster.plan.of(Kind.KAFKA)
+    brokers = cluster.plan.nodes_of(Kind.KAFKA)
     _run_postgres_tool(cluster, "pg_dump", "--format=custom", f"--file={directory / LEDGER}", LEDGER)
     cluster.pause(brokers)
     try:
@@ -29,8 +29,8 @@ def back_up(cluster, directory):
 
 def restore_backup(cluster, directory):
     """Stop the services, and replace log and databases. `veltrix restore` is still to be run."""
-    brokers = cluster.plan.of(Kind.KAFKA)
-    cluster.stop(cluster.plan.of(*SERVICES))
+    brokers = cluster.plan.nodes_of(Kind.KAFKA)
+    cluster.stop(cluster.plan.nodes_of(*SERVICES))
     cluster.kill(brokers)
     for broker in brokers:
         shutil.rmtree(cluster.directory / broker.name)
@@ -40,7 +40,7 @@ def restore_backup(cluster, directory):
         _run_postgres_tool(cluster, "dropdb", "--force", database)
         _run_postgres_tool(cluster, "createdb", database)
         _run_postgres_tool(cluster, "pg_restore", f"--dbname={database}", directory / database)
-    cluster.wait_ready(cluster.plan.of(*ENGINES))
+    cluster.wait_ready(cluster.plan.nodes_of(*ENGINES))
     subprocess.run(cluster.launcher.prepare_command(), check=True, capture_output=True)
 
 

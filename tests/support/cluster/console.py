@@ -13,7 +13,7 @@ COMMAND_S = 300.0  # starting a cluster can take minutes on a busy machine
 
 
 @dataclass(frozen=True)
-class Console:
+class ClusterCli:
     """A runner of `veltrix cluster` commands for the cluster in `directory`."""
 
     directory: Path

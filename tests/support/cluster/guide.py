@@ -52,8 +52,8 @@ def install_programs(image, tools):
     """Run the guide's installation in `image`, with a Kafka archive built from the jars of `make engines`."""
     home = image / "root"
     build_wheel(ROOT, home)
-    release = next((tools.own / "kafka").glob("kafka_*.jar")).stem
-    shutil.copytree(tools.own / "kafka", home / release / "libs")
+    release = next((tools.engines_directory / "kafka").glob("kafka_*.jar")).stem
+    shutil.copytree(tools.engines_directory / "kafka", home / release / "libs")
     subprocess.run(["tar", "-czf", f"{release}.tgz", release], cwd=home, check=True)
     install(image, "".join(blocks("Install the programs")))
     drop_ins = image / "etc/systemd/system/veltrix-kafka.service.d"
@@ -129,7 +129,7 @@ async def prepared_site(directory, image):
     public_authority = Credentials(directory / "authority")
     public_authority.create()
     write_private(directory, public_authority.issue("providers", [PUBLIC_NAME, *PROVIDERS]))
-    tls = Tls.within(directory)
+    tls = Tls.in_directory(directory)
     shutil.copyfile(tls.authority, image / "etc/ssl/certs/ca-certificates.crt")
     async with AsyncExitStack() as stack:
         machines = stack.enter_context(Machines(directory, image))

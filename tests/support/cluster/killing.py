@@ -86,14 +86,14 @@ class Killer:
         async with self._started:
             return self._random.choice(await self._started.wait_for(lambda: self.running("registration")))
 
-    def wants(self, moment: Moment) -> bool:
+    def has_kills_left(self, moment: Moment) -> bool:
         """Return whether more kills are planned for this kind of moment."""
         return moment in self._gaps and self._kills_left.get(moment) != 0
 
     def stop_killing(self) -> None:
         self._gaps = {}
 
-    def request_begins(self, server: Process) -> None:
+    def on_request_start(self, server: Process) -> None:
         """Schedule a kill during this request if one is due. Services take turns, in random order."""
         if not self._is_due(Moment.REQUEST):
             return
@@ -104,12 +104,12 @@ class Killer:
             delay_s = self._random.uniform(0, REQUEST_S)
             asyncio.get_running_loop().call_later(delay_s, self._kill, victims[0], Moment.REQUEST)
 
-    def job_runs(self, server: Process) -> None:
+    def on_job_running(self, server: Process) -> None:
         """Kill the server that is running a job, if a kill is due."""
         if self._is_due(Moment.JOB):
             self._kill(server, Moment.JOB)
 
-    async def provider_has_acted(self, client_port: int) -> None:
+    async def on_provider_request(self, client_port: int) -> None:
         """If a kill is due, kill the process that awaits the provider's response on `client_port`."""
         if self._is_due(Moment.PROVIDER):
             for process in self.running("registration"):
@@ -120,7 +120,7 @@ class Killer:
 
     def _is_due(self, moment: Moment) -> bool:
         """Count one moment, and return whether a process should be killed now."""
-        if not self.wants(moment):
+        if not self.has_kills_left(moment):
             return False
         self._countdowns[moment] -= 1
         if self._countdowns[moment] > 0:

@@ -48,7 +48,7 @@ class Process:
         self.kind = kind
         self.changes = dict(changes or {})
         self.tail: deque[str] = deque(maxlen=100)
-        self.watch = ""
+        self.base_url = ""
         self.process: VeltrixProcess | None = None
         self._reading: asyncio.Task[None] | None = None
 
@@ -82,7 +82,7 @@ class Process:
             if '"level":"error"' in line:
                 self.errors.append(line)
             if not self.running.done() and '"message":"running"' in line:
-                self.watch = json.loads(line)["watch"]
+                self.base_url = json.loads(line)["watch"]
                 self.running.set_result(None)
         if not self.running.done():
             self.running.set_exception(AssertionError(f"{self.kind} ended:\n" + "\n".join(self.tail)))
@@ -100,7 +100,7 @@ class Process:
     async def ready(self) -> dict[str, Any]:
         """Return the status code and the checks of `/readyz`."""
         async with httpx.AsyncClient(trust_env=False, timeout=20) as client:
-            response = await client.get(f"{self.watch}/readyz")
+            response = await client.get(f"{self.base_url}/readyz")
             return {"code": response.status_code, **response.json()["checks"]}
 
 

@@ -16,7 +16,7 @@ from veltrix.ops.cluster_files.topology import Kind
 
 
 @dataclass
-class Selling:
+class ClusterShop:
     """A cluster, a fake Stripe account and one organizer's API client.
 
     A `link` is an order's secret token.
@@ -30,7 +30,7 @@ class Selling:
         """Pay an order by card, wait for its confirmation, and return the fake provider's payment."""
         payment = await self.open_checkout(links)
         assert self.double.pay(payment.id)
-        await self.shop.until_all("confirmed", links)
+        await self.shop.wait_for_status("confirmed", links)
         return payment
 
     async def open_checkout(self, links):
@@ -50,7 +50,7 @@ class Selling:
         async def attempt():
             return condition()
 
-        return await self.shop.until(attempt, failure)
+        return await self.shop.poll_until(attempt, failure)
 
     def mails_to(self, address):
         spool = self.cluster.directory / "spool"
@@ -59,9 +59,9 @@ class Selling:
         mails = [email.message_from_bytes(content, policy=email.policy.default) for content in raw]
         return [mail for mail in mails if mail["to"].addresses[0].addr_spec == address]
 
-    async def on(self, action, *kinds):
+    async def apply_to_nodes(self, action, *kinds):
         """Call a method of the cluster for all nodes of these kinds."""
-        await asyncio.to_thread(action, self.cluster.plan.of(*kinds))
+        await asyncio.to_thread(action, self.cluster.plan.nodes_of(*kinds))
 
     async def veltrix(self, *arguments):
         """Run a `veltrix` command, and return its exit code and JSON output."""
@@ -78,7 +78,7 @@ def run_veltrix(cluster, *arguments):
         text=True,
         check=False,
         timeout=COMMAND_S,
-        env=cluster.launcher.launch(cluster.plan.of(Kind.REGISTRATION)[0]).environment,
+        env=cluster.launcher.launch(cluster.plan.nodes_of(Kind.REGISTRATION)[0]).environment,
     )
     assert result.stdout, result.stderr
     return result.returncode, json.loads(result.stdout)

@@ -110,11 +110,11 @@ class ClosableReplies(Replies, Closable, Protocol):
     """A reply channel that may hold connections."""
 
 
-class WholeLedger(Ledger, Queries, LedgerRows, Protocol):
+class LedgerAdapter(Ledger, Queries, LedgerRows, Protocol):
     """The three ports that every ledger adapter implements."""
 
 
-class WholeNotices(Notices, Deliveries, ActionExecutor, Protocol):
+class NoticeStoreAdapter(Notices, Deliveries, ActionExecutor, Protocol):
     """The three ports that every adapter of the notification store implements."""
 
 
@@ -122,7 +122,7 @@ Port = TypeVar("Port", bound=Closable)
 
 
 @dataclass(frozen=True)
-class Entry(Generic[Port]):
+class AdapterSpec(Generic[Port]):
     """A description of how to open an adapter in a directory.
 
     `persistent` means that its state survives closing. `own_clock` means that append times come from its
@@ -133,7 +133,7 @@ class Entry(Generic[Port]):
     """
 
     open: Callable[..., Awaitable[Port]]
-    lasting: bool = False
+    persistent: bool = False
     engine: str = ""
     own_clock: bool = False
 
@@ -146,14 +146,14 @@ class Entry(Generic[Port]):
 class AdapterUnderTest(Generic[Port]):
     """An open adapter under test, and how to open it again."""
 
-    entry: Entry[Port]
+    entry: AdapterSpec[Port]
     directory: Path
     options: dict[str, Any]
     adapter: Port
     _opened: list[Port] = field(default_factory=list)
 
     @classmethod
-    async def open(cls, entry: Entry[Port], directory: Path, **options: Any) -> AdapterUnderTest[Port]:
+    async def open(cls, entry: AdapterSpec[Port], directory: Path, **options: Any) -> AdapterUnderTest[Port]:
         """Open the adapter. `options` are also used whenever it is opened again."""
         return cls(entry, directory, options, await entry.open(directory, **options))
 
@@ -163,7 +163,7 @@ class AdapterUnderTest(Generic[Port]):
         self.adapter = await self.entry.open(self.directory, **(self.options | options))
         return self.adapter
 
-    async def another(self) -> Port:
+    async def open_second_instance(self) -> Port:
         """Open a second instance on the same stored state, as another process would."""
         opened = await self.entry.open(self.directory, **self.options)
         self._opened.append(opened)
@@ -174,63 +174,67 @@ class AdapterUnderTest(Generic[Port]):
             await opened.close()
 
 
-async def open_subject(
+async def open_adapter_under_test(
     request: pytest.FixtureRequest, directory: Path, **options: Any
 ) -> AdapterUnderTest[Any]:
     """Open the adapter that a parametrized fixture requests."""
-    entry: Entry[Any] = request.param
+    entry: AdapterSpec[Any] = request.param
     return await AdapterUnderTest.open(entry, directory, **entry.options(request), **options)
 
 
-def params(registry: dict[str, Entry[Any]], *, lasting: bool = False) -> list[Any]:
+def params(registry: dict[str, AdapterSpec[Any]], *, persistent_only: bool = False) -> list[Any]:
     """Return the registry's adapters as fixture parameters."""
-    return [pytest.param(entry, id=name) for name, entry in registry.items() if entry.lasting or not lasting]
+    return [
+        pytest.param(entry, id=name)
+        for name, entry in registry.items()
+        if entry.persistent or not persistent_only
+    ]
 
 
-def _in_memory(make: Callable[..., Port]) -> Entry[Port]:
+def _in_memory(make: Callable[..., Port]) -> AdapterSpec[Port]:
     async def open_adapter(_: Path, **options: Any) -> Port:
         return make(**options)
 
-    return Entry(open_adapter)
+    return AdapterSpec(open_adapter)
 
 
-def _in_file(open_adapter: Callable[..., Awaitable[Port]], name: str) -> Entry[Port]:
+def _in_file(open_adapter: Callable[..., Awaitable[Port]], name: str) -> AdapterSpec[Port]:
     async def open_file(directory: Path, **options: Any) -> Port:
         return await open_adapter(directory / name, **options)
 
-    return Entry(open_file, lasting=True)
+    return AdapterSpec(open_file, persistent=True)
 
 
-def _in_tables(store: Callable[[Any], Port], file: type[TablesFile], name: str) -> Entry[Port]:
+def _in_tables(store: Callable[[Any], Port], file: type[TablesFile], name: str) -> AdapterSpec[Port]:
     async def open_file(directory: Path) -> Port:
         return store(await file.open(directory / name))
 
-    return Entry(open_file, lasting=True)
+    return AdapterSpec(open_file, persistent=True)
 
 
-LOGS: dict[str, Entry[Log]] = {
+LOGS: dict[str, AdapterSpec[Log]] = {
     "memory": _in_memory(MemoryLog),
     "sqlite": _in_file(SqliteLog.open, "log.db"),
-    "kafka": Entry(kafka_log, lasting=True, engine="kafka_broker", own_clock=True),
-    "simulated": Entry(simulated_log, lasting=True, engine=ENGINE),
+    "kafka": AdapterSpec(kafka_log, persistent=True, engine="kafka_broker", own_clock=True),
+    "simulated": AdapterSpec(simulated_log, persistent=True, engine=ENGINE),
 }
-LEDGERS: dict[str, Entry[WholeLedger]] = {
+LEDGERS: dict[str, AdapterSpec[LedgerAdapter]] = {
     "memory": _in_memory(MemoryLedger),
     "sqlite": _in_file(SqliteLedger.open, "ledger.db"),
-    "postgres": Entry(postgres_ledger, lasting=True, engine="postgres_server"),
-    "simulated": Entry(simulated_ledger, lasting=True, engine=ENGINE),
+    "postgres": AdapterSpec(postgres_ledger, persistent=True, engine="postgres_server"),
+    "simulated": AdapterSpec(simulated_ledger, persistent=True, engine=ENGINE),
 }
-VAULTS: dict[str, Entry[Vault]] = {
+VAULTS: dict[str, AdapterSpec[Vault]] = {
     "memory": _in_memory(MemoryVault),
     "sqlite": _in_file(SqliteVault.open, "vault.db"),
-    "postgres": Entry(postgres_vault, lasting=True, engine="postgres_server"),
-    "simulated": Entry(simulated_vault, lasting=True, engine=ENGINE),
+    "postgres": AdapterSpec(postgres_vault, persistent=True, engine="postgres_server"),
+    "simulated": AdapterSpec(simulated_vault, persistent=True, engine=ENGINE),
 }
-COORDINATORS: dict[str, Entry[Coordinator]] = {
+COORDINATORS: dict[str, AdapterSpec[Coordinator]] = {
     "memory": _in_memory(MemoryCoordinator),
     "sqlite": _in_file(SqliteCoordinator.open, "coordinator.db"),
-    "etcd": Entry(etcd_coordinator, lasting=True, engine="etcd_server"),
-    "simulated": Entry(simulated_coordinator, lasting=True, engine=ENGINE),
+    "etcd": AdapterSpec(etcd_coordinator, persistent=True, engine="etcd_server"),
+    "simulated": AdapterSpec(simulated_coordinator, persistent=True, engine=ENGINE),
 }
 _stores: dict[Path, MemorySettingsStore] = {}
 
@@ -239,47 +243,47 @@ async def _memory_settings(directory: Path) -> ClusterSettings:
     return MemoryClusterSettings(_stores.setdefault(directory, MemorySettingsStore()))
 
 
-CLUSTER_SETTINGS: dict[str, Entry[ClusterSettings]] = {
-    "memory": Entry(_memory_settings),
-    "etcd": Entry(etcd_settings, engine="etcd_server"),
+CLUSTER_SETTINGS: dict[str, AdapterSpec[ClusterSettings]] = {
+    "memory": AdapterSpec(_memory_settings),
+    "etcd": AdapterSpec(etcd_settings, engine="etcd_server"),
 }
-NOTICES: dict[str, Entry[Notices]] = {
+NOTICES: dict[str, AdapterSpec[Notices]] = {
     "memory": _in_memory(MemoryNotices),
     "sqlite": _in_file(SqliteNotices.open, "notices.db"),
-    "postgres": Entry(postgres_notices, lasting=True, engine="postgres_server"),
-    "simulated": Entry(simulated_notices, lasting=True, engine=ENGINE),
+    "postgres": AdapterSpec(postgres_notices, persistent=True, engine="postgres_server"),
+    "simulated": AdapterSpec(simulated_notices, persistent=True, engine=ENGINE),
 }
-DELIVERIES: dict[str, Entry[WholeNotices]] = {
+DELIVERIES: dict[str, AdapterSpec[NoticeStoreAdapter]] = {
     "memory": _in_memory(MemoryNotices),
     "sqlite": _in_file(SqliteNotices.open, "notices.db"),
-    "postgres": Entry(postgres_notices, lasting=True, engine="postgres_server"),
+    "postgres": AdapterSpec(postgres_notices, persistent=True, engine="postgres_server"),
 }
-OUTREACH: dict[str, Entry[NotificationSettingsStore]] = {
+NOTIFICATION_SETTINGS: dict[str, AdapterSpec[NotificationSettingsStore]] = {
     "memory": _in_memory(MemoryNotificationSettings),
     "sqlite": _in_tables(SqlNotificationSettings, OutreachFile, "outreach.db"),
-    "postgres": Entry(postgres_outreach, lasting=True, engine="postgres_server"),
+    "postgres": AdapterSpec(postgres_outreach, persistent=True, engine="postgres_server"),
 }
-ACCESS: dict[str, Entry[Access]] = {
+ACCESS: dict[str, AdapterSpec[Access]] = {
     "memory": _in_memory(MemoryAccess),
     "sqlite": _in_tables(SqlAccess, AccessFile, "access.db"),
-    "postgres": Entry(postgres_access, lasting=True, engine="postgres_server"),
+    "postgres": AdapterSpec(postgres_access, persistent=True, engine="postgres_server"),
 }
 
 
-DOCUMENTS: dict[str, Entry[Documents]] = {
+DOCUMENTS: dict[str, AdapterSpec[Documents]] = {
     "memory": _in_memory(MemoryDocuments),
     "sqlite": _in_tables(SqlDocuments, DocumentsFile, "documents.db"),
-    "postgres": Entry(postgres_documents, lasting=True, engine="postgres_server"),
+    "postgres": AdapterSpec(postgres_documents, persistent=True, engine="postgres_server"),
 }
-JOURNALS: dict[str, Entry[JournalStore]] = {
+JOURNALS: dict[str, AdapterSpec[JournalStore]] = {
     "memory": _in_memory(MemoryJournal),
     "sqlite": _in_tables(SqlJournal, JournalFile, "journal.db"),
-    "postgres": Entry(postgres_journal, lasting=True, engine="postgres_server"),
+    "postgres": AdapterSpec(postgres_journal, persistent=True, engine="postgres_server"),
 }
-MEMBERS: dict[str, Entry[Members]] = {
+MEMBERS: dict[str, AdapterSpec[Members]] = {
     "memory": _in_memory(MemoryMembers),
     "sqlite": _in_tables(SqlMembers, MembersFile, "members.db"),
-    "postgres": Entry(postgres_members, lasting=True, engine="postgres_server"),
+    "postgres": AdapterSpec(postgres_members, persistent=True, engine="postgres_server"),
 }
 
 
@@ -291,17 +295,17 @@ async def _synced_spool(directory: Path) -> MailTransport:
     return Spool(directory / "spool", sync=True)
 
 
-CHANNELS: dict[str, Entry[MailTransport]] = {
+CHANNELS: dict[str, AdapterSpec[MailTransport]] = {
     "memory": _in_memory(MemoryMailbox),
-    "spool": Entry(_spool),
-    "spool, synced": Entry(_synced_spool),
-    "smtp": Entry(ServedSmtp.open),
+    "spool": AdapterSpec(_spool),
+    "spool, synced": AdapterSpec(_synced_spool),
+    "smtp": AdapterSpec(ServedSmtp.open),
 }
-PAYMENT_PROVIDERS: dict[str, Entry[ProviderHarness]] = {
-    "stripe": Entry(DoubleHarness.stripe),
-    "mollie": Entry(DoubleHarness.mollie),
-    "practice": Entry(BuiltInProviderHarness.open),
-    "simulated": Entry(SimulatedHarness.open),
+PAYMENT_PROVIDERS: dict[str, AdapterSpec[ProviderHarness]] = {
+    "stripe": AdapterSpec(DoubleHarness.stripe),
+    "mollie": AdapterSpec(DoubleHarness.mollie),
+    "practice": AdapterSpec(BuiltInProviderHarness.open),
+    "simulated": AdapterSpec(SimulatedHarness.open),
 }
 
 
@@ -315,13 +319,13 @@ class _ClosableMemoryReplies(MemoryReplies):
         pass
 
 
-FEEDS: dict[str, Entry[ClosableFeed]] = {
+FEEDS: dict[str, AdapterSpec[ClosableFeed]] = {
     "memory": _in_memory(_ClosableMemoryFeed),
-    "kafka": Entry(kafka_feed, engine="kafka_broker"),
-    "simulated": Entry(simulated_feed, engine=ENGINE),
+    "kafka": AdapterSpec(kafka_feed, engine="kafka_broker"),
+    "simulated": AdapterSpec(simulated_feed, engine=ENGINE),
 }
-REPLIES: dict[str, Entry[ClosableReplies]] = {
+REPLIES: dict[str, AdapterSpec[ClosableReplies]] = {
     "memory": _in_memory(_ClosableMemoryReplies),
-    "kafka": Entry(kafka_replies, engine="kafka_broker"),
-    "simulated": Entry(simulated_replies, engine=ENGINE),
+    "kafka": AdapterSpec(kafka_replies, engine="kafka_broker"),
+    "simulated": AdapterSpec(simulated_replies, engine=ENGINE),
 }

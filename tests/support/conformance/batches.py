@@ -2,7 +2,7 @@
 
 In production, the owner of a log partition reads a batch of commands, decides (accepts or refuses) each, and
 commits the resulting `Changes` to the ledger, the database of events and registrations. The owner's `Term` is
-its fencing token, and the `Head` is the partition's committed position.
+its fencing token, and the `PartitionHead` is the partition's committed position.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from tests.support.conformance.adapters import WholeLedger
+from tests.support.conformance.adapters import LedgerAdapter
 from tests.support.domain.partition import NOW_MS, ORGANIZER, dummy_payload, event_spec
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, OpenEvent, Register
@@ -21,7 +21,7 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import PartitionState
 from veltrix.encoding.wire import encode_command
-from veltrix.ports.ledger import Changes, Head, Term
+from veltrix.ports.ledger import Changes, PartitionHead, Term
 from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.processing.batch import decide_batch, forget_touched, read_entries
 from veltrix.processing.loading import load_state
@@ -31,19 +31,19 @@ TERM = Term(epoch=1, revision=1)
 
 
 @dataclass
-class CommandGateway:
+class PartitionOwner:
     """A minimal partition owner that decides commands and commits the results to a ledger."""
 
-    ledger: WholeLedger
+    ledger: LedgerAdapter
     partition: int = 0
     term: Term = TERM
     owner: str = "me"
     state: PartitionState = field(default_factory=lambda: PartitionState(0))
     now_ms: int = NOW_MS
-    asked: int = 0
+    envelope_count: int = 0
     """The number of envelopes created so far, which makes command ids unique."""
 
-    async def take_over(self) -> Head:
+    async def take_over(self) -> PartitionHead:
         """Take ownership of the partition and resume from the ledger's head."""
         head = await self.ledger.take_over(self.partition, self.term, self.owner, LOG)
         self.state = PartitionState(
@@ -79,8 +79,8 @@ class CommandGateway:
         self, body: Command, event: str = "", actor: Actor = Actor.ORGANIZER, **overrides: Any
     ) -> Envelope:
         """Wrap a command in an envelope with a new command id."""
-        self.asked += 1
-        identity = command_id([str(self.partition), self.owner, str(self.asked)])
+        self.envelope_count += 1
+        identity = command_id([str(self.partition), self.owner, str(self.envelope_count)])
         return Envelope(identity, ORGANIZER, event, body, actor, self.now_ms, fingerprint="f", **overrides)
 
     def register(self, event: str, person: str | None = None, *categories: str) -> Envelope:
@@ -88,7 +88,7 @@ class CommandGateway:
         # `OpenEvent` is a placeholder: the real body needs the envelope's id.
         envelope = self.envelope(OpenEvent(), event)
         body = Register(
-            person or f"person-{self.asked}",
+            person or f"person-{self.envelope_count}",
             dummy_payload(envelope.id),
             categories or ("std",),
             form_version=1,
@@ -112,19 +112,19 @@ class CommandGateway:
         return registration
 
 
-async def gateway(ledger: WholeLedger, partition: int = 0, **overrides: Any) -> CommandGateway:
+async def new_partition_owner(ledger: LedgerAdapter, partition: int = 0, **overrides: Any) -> PartitionOwner:
     """Return a `PartitionOwner` that has taken over its partition."""
-    owner = CommandGateway(ledger, partition, **overrides)
+    owner = PartitionOwner(ledger, partition, **overrides)
     await owner.take_over()
     return owner
 
 
-async def rows(ledger: WholeLedger, *tables: str) -> list[tuple[str, tuple[object, ...]]]:
+async def ledger_rows(ledger: LedgerAdapter, *tables: str) -> list[tuple[str, tuple[object, ...]]]:
     """Return the ledger's rows in their adapter-independent form, from `tables` or from all tables."""
     return [row async for row in ledger.rows() if not tables or row[0] in tables]
 
 
-def build_changes(owner: CommandGateway, *decisions: Decision, **overrides: Any) -> Changes:
+def build_changes(owner: PartitionOwner, *decisions: Decision, **overrides: Any) -> Changes:
     """Build changes without applying the rules, to simulate a bug in processing."""
     state = owner.state
     return Changes(

@@ -5,15 +5,15 @@ A notice reports a fact: a change in the ledger, identified by its partition and
 
 from __future__ import annotations
 
-from tests.support.conformance.adapters import WholeNotices
+from tests.support.conformance.adapters import NoticeStoreAdapter
 from veltrix.domain.identifiers import notice_id
 from veltrix.ports.notification.notices import (
-    Claimed,
+    ClaimedNotice,
     ConcurrencyLimit,
     ConcurrencyLimits,
     Notice,
     NoticeStatus,
-    Planned,
+    PlannedNotices,
     Result,
 )
 
@@ -40,7 +40,7 @@ def mail(seq: int, created_ms: int = 100, expires_ms: int | None = None) -> Noti
     )
 
 
-def hook(seq: int, endpoint: str = "ep_1", event: str = "evt", *, ordered: bool = False) -> Notice:
+def webhook_notice(seq: int, endpoint: str = "ep_1", event: str = "evt", *, ordered: bool = False) -> Notice:
     """Return a webhook notice for fact `seq`."""
     return Notice(
         notice_id(0, seq, endpoint, "webhook"),
@@ -60,8 +60,12 @@ def hook(seq: int, endpoint: str = "ep_1", event: str = "evt", *, ordered: bool 
     )
 
 
-def result(
-    claimed: Claimed, status: NoticeStatus, at_ms: int = 500, next_ms: int | None = None, outcome: str = ""
+def attempt_result(
+    claimed: ClaimedNotice,
+    status: NoticeStatus,
+    at_ms: int = 500,
+    next_ms: int | None = None,
+    outcome: str = "",
 ) -> Result:
     """Return the result of an attempt to deliver a claimed notice."""
     # `fence` is the claim's fencing token, by which the store recognizes an outdated result.
@@ -79,7 +83,7 @@ def result(
     )
 
 
-async def plan(store: WholeNotices, *notices: Notice) -> None:
+async def enqueue_notices(store: NoticeStoreAdapter, *notices: Notice) -> None:
     """Store the notices and advance partition 0 by one fact."""
     position = await store.position(0)
-    await store.record(0, position, position + 1, Planned(list(notices)))
+    await store.record(0, position, position + 1, PlannedNotices(list(notices)))

@@ -32,7 +32,7 @@ class EtcdCluster:
     ctl_extra: Sequence[str] = ()
     """Additional etcdctl arguments."""
     processes: dict[int, RunningProcess] = field(default_factory=dict)
-    _starts: int = 0
+    _start_count: int = 0
 
     @property
     def endpoints(self) -> tuple[str, ...]:
@@ -43,12 +43,12 @@ class EtcdCluster:
         """Start the given members, or all members, on their existing data."""
         for index in indexes or range(len(self.members)):
             command = start_command(self.tools, self.members[index], self.members, "veltrix-tests")
-            command = [self._secured(argument) for argument in command]
-            self._starts += 1
-            log = self.directory / f"{index}.{self._starts}.log"
+            command = [self._use_https_if_needed(argument) for argument in command]
+            self._start_count += 1
+            log = self.directory / f"{index}.{self._start_count}.log"
             self.processes[index] = self.stack.enter_context(running([*command, *self.extra], log))
 
-    def _secured(self, argument: str) -> str:
+    def _use_https_if_needed(self, argument: str) -> str:
         secured = self.extra and "client-urls" in argument
         return argument.replace("http://", "https://") if secured else argument
 

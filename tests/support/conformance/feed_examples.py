@@ -12,7 +12,7 @@ from typing import Any
 
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.ports.feed import Published, Reply
+from veltrix.ports.feed import FactBatch, Reply
 
 
 def fact(seq: int) -> NumberedFact:
@@ -35,7 +35,7 @@ def reply(offset: int) -> Reply:
     )
 
 
-async def take(batches: Any, count: int) -> list[Published]:
+async def take(batches: Any, count: int) -> list[FactBatch]:
     """Return the next `count` batches of a subscription."""
     return [await anext(batches) for _ in range(count)]
 

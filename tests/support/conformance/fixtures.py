@@ -26,15 +26,15 @@ from tests.support.conformance.adapters import (
     LOGS,
     MEMBERS,
     NOTICES,
-    OUTREACH,
+    NOTIFICATION_SETTINGS,
     PAYMENT_PROVIDERS,
     REPLIES,
     VAULTS,
+    AdapterSpec,
     AdapterUnderTest,
-    Entry,
-    WholeLedger,
-    WholeNotices,
-    open_subject,
+    LedgerAdapter,
+    NoticeStoreAdapter,
+    open_adapter_under_test,
     params,
 )
 from tests.support.conformance.on_simulation import ENGINE, Worlds, simulated_loop
@@ -61,7 +61,9 @@ def _asyncio_loop_factory(request: pytest.FixtureRequest) -> Callable[[], Abstra
     pytest-asyncio's hook would run every test on every loop, so this overrides the fixture that it sets.
     """
     parameters: dict[str, Any] = getattr(getattr(request.node, "callspec", None), "params", {})
-    simulated = any(isinstance(value, Entry) and value.engine == ENGINE for value in parameters.values())
+    simulated = any(
+        isinstance(value, AdapterSpec) and value.engine == ENGINE for value in parameters.values()
+    )
     return simulated_loop if simulated else None
 
 
@@ -80,30 +82,32 @@ def clock() -> ManualClock:
 @pytest.fixture(params=params(LOGS))
 async def log(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[AdapterUnderTest[Log]]:
     """A log of two partitions."""
-    under_test = await open_subject(request, tmp_path, partitions=2, clock=clock)
+    under_test = await open_adapter_under_test(request, tmp_path, partitions=2, clock=clock)
     yield under_test
     await under_test.close()
 
 
-@pytest.fixture(params=params(LOGS, lasting=True))
-async def lasting_log(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Log]]:
+@pytest.fixture(params=params(LOGS, persistent_only=True))
+async def persistent_log(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Log]]:
     """A persistent log of two partitions."""
-    under_test = await open_subject(request, tmp_path, partitions=2)
+    under_test = await open_adapter_under_test(request, tmp_path, partitions=2)
     yield under_test
     await under_test.close()
 
 
 @pytest.fixture(params=params(LEDGERS))
-async def ledger(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[AdapterUnderTest[WholeLedger]]:
+async def ledger(
+    request, tmp_path: Path, clock: ManualClock
+) -> AsyncIterator[AdapterUnderTest[LedgerAdapter]]:
     """A store of events, registrations and the outcomes of commands."""
-    under_test = await open_subject(request, tmp_path, clock=clock)
+    under_test = await open_adapter_under_test(request, tmp_path, clock=clock)
     yield under_test
     await under_test.close()
 
 
-@pytest.fixture(params=params(LEDGERS, lasting=True))
-async def lasting_ledger(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[WholeLedger]]:
-    under_test = await open_subject(request, tmp_path)
+@pytest.fixture(params=params(LEDGERS, persistent_only=True))
+async def persistent_ledger(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[LedgerAdapter]]:
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
@@ -111,35 +115,35 @@ async def lasting_ledger(request, tmp_path: Path) -> AsyncIterator[AdapterUnderT
 @pytest.fixture(params=params(VAULTS))
 async def vault(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Vault]]:
     """A store of the keys that encrypt personal data."""
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
-@pytest.fixture(params=params(VAULTS, lasting=True))
-async def lasting_vault(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Vault]]:
-    under_test = await open_subject(request, tmp_path)
+@pytest.fixture(params=params(VAULTS, persistent_only=True))
+async def persistent_vault(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Vault]]:
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
 @pytest.fixture(params=params(COORDINATORS))
 async def coordinator(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Coordinator]]:
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
 @pytest.fixture(params=params(CLUSTER_SETTINGS))
 async def cluster_settings(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[ClusterSettings]]:
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
-@pytest.fixture(params=params(COORDINATORS, lasting=True))
-async def lasting_coordinator(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Coordinator]]:
-    under_test = await open_subject(request, tmp_path)
+@pytest.fixture(params=params(COORDINATORS, persistent_only=True))
+async def persistent_coordinator(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Coordinator]]:
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
@@ -147,47 +151,49 @@ async def lasting_coordinator(request, tmp_path: Path) -> AsyncIterator[AdapterU
 @pytest.fixture(params=params(NOTICES))
 async def notices(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Notices]]:
     """A store of queued mails and webhooks."""
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
-@pytest.fixture(params=params(NOTICES, lasting=True))
-async def lasting_notices(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Notices]]:
-    under_test = await open_subject(request, tmp_path)
+@pytest.fixture(params=params(NOTICES, persistent_only=True))
+async def persistent_notices(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Notices]]:
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
 @pytest.fixture(params=params(DELIVERIES))
-async def deliveries(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[WholeNotices]]:
+async def deliveries(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[NoticeStoreAdapter]]:
     """A notice store that also implements the delivery queries and admin actions."""
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
-@pytest.fixture(params=params(DELIVERIES, lasting=True))
-async def lasting_deliveries(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[WholeNotices]]:
-    under_test = await open_subject(request, tmp_path)
+@pytest.fixture(params=params(DELIVERIES, persistent_only=True))
+async def persistent_deliveries(
+    request, tmp_path: Path
+) -> AsyncIterator[AdapterUnderTest[NoticeStoreAdapter]]:
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
-@pytest.fixture(params=params(OUTREACH))
+@pytest.fixture(params=params(NOTIFICATION_SETTINGS))
 async def notification_settings(
     request, tmp_path: Path
 ) -> AsyncIterator[AdapterUnderTest[NotificationSettingsStore]]:
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
-@pytest.fixture(params=params(OUTREACH, lasting=True))
-async def lasting_outreach(
+@pytest.fixture(params=params(NOTIFICATION_SETTINGS, persistent_only=True))
+async def persistent_notification_settings(
     request, tmp_path: Path
 ) -> AsyncIterator[AdapterUnderTest[NotificationSettingsStore]]:
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
@@ -195,35 +201,35 @@ async def lasting_outreach(
 @pytest.fixture(params=params(ACCESS))
 async def access(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Access]]:
     """A store of API keys."""
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
-@pytest.fixture(params=params(ACCESS, lasting=True))
-async def lasting_access(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Access]]:
-    under_test = await open_subject(request, tmp_path)
+@pytest.fixture(params=params(ACCESS, persistent_only=True))
+async def persistent_access(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Access]]:
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
 @pytest.fixture(params=params(DOCUMENTS))
 async def documents(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Documents]]:
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
 @pytest.fixture(params=params(JOURNALS))
 async def journal_store(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[JournalStore]]:
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
 @pytest.fixture(params=params(MEMBERS))
 async def members(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Members]]:
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
@@ -231,14 +237,14 @@ async def members(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Mem
 @pytest.fixture(params=params(CHANNELS))
 async def channel(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[MailTransport]]:
     """A mail transport whose destination accepts mail."""
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()
 
 
 @pytest.fixture(params=params(FEEDS))
 async def feed(request, tmp_path: Path) -> AsyncIterator[Feed]:
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test.adapter
     await under_test.close()
 
@@ -246,7 +252,7 @@ async def feed(request, tmp_path: Path) -> AsyncIterator[Feed]:
 @pytest.fixture(params=params(REPLIES))
 async def replies(request, tmp_path: Path) -> AsyncIterator[Replies]:
     """A channel that returns decisions to the process that submitted the commands."""
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test.adapter
     await under_test.close()
 
@@ -254,6 +260,6 @@ async def replies(request, tmp_path: Path) -> AsyncIterator[Replies]:
 @pytest.fixture(params=params(PAYMENT_PROVIDERS))
 async def payment_provider(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[ProviderHarness]]:
     """A payment provider's adapter in its test harness."""
-    under_test = await open_subject(request, tmp_path)
+    under_test = await open_adapter_under_test(request, tmp_path)
     yield under_test
     await under_test.close()

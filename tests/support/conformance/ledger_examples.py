@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.support.conformance.batches import CommandGateway
+from tests.support.conformance.batches import PartitionOwner
 from veltrix.domain.outcomes import Decision, Outcome
 
 
-def decision(owner: CommandGateway, ahead: int = 0, **fields: Any) -> Decision:
+def decision(owner: PartitionOwner, ahead: int = 0, **fields: Any) -> Decision:
     """Return an accepted decision at the partition's next offset plus `ahead`."""
     offset = owner.state.next_offset + ahead
     return Decision(

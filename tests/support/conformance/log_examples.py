@@ -10,7 +10,7 @@ def records(count: int, start: int = 0) -> list[Record]:
     return [Record(b"record %d" % number, f"trace-{number}", "me") for number in range(start, start + count)]
 
 
-async def values(log: Log, partition: int = 0, offset: int = 0) -> list[bytes]:
+async def read_values(log: Log, partition: int = 0, offset: int = 0) -> list[bytes]:
     """Return the payloads of a partition's records, starting at `offset`."""
     page = await log.read(partition, offset, max_records=10_000, wait_s=0)
     return [record.value for record in page]

@@ -6,21 +6,21 @@ A notice reports a fact: a change in the ledger, identified by its partition and
 from __future__ import annotations
 
 from veltrix.domain.identifiers import notice_id
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notices import (
-    Claimed,
+    ClaimedNotice,
     Notice,
     Notices,
     NoticeStatus,
-    Planned,
+    PlannedNotices,
     Result,
 )
 
 LEASE_MS = 60_000
 OUTCOMES = {
-    NoticeStatus.ACCEPTED: Sent.ACCEPTED,
-    NoticeStatus.PENDING: Sent.NOT_SENT,
-    NoticeStatus.UNKNOWN: Sent.UNKNOWN,
+    NoticeStatus.ACCEPTED: SendOutcome.ACCEPTED,
+    NoticeStatus.PENDING: SendOutcome.NOT_SENT,
+    NoticeStatus.UNKNOWN: SendOutcome.UNKNOWN,
 }
 
 
@@ -42,16 +42,18 @@ def notice(seq: int, recipient: str = "anna", created_ms: int = 100, event: str 
     )
 
 
-def result(claimed: Claimed, status: NoticeStatus, next_ms: int | None = None, detail: str = "") -> Result:
+def attempt_result(
+    claimed: ClaimedNotice, status: NoticeStatus, next_ms: int | None = None, detail: str = ""
+) -> Result:
     """Return the result of a delivery attempt that leaves the notice in `status`."""
-    outcome = OUTCOMES.get(status, Sent.REFUSED)
+    outcome = OUTCOMES.get(status, SendOutcome.REFUSED)
     # `fence` is the claim's fencing token, by which the store recognizes an outdated result.
     return Result(
         claimed.notice.id, claimed.fence, status, detail, at_ms=500, next_ms=next_ms, outcome=outcome
     )
 
 
-async def plan(store: Notices, *notices: Notice) -> None:
+async def enqueue_notices(store: Notices, *notices: Notice) -> None:
     """Store the notices and advance partition 0 by one fact."""
     position = await store.position(0)
-    await store.record(0, position, position + 1, Planned(list(notices)))
+    await store.record(0, position, position + 1, PlannedNotices(list(notices)))

@@ -11,7 +11,7 @@ from pathlib import Path
 from random import Random
 
 from veltrix.adapters.memory import MemoryNotices, MemoryVault
-from veltrix.lab.simulator.chance import Chance
+from veltrix.lab.simulator.chance import RandomStreams
 from veltrix.lab.simulator.cluster import ENGINES, SimClock
 from veltrix.lab.simulator.coordinator import Elections, SimCoordinator
 from veltrix.lab.simulator.engines import Engines, SimLedger, SimLog, SimNotices, SimVault
@@ -38,20 +38,20 @@ class World:
         loop = asyncio.get_running_loop()
         assert isinstance(loop, SimulatedLoop), "tests of simulated adapters run on the simulated loop"
         network = Network(loop, Random(2), ordered=True)
-        servers = {name: Server(name, loop.begin(name)) for name in ENGINES}
+        servers = {name: Server(name, loop.start_process(name)) for name in ENGINES}
         clock = clock or SimClock(loop)
         self.engines = Engines(
             network,
             LogEngine(partitions, clock, loop, servers["log"], Random(3)),
             EngineLedger(clock, replicated=True),
-            MemoryVault(Chance(4)),
+            MemoryVault(RandomStreams(4)),
             MemoryNotices(),
             servers,
             Random(5),
         )
         self.topic = Topic(network, servers["topics"])
         self.elections = Elections(network, servers["coordinator"])
-        self.members = 0
+        self.member_count = 0
 
 
 Worlds = dict[Path, World]
@@ -86,8 +86,8 @@ async def simulated_notices(directory: Path, *, engine: Worlds) -> SimNotices:
 async def simulated_coordinator(directory: Path, *, engine: Worlds) -> SimCoordinator:
     """Open a coordinator as a new member of the simulated cluster."""
     world = _world(engine, directory)
-    world.members += 1
-    return SimCoordinator(world.elections, f"member-{world.members}")
+    world.member_count += 1
+    return SimCoordinator(world.elections, f"member-{world.member_count}")
 
 
 class _ClosableSimFeed(SimFeed):

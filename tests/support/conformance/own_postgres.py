@@ -7,14 +7,14 @@ from contextlib import contextmanager
 from tests.support.engines import PostgresServer, directory_for, free_port, listens, running, unavailable
 from veltrix.adapters.postgres.roles import ROLES
 from veltrix.lab.cluster.postgres import init_command, start_command
-from veltrix.lab.cluster.tools import EngineMissing, unprivileged
+from veltrix.lab.cluster.tools import EngineMissing, unprivileged_account
 from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode
 
 
 @contextmanager
 def own_postgres(tools, *, passwords=False, **settings):
     """Run a PostgreSQL server. If `passwords` is true, every role but the superuser needs a password."""
-    account = unprivileged()
+    account = unprivileged_account()
     with directory_for("postgres") as directory:
         account.chown(directory)
         node = PostgresNode("postgres", "127.0.0.1", free_port(), directory)
@@ -48,6 +48,8 @@ def pgbouncer(tools, server, settings=""):
             f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n"
             f"auth_type = trust\nauth_file = {users}\n{settings}\n"
         )
-        with running([str(program), str(config)], directory / "log", account=unprivileged()) as process:
+        with running(
+            [str(program), str(config)], directory / "log", account=unprivileged_account()
+        ) as process:
             process.wait_until(lambda: listens("127.0.0.1", port), "PgBouncer")
             yield PostgresServer("127.0.0.1", port, server.superuser)

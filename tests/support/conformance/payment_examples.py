@@ -7,11 +7,11 @@ from dataclasses import replace
 
 from tests.support.conformance.provider_harnesses import ProviderHarness
 from veltrix.ports.payment_provider import (
-    Opening,
+    CheckoutRequest,
     RefundOrder,
 )
 
-OPENING = Opening(
+CHECKOUT_REQUEST = CheckoutRequest(
     id="pay_" + "1" * 32,
     attempt=1,
     amount_minor=30_000,
@@ -24,18 +24,23 @@ OPENING = Opening(
     notice_url="http://house.example/payment-notices/some/acme",
     closes_ms=0,
 )
-ORDER = RefundOrder(
-    OPENING.id + "-1", attempt=1, payment=OPENING.id, reference="", amount_minor=10_000, currency="EUR"
+REFUND_REQUEST = RefundOrder(
+    CHECKOUT_REQUEST.id + "-1",
+    attempt=1,
+    payment=CHECKOUT_REQUEST.id,
+    reference="",
+    amount_minor=10_000,
+    currency="EUR",
 )
 
 
-def opening(**changes):
+def checkout_request(**changes):
     """Return a request to open a payment that expires in an hour."""
-    return replace(OPENING, closes_ms=round(time.time() * 1000) + 3_600_000, **changes)
+    return replace(CHECKOUT_REQUEST, closes_ms=round(time.time() * 1000) + 3_600_000, **changes)
 
 
 async def open_and_pay(harness: ProviderHarness, **changes):
     """Open a payment, pay it, and return its state at the provider."""
-    payment = await harness.adapter.open(harness.account, opening(**changes))
+    payment = await harness.adapter.open(harness.account, checkout_request(**changes))
     await harness.pay(payment.id)
     return await harness.adapter.look(harness.account, payment.id)

@@ -23,7 +23,7 @@ class ProviderHarness:
     `closable_methods` are methods whose payments can be closed.
     """
 
-    fails = True
+    supports_faults = True
     closable_methods: tuple[str, ...] = ()
 
     def __init__(self, adapter: PaymentProvider, secret: str = "") -> None:
@@ -85,11 +85,11 @@ class BuiltInProviderHarness(ProviderHarness):
     """The harness for the test mode provider, which never fails."""
 
     adapter: BuiltInTestProvider
-    fails = False
+    supports_faults = False
 
     @classmethod
     async def open(cls, _: Path) -> BuiltInProviderHarness:
-        return cls(Platform().service.base.stores.practice)
+        return cls(Platform().service.foundation.stores.practice)
 
     async def pay(self, payment: str) -> None:
         await self.adapter.end(payment, ProviderPaymentState.PAID)

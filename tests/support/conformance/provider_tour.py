@@ -6,13 +6,13 @@ The fake's page size is set to 1, so that pagination requests are recorded too.
 from dataclasses import replace
 
 from tests.payment_doubles import mollie
-from tests.support.conformance.payment_examples import ORDER, open_and_pay, opening
+from tests.support.conformance.payment_examples import REFUND_REQUEST, checkout_request, open_and_pay
 from tests.support.payments.account_checks import NOTICE_URL, make_check
 from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.check.steps import CheckRun
 
 
-async def tour(harness):
+async def record_exchanges(harness):
     """Exercise the adapter, and return its successful requests with their response bodies."""
     exchanges, respond = [], harness.double.answer
 
@@ -22,18 +22,22 @@ async def tour(harness):
             exchanges.append((request, body))
         return status, body
 
-    harness.double.answer, harness.double.listed = recording, 1
-    account = replace(harness.account, methods=harness.closable_methods, books_secret=mollie.BOOKS_KEY)
+    harness.double.answer, harness.double.page_size = recording, 1
+    account = replace(harness.account, methods=harness.closable_methods, books_secret=mollie.ACCESS_TOKEN)
     await harness.adapter.check(account)
-    await harness.adapter.close(account, (await harness.adapter.open(account, opening(id="pay_closed"))).id)
+    await harness.adapter.close(
+        account, (await harness.adapter.open(account, checkout_request(id="pay_closed"))).id
+    )
     payment = await open_and_pay(harness)
-    await harness.adapter.refund(account, replace(ORDER, reference=payment.reference))
+    await harness.adapter.refund(account, replace(REFUND_REQUEST, reference=payment.reference))
     await harness.adapter.refunds(account, payment.reference, "EUR")
     harness.double.dispute(payment.id)
     await harness.adapter.look(account, payment.id)
     payout, cursor = harness.double.pay_out("EUR").id, ""
     secret, check = await harness.adapter.register_webhook(account, NOTICE_URL), make_check()
-    stored = StoredProviderAccount(harness.double.name, account.secret, secret, books_secret=mollie.BOOKS_KEY)
+    stored = StoredProviderAccount(
+        harness.double.name, account.secret, secret, books_secret=mollie.ACCESS_TOKEN
+    )
     await CheckRun(harness.adapter, stored, check, check.started_ms).start()
     assert {step.state for step in check.steps.values()} == {"passed"}
     while cursor := (await harness.adapter.movements(account, payout, cursor)).after:

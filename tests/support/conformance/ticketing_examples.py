@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from tests.support.conformance.adapters import WholeLedger
-from tests.support.conformance.batches import CommandGateway, gateway
+from tests.support.conformance.adapters import LedgerAdapter
+from tests.support.conformance.batches import PartitionOwner, new_partition_owner
 from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type
 from tests.support.rules_versions import VERSION_4
 from veltrix.domain.commands import (
@@ -40,15 +40,15 @@ def conference(**changes: Any) -> EventSpec:
     return event_spec(**settings | changes)
 
 
-async def ticketing_gateway(ledger: WholeLedger) -> CommandGateway:
+async def ticketing_gateway(ledger: LedgerAdapter) -> PartitionOwner:
     """Return the owner of a partition whose rules version supports add-ons."""
-    owner = await gateway(ledger)
+    owner = await new_partition_owner(ledger)
     await owner.decide(owner.envelope(AdoptRules(VERSION_4)))
     return owner
 
 
 def register_command(
-    owner: CommandGateway, event: str, person: str | None, *addons: str, tickets: int = 1
+    owner: PartitionOwner, event: str, person: str | None, *addons: str, tickets: int = 1
 ) -> Envelope:
     """Return a command that requests tickets, with add-ons for the first ticket."""
     envelope = owner.register(event, person, *["std"] * tickets)
@@ -58,7 +58,7 @@ def register_command(
 
 
 async def register_with_addons(
-    owner: CommandGateway, event: str, *addons: str, **options: Any
+    owner: PartitionOwner, event: str, *addons: str, **options: Any
 ) -> Registration:
     """Decide and commit a registration, and return it."""
     changes = await owner.decide(
@@ -68,7 +68,7 @@ async def register_with_addons(
     return registration
 
 
-def with_guest(owner: CommandGateway, event: str, contact: str, guest: str, tickets: int = 2) -> Envelope:
+def with_guest(owner: PartitionOwner, event: str, contact: str, guest: str, tickets: int = 2) -> Envelope:
     """Return a `Register` command whose last ticket is for a guest with their own address."""
     envelope = register_command(owner, event, contact, tickets=tickets)
     guests = (*[None] * (tickets - 1), Guest(guest, dummy_payload(f"{envelope.id}_{guest}")))

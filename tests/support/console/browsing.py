@@ -87,7 +87,7 @@ def link_in(mail: EmailMessage) -> str:
 
 def _sign_ins(platform, members) -> SignIns:
     return SignIns(
-        members, platform.signer, platform.clock, platform.entropy, platform.service.base.stores.series
+        members, platform.signer, platform.clock, platform.entropy, platform.service.foundation.stores.series
     )
 
 
@@ -99,7 +99,7 @@ async def signed_in(
     member = replace(sign_ins.new_member(organizer, role, profile), events=events)
     await members.save(member)
     browser = Browser(platform.client())
-    await browser.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
+    await browser.open(f"/console/sign-in/{await sign_ins.create_link(member.id)}")
     # The link only shows a form. Submitting the form signs the member in.
     await browser.send({})
     assert browser.page.url.path.endswith("/console")

@@ -10,7 +10,7 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.errors import PortError
 
 
-class HeldCalibrator:
+class BlockingCalibrator:
     def __init__(self) -> None:
         self.runs = 0
         self._successes: asyncio.Queue[bool] = asyncio.Queue()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from tests.support.platform import person
+from tests.support.platform import order_body
 
 WAIT_SCRIPT = """new Promise((resolve, reject) => {
   setTimeout(() => reject(new Error(document.body.innerText)), 30_000);
@@ -45,6 +45,6 @@ async def register_tickets(platform, event, *people, **overrides):
     """Register people and return their ticket codes."""
     codes = []
     for name in people:
-        registration = (await platform.register(event, person(name, **overrides))).json()["registration"]
+        registration = (await platform.register(event, order_body(name, **overrides))).json()["registration"]
         codes += [seat["ticket"] for seat in registration["seats"]]
     return codes

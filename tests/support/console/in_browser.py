@@ -23,7 +23,7 @@ async def served_console(**changes):
     async with running_console(**changes) as (platform, sign_ins, _), served(platform) as url:
         member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada Lovelace", "ada@example.org"))
         await sign_ins.members.save(member)
-        yield platform, url, f"{url}/console/sign-in/{await sign_ins.link(member.id)}"
+        yield platform, url, f"{url}/console/sign-in/{await sign_ins.create_link(member.id)}"
 
 
 async def check_page(tab):

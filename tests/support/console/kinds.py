@@ -3,7 +3,7 @@ them.
 """
 
 from tests.support.console.forms import form_of
-from tests.support.series.series import dates, wait_for_series
+from tests.support.series.series import fetch_dates, wait_for_series
 
 HOSTS = "\n".join(f"Subject {number}, Room {number}" for number in range(1, 41))
 """Forty teachers' subjects and rooms, one per line, each of which offers appointments."""
@@ -51,7 +51,7 @@ async def create_and_open(platform, member, fields):
     events = [created]
     if "series" in member.page.url.path:
         await wait_for_series(platform, created)
-        events = [date["event"] for date in await dates(platform, created)]
+        events = [date["event"] for date in await fetch_dates(platform, created)]
     for event in events:
         assert (await platform.organizer.post(f"/v1/events/{event}/open")).is_success
     return (await platform.organizer.get(f"/v1/events/{events[0]}")).json()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.support.console.browsing import Browser
 
 
-async def send(platform, credential):
+async def submit_credential(platform, credential):
     """Submit the credential from a new browser session, and return the response."""
     browser = Browser(platform.client())
     await browser.open("/console/sign-in")

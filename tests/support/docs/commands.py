@@ -9,7 +9,7 @@ from veltrix.cli.app import app
 ROOT_COMMAND = get_command(app)
 
 
-def unknown(command: str) -> str:
+def first_unknown_word(command: str) -> str:
     """Return the first unknown subcommand or option in a command line, or an empty string."""
     current = ROOT_COMMAND
     for word in command.split():

@@ -49,13 +49,13 @@ def script(page: Path, platform: ServerProcess, outputs: Path) -> str:
     return "\n".join(parts) + "\n"
 
 
-async def follow(page: Path, platform: ServerProcess, work: Path, **variables: str) -> None:
+async def run_page_examples(page: Path, platform: ServerProcess, work: Path, **variables: str) -> None:
     """Follow a page of the API manual as a reader does, and check that it responds as documented."""
     variables |= {"URL": platform.url, "KEY": await platform.key()}
     if shutil.which("curl") is None:
-        variables |= with_stand_in(work)
+        variables |= install_curl_replacement(work)
     outputs = await run(page, platform, work, variables, None if page == QUICK_START else QUICK_START)
-    assert unexpected(page, outputs) == []
+    assert undocumented_errors(page, outputs) == []
     compare(page, outputs)
 
 
@@ -93,12 +93,12 @@ async def run(
     return outputs
 
 
-def printed_by(outputs: Path) -> dict[int, str]:
+def read_outputs(outputs: Path) -> dict[int, str]:
     """Return each example's output by its line number."""
     return {int(path.name): path.read_text(encoding="utf-8") for path in sorted(outputs.iterdir())}
 
 
-def with_stand_in(work: Path) -> dict[str, str]:
+def install_curl_replacement(work: Path) -> dict[str, str]:
     """Return a PATH variable on which `curl` is the replacement in `curl.py`."""
     folder = work / "bin"
     folder.mkdir()
@@ -141,7 +141,7 @@ def parse_output(text: str, info: tuple[str, ...]) -> Any:
 
 def compare(page: Path, outputs: Path) -> None:
     """Assert that each example's output has the shape of the documented response."""
-    printed = printed_by(outputs)
+    printed = read_outputs(outputs)
     last = None
     for block in pages.blocks(pages.read(page)):
         if block.info[:2] == ("sh", "example"):
@@ -154,7 +154,7 @@ def compare(page: Path, outputs: Path) -> None:
             assert not mismatch, f"{page.name}:{block.line}: {mismatch}"
 
 
-def unexpected(page: Path, outputs: Path) -> list[str]:
+def undocumented_errors(page: Path, outputs: Path) -> list[str]:
     """Return the error responses that examples printed but the page does not document."""
     documented: set[int] = set()
     for example, response_block in pairwise(pages.blocks(pages.read(page))):
@@ -162,6 +162,6 @@ def unexpected(page: Path, outputs: Path) -> list[str]:
             documented.add(example.line)
     return [
         f"{page.name}:{line}: {text}"
-        for line, text in printed_by(outputs).items()
+        for line, text in read_outputs(outputs).items()
         if line not in documented and "urn:veltrix:problem:" in text
     ]

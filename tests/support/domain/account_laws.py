@@ -68,7 +68,11 @@ class JournalSums:
         """Assert that the registration's rows so far add up to its account."""
         registration, charges, entries = fact.registration, fact.charges, fact.entries
         check_account(event, registration)
-        account = Account("") if registration.is_test_mode else account_of(event.spec, registration).booked()
+        account = (
+            Account("")
+            if registration.is_test_mode
+            else account_of(event.spec, registration).without_test_payments()
+        )
         if registration.account is UNSET:
             before = self.accounts.get(registration.id, Account(""))
             charges, entries = charges_between(before, account, ""), entries_between(before, account, "")

@@ -27,7 +27,7 @@ from veltrix.domain.outcomes import Outcome, Refusal
 PRECEDENCE = list(Refusal)
 SEATED = (Status.HELD, Status.CONFIRMED)
 ACTIVE = (*SEATED, Status.WAITLISTED)
-OFFERED_AFTER = (  # facts that can free a seat or shorten the waitlist
+SEAT_FREEING_FACTS = (  # facts that can free a seat or shorten the waitlist
     FactKind.EVENT_CHANGED,
     FactKind.EVENT_OPENED,
     FactKind.REGISTRATION_CANCELLED,
@@ -54,9 +54,9 @@ class ModelItem:
     person: str | None = None
     code: str | None = None
     transferred: bool = False
-    ticket: int | None = None
+    ticket_number: int | None = None
     requested_offset: int = 0
-    addon: str = ""
+    addon_status: str = ""
     held_until_ms: int | None = None
 
 
@@ -71,10 +71,10 @@ class ModelRegistration:
     key_id: str
     version: int = 0
     holder: int = 1
-    holds: int = 0
-    changed: int = 0
+    hold_number: int = 0
+    changed_ms: int = 0
     deadline: int | None = None
-    ref: str | None = None
+    external_ref: str | None = None
     method: str | None = None
     paid: int = 0
 
@@ -84,11 +84,11 @@ class ModelRegistration:
 
     def capacity_items(self) -> list[ModelItem]:
         """Return the items that use capacity once the registration is admitted."""
-        return [item for item in self.active_items() if item.addon != "waiting"]
+        return [item for item in self.active_items() if item.addon_status != "waiting"]
 
     def tickets(self) -> list[ModelItem]:
         """Return the active tickets, without add-ons."""
-        return [item for item in self.active_items() if item.ticket is None]
+        return [item for item in self.active_items() if item.ticket_number is None]
 
 
 @dataclass
@@ -101,7 +101,7 @@ class ModelEvent:
     status: EventStatus = EventStatus.DRAFT
     version: int = 1
     registrations: list[ModelRegistration] = field(default_factory=list)
-    reminded: int = 0
+    reminded_ms: int = 0
 
     def pool_demand(self, categories: list[str]) -> Counter[str]:
         """Count the seats that these ticket types take from each pool."""
@@ -142,7 +142,7 @@ class ModelEvent:
         ]
         return sorted(waiting, key=lambda registration: registration.arrival)
 
-    def strict(self) -> bool:
+    def has_strict_waitlist(self) -> bool:
         """Return whether new orders must queue even if no waitlisted order fits the free seats."""
         return self.spec.waitlist is not None and self.spec.waitlist.mode is WaitlistMode.STRICT
 
@@ -157,7 +157,7 @@ class ModelEvent:
 
     def must_queue(self, needs: Counter[str]) -> bool:
         """Return whether a new order must queue behind the waitlist."""
-        if self.strict():
+        if self.has_strict_waitlist():
             return any(self.needs(registration)[pool] for registration in self.waitlist() for pool in needs)
         return any(self.has_room(self.needs(registration)) for registration in self.waitlist())
 
@@ -200,7 +200,7 @@ class Expected:
 FactsOrRefusals = list[ModelFact] | set[Refusal]
 
 
-class Naive:
+class ReferenceModel:
     """The reference model of a partition."""
 
     def __init__(self, promotions_max: int) -> None:
@@ -241,7 +241,7 @@ class Naive:
         else:
             own_facts = []
         offering = isinstance(envelope.body, commands.ContinuePromotions) or any(
-            fact.kind in OFFERED_AFTER for fact in own_facts
+            fact.kind in SEAT_FREEING_FACTS for fact in own_facts
         )
         later_promotions = self._promote(event, self.promotions_max - len(facts), offering=offering)
         if event is not None:
@@ -253,7 +253,7 @@ class Naive:
         facts = [*facts, *own_facts, *later_promotions]
         for registration in event.registrations if event is not None else ():
             if any(fact.subject == registration.id for fact in facts):
-                registration.changed = self.now
+                registration.changed_ms = self.now
         return Expected(outcome, refusal, facts)
 
     def _next_to_promote(self, event: ModelEvent, offering: bool) -> ModelRegistration | None:
@@ -262,11 +262,11 @@ class Naive:
         `offering` means that seats may just have been freed, so even a strict waitlist skips orders that do
         not fit.
         """
-        if not promotes(event) or self.now >= event.ends_ms():
+        if not allows_promotions(event) or self.now >= event.ends_ms():
             return None
         for registration in event.waitlist():
             if event.has_room(event.needs(registration)) and (
-                offering or not event.strict() or not event.waiting_ahead_of(registration)
+                offering or not event.has_strict_waitlist() or not event.waiting_ahead_of(registration)
             ):
                 return registration
         return None
@@ -287,18 +287,18 @@ class Naive:
                 seen_needs.append(needs)
                 short_pool = min(pool for pool, count in needs.items() if event.free(pool) < count)
                 skipped.append((registration.id, short_pool, needs[short_pool], event.free(short_pool)))
-            self._seat(event, promoted)
+            self._admit(event, promoted)
             facts.append(
                 ModelFact(FactKind.REGISTRATION_PROMOTED, promoted.id, tuple(skipped[:SKIPPED_SHOWN]))
             )
         return facts
 
-    def _seat(self, event: ModelEvent, registration: ModelRegistration) -> None:
+    def _admit(self, event: ModelEvent, registration: ModelRegistration) -> None:
         registration.version += 1
         registration.status = Status.CONFIRMED
         if event.spec.holds is not None:
             registration.status = Status.HELD
-            registration.holds += 1
+            registration.hold_number += 1
             registration.deadline = min(self.now + event.spec.holds.ttl_s * 1000, event.ends_ms())
 
     def _apply_command(
@@ -324,7 +324,7 @@ class Naive:
 
     def _handlers(self) -> dict[type[commands.Command], Any]:
         return {
-            commands.ChangeEvent: self._change,
+            commands.ChangeEvent: self._change_event,
             commands.OpenEvent: self._open,
             commands.CloseEvent: self._close,
             commands.CancelEvent: self._cancel_event,
@@ -335,19 +335,19 @@ class Naive:
             commands.ExtendHold: self._extend,
             commands.ReleaseHold: self._release,
             commands.ExpireHold: self._expire,
-            commands.CorrectHold: self._correct,
+            commands.CorrectHold: self._correct_hold,
             commands.Cancel: self._cancel,
             commands.Move: self._move,
             commands.Transfer: self._transfer,
-            commands.ChangeAnswers: self._answers,
+            commands.ChangeAnswers: self._change_answers,
             commands.RemoveAttendee: self._remove_attendee,
-            commands.AttributeKey: self._attribute,
+            commands.AttributeKey: self._attribute_key,
             commands.CheckIn: self._check_in,
         }
 
     # -- the event -------------------------------------------------------------------------------
 
-    def _change(
+    def _change_event(
         self, event: ModelEvent, _: Envelope, body: commands.ChangeEvent, *__: Any
     ) -> FactsOrRefusals:
         refusals = ended_refusals(event)
@@ -400,11 +400,13 @@ class Naive:
         hours = (24,) if event.spec.reminders is None else event.spec.reminders
         starts = event.spec.starts_ms()
         due = [
-            lead_hours for lead_hours in hours if event.reminded < starts - lead_hours * 3_600_000 <= self.now
+            lead_hours
+            for lead_hours in hours
+            if event.reminded_ms < starts - lead_hours * 3_600_000 <= self.now
         ]
         if not due or self.now >= starts:
             return []
-        event.reminded = self.now
+        event.reminded_ms = self.now
         event.version += 1
         return [ModelFact(FactKind.EVENT_REMINDED, event.id)]
 
@@ -438,7 +440,7 @@ class Naive:
             new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.box.key_id
         )
         if event.has_room(needs) and not event.must_queue(needs):
-            self._seat(event, registration)
+            self._admit(event, registration)
             event.registrations.append(registration)
             held = registration.status is Status.HELD
             return [
@@ -460,7 +462,7 @@ class Naive:
         registration, refusals = find_for_change(event, envelope, body.registration)
         if registration is None or refusals:
             return refusals
-        if registration.status is Status.CONFIRMED and registration.holds:
+        if registration.status is Status.CONFIRMED and registration.hold_number:
             return []
         if registration.status is not Status.HELD:
             return {Refusal.NOT_HELD}
@@ -468,7 +470,7 @@ class Naive:
         if envelope.actor is Actor.REGISTRANT and holds is not None and not holds.registrant_may_confirm:
             return {Refusal.ORGANIZER_MUST_CONFIRM}
         registration.status, registration.deadline = Status.CONFIRMED, None
-        registration.ref = body.external_ref or registration.ref
+        registration.external_ref = body.external_ref or registration.external_ref
         return record_change(registration, FactKind.REGISTRATION_CONFIRMED)
 
     def _extend(
@@ -481,7 +483,7 @@ class Naive:
             return {Refusal.NOT_HELD}
         assert registration.deadline is not None
         registration.deadline = min(max(registration.deadline, self.now + body.ttl_s * 1000), event.ends_ms())
-        registration.holds += 1
+        registration.hold_number += 1
         return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
     def _release(
@@ -500,7 +502,7 @@ class Naive:
         if (
             registration is None
             or registration.status is not Status.HELD
-            or registration.holds != body.hold_number
+            or registration.hold_number != body.hold_number
         ):
             return []
         assert registration.deadline is not None
@@ -509,7 +511,7 @@ class Naive:
         registration.status, registration.deadline = Status.EXPIRED, None
         return record_change(registration, FactKind.REGISTRATION_EXPIRED)
 
-    def _correct(
+    def _correct_hold(
         self, event: ModelEvent, _: Envelope, body: commands.CorrectHold, *__: Any
     ) -> FactsOrRefusals:
         """Recompute the deadline of a hold that was set while the clock ran ahead."""
@@ -517,18 +519,18 @@ class Naive:
         if (
             registration is None
             or registration.status is not Status.HELD
-            or registration.holds != body.hold_number
+            or registration.hold_number != body.hold_number
         ):
             return []
-        if registration.changed <= self.now:
+        if registration.changed_ms <= self.now:
             return []
         assert registration.deadline is not None
-        duration_ms = registration.deadline - registration.changed
+        duration_ms = registration.deadline - registration.changed_ms
         if registration.deadline == event.ends_ms() and event.spec.holds is not None:
             duration_ms = max(duration_ms, event.spec.holds.ttl_s * 1000)
-        corrected_deadline = min(registration.changed - body.ahead_ms, self.now) + duration_ms
+        corrected_deadline = min(registration.changed_ms - body.ahead_ms, self.now) + duration_ms
         registration.deadline = min(max(corrected_deadline, self.now), event.ends_ms())
-        registration.holds += 1
+        registration.hold_number += 1
         return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
     def _cancel(
@@ -608,7 +610,7 @@ class Naive:
             registration.holder += 1
         return record_change(registration, FactKind.REGISTRATION_TRANSFERRED)
 
-    def _answers(
+    def _change_answers(
         self, event: ModelEvent, envelope: Envelope, body: commands.ChangeAnswers, *_: Any
     ) -> FactsOrRefusals:
         registration, refusals = find_for_change(event, envelope, body.registration)
@@ -633,7 +635,7 @@ class Naive:
         registration.key_id = body.box.key_id
         return record_change(registration, FactKind.REGISTRATION_CHANGED)
 
-    def _attribute(
+    def _attribute_key(
         self, event: ModelEvent, _: Envelope, body: commands.AttributeKey, *__: Any
     ) -> FactsOrRefusals:
         registration = event.find(body.registration)
@@ -676,7 +678,7 @@ def record_change(registration: ModelRegistration, kind: FactKind) -> list[Model
     return [ModelFact(kind, registration.id)]
 
 
-def promotes(event: ModelEvent) -> bool:
+def allows_promotions(event: ModelEvent) -> bool:
     """Return whether the event's status allows promotions from the waitlist."""
     waitlist = event.spec.waitlist
     if event.status is EventStatus.CLOSED:

@@ -23,13 +23,13 @@ from tests.support.domain.naive import (
     ModelFact,
     ModelItem,
     ModelRegistration,
-    Naive,
+    ReferenceModel,
+    allows_promotions,
     code_refusals,
     ended_refusals,
     find_for_change,
     form_refusals,
     person_refusals,
-    promotes,
     record_change,
     ticket_type_refusals,
     window_refusals,
@@ -62,7 +62,7 @@ def waiters(event: ModelEvent) -> list[Waiter]:
             waiting += [
                 Waiter(registration, item, item.requested_offset, event.pool_demand([item.category]))
                 for item in registration.active_items()
-                if item.addon == "waiting"
+                if item.addon_status == "waiting"
             ]
     return sorted(
         waiting,
@@ -70,7 +70,7 @@ def waiters(event: ModelEvent) -> list[Waiter]:
     )
 
 
-def ahead(event: ModelEvent, waiter: Waiter) -> list[Waiter]:
+def waiters_ahead(event: ModelEvent, waiter: Waiter) -> list[Waiter]:
     """Return the earlier entries that lack seats in a pool that `waiter` also needs."""
     return [
         other
@@ -89,29 +89,29 @@ def must_queue(event: ModelEvent, needs: Counter[str], excluded: ModelRegistrati
     for other in waiters(event):
         if other.registration is excluded or not any(other.needs[pool] for pool in needs):
             continue
-        if event.strict() and lacks_shared_pool(event, other, needs):
+        if event.has_strict_waitlist() and lacks_shared_pool(event, other, needs):
             return True
-        if event.has_room(other.needs) and not (event.strict() and ahead(event, other)):
+        if event.has_room(other.needs) and not (event.has_strict_waitlist() and waiters_ahead(event, other)):
             return True
     return False
 
 
-def total(registration: ModelRegistration) -> int:
+def total_price(registration: ModelRegistration) -> int:
     """Return the total price of an admitted registration, or 0."""
     return sum(item.price for item in registration.capacity_items()) if registration.status in SEATED else 0
 
 
 def price_to_confirm(registration: ModelRegistration) -> int:
     """Return the price without add-ons that are held until paid."""
-    return sum(item.price for item in registration.capacity_items() if item.addon != "held")
+    return sum(item.price for item in registration.capacity_items() if item.addon_status != "held")
 
 
 def addons_of(registration: ModelRegistration, ticket: ModelItem) -> list[str]:
     """Return the keys of the add-ons that a ticket has or waits for."""
-    return [item.category for item in registration.active_items() if item.ticket == ticket.number]
+    return [item.category for item in registration.active_items() if item.ticket_number == ticket.number]
 
 
-def clashes(event: ModelEvent, ticket: str, others: list[str], key: str) -> bool:
+def is_addon_forbidden(event: ModelEvent, ticket: str, others: list[str], key: str) -> bool:
     """Return whether the add-on `key` is forbidden for a ticket type that has the add-ons `others`."""
     ticket_types = {addon_type.key: addon_type for addon_type in event.spec.categories}
     ticket_type = ticket_types.get(key)
@@ -159,7 +159,7 @@ def use_count(event: ModelEvent, name: str) -> int:
     )
 
 
-class NaiveTicketing(Naive):
+class TicketingReferenceModel(ReferenceModel):
     """The reference model of a partition (a shard of events) under rules version 4."""
 
     sells_after_the_end = True
@@ -168,30 +168,35 @@ class NaiveTicketing(Naive):
     """Whether a promoted registration gets its available add-ons at once, as since rules version 13."""
 
     def _handlers(self) -> dict[type[commands.Command], Any]:
-        return super()._handlers() | {commands.ChooseAddOn: self._choose, commands.RecordPayment: self._pay}
+        return super()._handlers() | {
+            commands.ChooseAddOn: self._choose_addon,
+            commands.RecordPayment: self._pay,
+        }
 
     # -- waitlist --------------------------------------------------------------------------------
 
-    def _next(self, event: ModelEvent, offering: bool) -> Waiter | None:
-        if not promotes(event) or self.now >= event.ends_ms():
+    def _next_waiter(self, event: ModelEvent, offering: bool) -> Waiter | None:
+        if not allows_promotions(event) or self.now >= event.ends_ms():
             return None
         for waiter in waiters(event):
-            if event.has_room(waiter.needs) and (offering or not event.strict() or not ahead(event, waiter)):
+            if event.has_room(waiter.needs) and (
+                offering or not event.has_strict_waitlist() or not waiters_ahead(event, waiter)
+            ):
                 return waiter
         return None
 
     def _next_to_promote(self, event: ModelEvent, offering: bool) -> ModelRegistration | None:
-        waiter = self._next(event, offering)
+        waiter = self._next_waiter(event, offering)
         return waiter and waiter.registration
 
     def _promote(self, event: ModelEvent | None, limit: int, *, offering: bool) -> list[ModelFact]:
         facts: list[ModelFact] = []
         while event is not None and len(facts) < limit:
-            waiter = self._next(event, offering)
+            waiter = self._next_waiter(event, offering)
             if waiter is None:
                 break
             skipped: dict[tuple[tuple[str, int], ...], tuple[str, str, int, int]] = {}
-            for other in ahead(event, waiter):
+            for other in waiters_ahead(event, waiter):
                 pool = min(pool for pool, count in other.needs.items() if event.free(pool) < count)
                 demand = tuple(sorted(other.needs.items()))
                 skipped.setdefault(demand, (other.registration.id, pool, other.needs[pool], event.free(pool)))
@@ -199,7 +204,7 @@ class NaiveTicketing(Naive):
             if waiter.addon is None:
                 if self.promotes_with_addons:
                     self._give_free_addons(event, registration)
-                self._seat(event, registration)
+                self._admit(event, registration)
             else:
                 kind = FactKind.ADDON_PROMOTED
                 self._grant_addon(event, registration, waiter.addon, waiter.addon.price)
@@ -219,11 +224,13 @@ class NaiveTicketing(Naive):
                 and event.has_room(waiter.needs)
                 and not any(other.needs & waiter.needs for other in earlier)
             ):
-                waiter.addon.addon = "given"
+                waiter.addon.addon_status = "given"
 
     # -- holds and money -------------------------------------------------------------------------
 
-    def _hold_end(self, event: ModelEvent, registration: ModelRegistration, extra: int = 0) -> int | None:
+    def _hold_end(
+        self, event: ModelEvent, registration: ModelRegistration, price_increase: int = 0
+    ) -> int | None:
         """Return the hold deadline after the price increase, or None if no hold applies."""
         terms, holds = event.spec.payment, event.spec.holds
         if terms is None:
@@ -231,18 +238,18 @@ class NaiveTicketing(Naive):
         if (
             registration.method != "transfer"
             or terms.transfer is None
-            or total(registration) + extra <= registration.paid
+            or total_price(registration) + price_increase <= registration.paid
         ):
             return None
         return min(self.now + terms.transfer.days * 86_400_000, event.ends_ms())
 
-    def _seat(self, event: ModelEvent, registration: ModelRegistration) -> None:
+    def _admit(self, event: ModelEvent, registration: ModelRegistration) -> None:
         registration.version += 1
         registration.status = Status.CONFIRMED
         registration.deadline = self._hold_end(event, registration)
         if registration.deadline is not None:
             registration.status = Status.HELD
-            registration.holds += 1
+            registration.hold_number += 1
 
     def _grant_addon(
         self, event: ModelEvent, registration: ModelRegistration, item: ModelItem, price_increase: int
@@ -253,7 +260,7 @@ class NaiveTicketing(Naive):
             if event.spec.payment is not None and price_increase > 0
             else None
         )
-        item.addon, item.held_until_ms = ("given" if until is None else "held"), until
+        item.addon_status, item.held_until_ms = ("given" if until is None else "held"), until
 
     def _sync_deadline(self, registration: ModelRegistration) -> None:
         """Set a confirmed registration's deadline to that of its earliest held add-on."""
@@ -261,7 +268,7 @@ class NaiveTicketing(Naive):
             return
         ends = [item.held_until_ms for item in registration.active_items() if item.held_until_ms is not None]
         deadline = min(ends, default=None)
-        registration.holds += deadline is not None and deadline != registration.deadline
+        registration.hold_number += deadline is not None and deadline != registration.deadline
         registration.deadline = deadline
 
     def _reprice(self, registration: ModelRegistration, kind: FactKind) -> list[ModelFact]:
@@ -286,20 +293,20 @@ class NaiveTicketing(Naive):
             return
         remaining = registration.paid - price_to_confirm(registration)
         for item in registration.items:
-            if item.ticket is None or item.price > remaining:
+            if item.ticket_number is None or item.price > remaining:
                 continue
             if not item.active or item.held_until_ms is None:
-                if event is None or item.addon != "expired":
+                if event is None or item.addon_status != "expired":
                     continue
                 needs = event.pool_demand([item.category])
-                ticket = next(other for other in registration.items if other.number == item.ticket)
-                if not ticket.active or clashes(
+                ticket = next(other for other in registration.items if other.number == item.ticket_number)
+                if not ticket.active or is_addon_forbidden(
                     event, ticket.category, addons_of(registration, ticket), item.category
                 ):
                     continue
                 if not event.has_room(needs) or must_queue(event, needs):
                     continue
-            item.active, item.addon, item.held_until_ms = True, "given", None
+            item.active, item.addon_status, item.held_until_ms = True, "given", None
             remaining -= item.price
 
     # -- registering -----------------------------------------------------------------------------
@@ -343,7 +350,7 @@ class NaiveTicketing(Naive):
             has_invalid_addon = (
                 has_invalid_addon
                 or addon.seat not in range(len(body.categories))
-                or clashes(event, body.categories[addon.seat], siblings, addon.category)
+                or is_addon_forbidden(event, body.categories[addon.seat], siblings, addon.category)
             )
             siblings.append(addon.category)
         refusals = {Refusal.ADDON_NOT_ALLOWED} if has_invalid_addon else set()
@@ -356,7 +363,7 @@ class NaiveTicketing(Naive):
         self, event: ModelEvent, envelope: Envelope, body: commands.Register, offset: int, new_id: str
     ) -> FactsOrRefusals:
         is_buyer, spec = envelope.actor is Actor.REGISTRANT, event.spec
-        refusals = self._closed(event, is_buyer) | self._code_refusals(event, body, is_buyer)
+        refusals = self._sales_refusals(event, is_buyer) | self._code_refusals(event, body, is_buyer)
         refusals |= form_refusals(spec, body.form_version) | self._choice_refusals(event, body)
         for key in (*body.categories, *(addon.category for addon in body.addons or ())):
             refusals |= ticket_type_refusals(spec, key, is_buyer, self.now)
@@ -375,7 +382,7 @@ class NaiveTicketing(Naive):
         registration = ModelRegistration(
             new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.box.key_id
         )
-        registration.method = self._method(event, body)
+        registration.method = self._payment_method(event, body)
         if event.has_room(needs) and not must_queue(event, needs):
             registration.status = Status.CONFIRMED
         elif spec.waitlist is None or any(event.capacity(pool) < count for pool, count in needs.items()):
@@ -388,23 +395,23 @@ class NaiveTicketing(Naive):
                 index,
                 addon.category,
                 prices[addon.category],
-                ticket=number + addon.seat,
+                ticket_number=number + addon.seat,
                 requested_offset=offset,
             )
-            item.addon = self._addon_status(event, registration, addon.category, registration)
-            item.active = item.addon != "full"
+            item.addon_status = self._addon_status(event, registration, addon.category, registration)
+            item.active = item.addon_status != "full"
             registration.items.append(item)
         if spec.codes_by_category:
             self._use_code(event, registration)
         if registration.status is Status.WAITLISTED:
             registration.version = 1
             return [ModelFact(FactKind.REGISTRATION_WAITLISTED, new_id)]
-        self._seat(event, registration)
+        self._admit(event, registration)
         held = registration.status is Status.HELD
         return [ModelFact(FactKind.REGISTRATION_HELD if held else FactKind.REGISTRATION_CONFIRMED, new_id)]
 
-    def _closed(self, event: ModelEvent, public: bool) -> set[Refusal]:
-        refusals = ended_refusals(event) | (window_refusals(event.spec, self.now) if public else set())
+    def _sales_refusals(self, event: ModelEvent, is_buyer: bool) -> set[Refusal]:
+        refusals = ended_refusals(event) | (window_refusals(event.spec, self.now) if is_buyer else set())
         if event.status in (EventStatus.DRAFT, EventStatus.CLOSED):
             refusals.add(Refusal.NOT_OPEN)
         return refusals
@@ -414,7 +421,7 @@ class NaiveTicketing(Naive):
             (item.number for registration in event.registrations for item in registration.items), default=0
         )
 
-    def _method(self, event: ModelEvent, body: commands.Register) -> str | None:
+    def _payment_method(self, event: ModelEvent, body: commands.Register) -> str | None:
         terms = event.spec.payment
         if terms is None or body.payment is not UNSET:
             return None if terms is None else str(body.payment)
@@ -446,7 +453,7 @@ class NaiveTicketing(Naive):
             return
         locked_types = locked_ticket_types(event)
         bundles = [
-            [ticket, *(item for item in registration.active_items() if item.ticket == ticket.number)]
+            [ticket, *(item for item in registration.active_items() if item.ticket_number == ticket.number)]
             for ticket in registration.tickets()
         ]
         bundles = [bundle for bundle in bundles if any(covers(code, item.category) for item in bundle)]
@@ -483,11 +490,11 @@ class NaiveTicketing(Naive):
     ) -> ModelItem | None:
         """Return the active item with this number, if the sender's link gives access to it."""
         for item in registration.active_items():
-            if item.number == number and envelope.seat in (None, number, item.ticket):
+            if item.number == number and envelope.seat in (None, number, item.ticket_number):
                 return item
         return None
 
-    def _code(self, event: ModelEvent, ticket: ModelItem) -> AccessCode | None:
+    def _valid_code(self, event: ModelEvent, ticket: ModelItem) -> AccessCode | None:
         code = codes_of(event).get(ticket.code or "")
         return code if code is not None and (code.valid is None or code.valid.contains(self.now)) else None
 
@@ -513,12 +520,12 @@ class NaiveTicketing(Naive):
             return price
         return code.discount.applied(price)
 
-    def _choose(
+    def _choose_addon(
         self, event: ModelEvent, envelope: Envelope, body: commands.ChooseAddOn, offset: int, _: str
     ) -> FactsOrRefusals:
         registration, refusals = self._find_for_change(event, envelope, body.registration)
         if envelope.actor is Actor.REGISTRANT:
-            refusals |= self._closed(event, public=True)
+            refusals |= self._sales_refusals(event, is_buyer=True)
         if registration is None or refusals:
             return refusals
         if registration.status not in ACTIVE:
@@ -528,9 +535,9 @@ class NaiveTicketing(Naive):
         ticket = next((item for item in registration.tickets() if item.number == body.seat), None)
         if ticket is None:
             return refusals | {Refusal.UNKNOWN_SEAT}
-        code = self._code(event, ticket)
+        code = self._valid_code(event, ticket)
         refusals |= self._offer_refusals(event, envelope, body.category, code)
-        if clashes(event, ticket.category, addons_of(registration, ticket), body.category):
+        if is_addon_forbidden(event, ticket.category, addons_of(registration, ticket), body.category):
             refusals.add(Refusal.ADDON_NOT_ALLOWED)
         if refusals:
             return refusals
@@ -540,12 +547,17 @@ class NaiveTicketing(Naive):
         numbers = [
             item.number
             for item in registration.items
-            if item.ticket == ticket.number and item.category == body.category
+            if item.ticket_number == ticket.number and item.category == body.category
         ]
         number = min(numbers, default=self._next_number(event))
         price = self._price(event, body.category, code)
         item = ModelItem(
-            number, body.category, price, ticket=ticket.number, requested_offset=offset, addon=status
+            number,
+            body.category,
+            price,
+            ticket_number=ticket.number,
+            requested_offset=offset,
+            addon_status=status,
         )
         if status == "given":
             self._grant_addon(event, registration, item, price)
@@ -566,7 +578,7 @@ class NaiveTicketing(Naive):
         if item is not None:
             affected = [
                 item,
-                *(other for other in registration.active_items() if other.ticket == item.number),
+                *(other for other in registration.active_items() if other.ticket_number == item.number),
             ]
         if registration.status not in ACTIVE:
             refusals.add(Refusal.NOT_ACTIVE)
@@ -607,9 +619,9 @@ class NaiveTicketing(Naive):
             return refusals | {Refusal.UNKNOWN_SEAT}
         if is_buyer and item.checked_in_ms is not None:
             refusals.add(Refusal.SEAT_CHECKED_IN)
-        number = item.number if item.ticket is None else item.ticket
+        number = item.number if item.ticket_number is None else item.ticket_number
         ticket = next(other for other in registration.items if other.number == number)
-        code = self._code(event, ticket)
+        code = self._valid_code(event, ticket)
         refusals |= self._offer_refusals(event, envelope, key, code)
         if refusals or item.category == key:
             return refusals or []
@@ -620,7 +632,7 @@ class NaiveTicketing(Naive):
         if registration.status in SEATED and item in registration.capacity_items():
             is_upgrade = (
                 is_buyer
-                and item.ticket is None
+                and item.ticket_number is None
                 and registration.status is Status.CONFIRMED
                 and price_increase > 0
             )
@@ -633,9 +645,9 @@ class NaiveTicketing(Naive):
             needs = Counter(dict.fromkeys(event.pool_demand([key]) - event.pool_demand([item.category]), 1))
             if not event.has_room(needs) or must_queue(event, needs):
                 return {Refusal.FULL}
-            if item.ticket is not None and item.held_until_ms is None:
+            if item.ticket_number is not None and item.held_until_ms is None:
                 self._grant_addon(event, registration, item, price_increase)
-        elif item.ticket is not None:
+        elif item.ticket_number is not None:
             item.requested_offset = offset
         item.category, item.price = key, price
         return self._reprice(registration, FactKind.REGISTRATION_MOVED)
@@ -645,10 +657,12 @@ class NaiveTicketing(Naive):
     ) -> bool:
         addons = addons_of(registration, ticket)
         if item is not ticket:
-            return clashes(event, ticket.category, [other for other in addons if other != item.category], key)
+            return is_addon_forbidden(
+                event, ticket.category, [other for other in addons if other != item.category], key
+            )
         ticket_types = {ticket_type.key: ticket_type for ticket_type in event.spec.categories}
         return ticket_types[key].addon_to is not None or any(
-            clashes(event, key, [], addon) for addon in addons
+            is_addon_forbidden(event, key, [], addon) for addon in addons
         )
 
     def _transfer(
@@ -659,7 +673,7 @@ class NaiveTicketing(Naive):
             return refusals
         affected = registration.tickets() if body.seat is None and envelope.seat is None else []
         item = self._find_item(registration, envelope, body.seat)
-        if item is not None and item.ticket is None:
+        if item is not None and item.ticket_number is None:
             affected = [item]
         splits = (
             body.seat is not None
@@ -706,16 +720,19 @@ class NaiveTicketing(Naive):
         received: ModelRegistration,
     ) -> FactsOrRefusals:
         """Move a ticket, its add-ons and their payments to a new registration."""
-        affected = [ticket, *(item for item in registration.active_items() if item.ticket == ticket.number)]
+        affected = [
+            ticket,
+            *(item for item in registration.active_items() if item.ticket_number == ticket.number),
+        ]
         number = self._next_number(event)
         for index, item in enumerate(affected, number):
             parent = None if item is ticket else number
             received.items.append(
-                replace(item, number=index, holder=1, key_id=None, person=None, ticket=parent)
+                replace(item, number=index, holder=1, key_id=None, person=None, ticket_number=parent)
             )
             item.active, item.transferred = False, True
         received.method = registration.method
-        received.paid = max(0, min(total(received), registration.paid - total(registration)))
+        received.paid = max(0, min(total_price(received), registration.paid - total_price(registration)))
         registration.paid -= received.paid
         self._sync_deadline(registration)
         self._sync_deadline(received)
@@ -727,11 +744,11 @@ class NaiveTicketing(Naive):
             *record_change(received, FactKind.REGISTRATION_RECEIVED),
         ]
 
-    def _answers(
+    def _change_answers(
         self, event: ModelEvent, envelope: Envelope, body: commands.ChangeAnswers, *rest: Any
     ) -> FactsOrRefusals:
         if envelope.seat is None:
-            return super()._answers(event, envelope, body, *rest)
+            return super()._change_answers(event, envelope, body, *rest)
         registration, refusals = self._find_for_change(event, envelope, body.registration)
         if registration is None or refusals:
             return refusals
@@ -757,7 +774,7 @@ class NaiveTicketing(Naive):
         if items and event.status is not EventStatus.CANCELLED:
             if items[0].transferred:
                 return {Refusal.TICKET_REPLACED}
-            if items[0].ticket is not None:
+            if items[0].ticket_number is not None:
                 return {Refusal.UNKNOWN_SEAT}
         return super()._check_in(event, envelope, body, *rest)
 
@@ -771,7 +788,9 @@ class NaiveTicketing(Naive):
             return refusals
         if registration.deadline is None:
             return (
-                [] if registration.status is Status.CONFIRMED and registration.holds else {Refusal.NOT_HELD}
+                []
+                if registration.status is Status.CONFIRMED and registration.hold_number
+                else {Refusal.NOT_HELD}
             )
         holds = event.spec.holds
         needs_no_payment = event.spec.payment is None and registration.method is None
@@ -784,9 +803,9 @@ class NaiveTicketing(Naive):
         registration.status = Status.CONFIRMED
         for item in registration.active_items():
             if item.held_until_ms is not None:
-                item.addon, item.held_until_ms = "given", None
+                item.addon_status, item.held_until_ms = "given", None
         self._sync_deadline(registration)
-        registration.ref = body.external_ref or registration.ref
+        registration.external_ref = body.external_ref or registration.external_ref
         return record_change(registration, FactKind.REGISTRATION_CONFIRMED)
 
     def _release(
@@ -806,7 +825,7 @@ class NaiveTicketing(Naive):
                 item.held_until_ms = adjust(item.held_until_ms)
         if registration.status is Status.HELD and registration.deadline is not None:
             registration.deadline = adjust(registration.deadline)
-            registration.holds += 1
+            registration.hold_number += 1
         self._sync_deadline(registration)
         return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
@@ -821,15 +840,19 @@ class NaiveTicketing(Naive):
         until = self.now + body.ttl_s * 1000
         return self._move_deadlines(registration, lambda end: min(max(end, until), event.ends_ms()))
 
-    def _correct(
+    def _correct_hold(
         self, event: ModelEvent, _: Envelope, body: commands.CorrectHold, *__: Any
     ) -> FactsOrRefusals:
         registration = event.find(body.registration)
-        if registration is None or registration.deadline is None or registration.holds != body.hold_number:
+        if (
+            registration is None
+            or registration.deadline is None
+            or registration.hold_number != body.hold_number
+        ):
             return []
-        if registration.changed <= self.now:
+        if registration.changed_ms <= self.now:
             return []
-        began = registration.changed
+        began = registration.changed_ms
 
         def corrected(end: int) -> int:
             duration_ms = end - began
@@ -844,7 +867,7 @@ class NaiveTicketing(Naive):
         terms, holds = event.spec.payment, event.spec.holds
         if terms is None:
             return 0 if holds is None else holds.ttl_s * 1000
-        owes = registration.method == "transfer" and total(registration) > registration.paid
+        owes = registration.method == "transfer" and total_price(registration) > registration.paid
         return terms.transfer.days * 86_400_000 if owes and terms.transfer is not None else 0
 
     def _expire(
@@ -857,7 +880,7 @@ class NaiveTicketing(Naive):
             or registration.deadline is None
         ):
             return super()._expire(event, envelope, body, *rest)
-        if registration.holds != body.hold_number:
+        if registration.hold_number != body.hold_number:
             return []
         due = [
             item
@@ -867,7 +890,7 @@ class NaiveTicketing(Naive):
         if not due:
             return {Refusal.HOLD_NOT_DUE}
         for item in due:
-            item.active, item.addon, item.held_until_ms = False, "expired", None
+            item.active, item.addon_status, item.held_until_ms = False, "expired", None
         self._sync_deadline(registration)
         return record_change(registration, FactKind.ADDON_EXPIRED)
 
@@ -883,7 +906,7 @@ class NaiveTicketing(Naive):
             return {Refusal.PAYMENT_REFUSED}
         registration.paid += body.amount_minor
         registration.method = registration.method or "transfer"
-        registration.ref = body.reference or registration.ref
+        registration.external_ref = body.reference or registration.external_ref
         kind = FactKind.REGISTRATION_PAYMENT_RECORDED
         if registration.status is Status.HELD and registration.paid >= price_to_confirm(registration):
             kind, registration.status = FactKind.REGISTRATION_CONFIRMED, Status.CONFIRMED
@@ -894,8 +917,8 @@ class NaiveTicketing(Naive):
         ):
             kind, registration.status = FactKind.REGISTRATION_CONFIRMED, Status.CONFIRMED
             for item in registration.active_items():
-                if item.ticket is not None:
-                    item.active, item.addon, item.held_until_ms = False, "expired", None
+                if item.ticket_number is not None:
+                    item.active, item.addon_status, item.held_until_ms = False, "expired", None
         self._apply_payments(registration, event if body.amount_minor > 0 else None)
         self._sync_deadline(registration)
         return record_change(registration, kind)

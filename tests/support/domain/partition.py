@@ -76,7 +76,7 @@ def dummy_payload(command: str, form_version: int = 1) -> EncryptedPayload:
     return EncryptedPayload("key_" + command[4:], command, form_version, b"sealed")
 
 
-def under_rules(version: int = NEWEST_RULES) -> Partition:
+def partition_with_rules(version: int = NEWEST_RULES) -> Partition:
     """Return an empty partition that uses this version of the domain rules."""
     return Partition(PartitionState(0, rules_version=version))
 
@@ -91,7 +91,7 @@ class Partition:
     state: PartitionState = field(default_factory=lambda: PartitionState(0))
     now_ms: int = NOW_MS
     log: list[tuple[Envelope, int]] = field(default_factory=list)
-    asked: int = 0
+    envelope_count: int = 0
     """The number of envelopes created so far, which makes default keys and person names unique."""
 
     def envelope(
@@ -107,8 +107,8 @@ class Partition:
         fingerprint: str = "f",
     ) -> Envelope:
         """Wrap a command in an envelope, with a new idempotency key unless `key` is given."""
-        self.asked += 1
-        identity = command_id([organizer, event, key or f"key-{self.asked}"])
+        self.envelope_count += 1
+        identity = command_id([organizer, event, key or f"key-{self.envelope_count}"])
         return Envelope(
             identity, organizer, event, body, actor, self.now_ms, fingerprint, holder, version=None, seat=seat
         )
@@ -158,7 +158,7 @@ class Partition:
         """
         # `CreateEvent` is a placeholder: the real body needs the envelope's id.
         envelope = self.envelope(CreateEvent(event_spec(), ""), event, actor=actor, **options)
-        person = person or f"person-{self.asked}"
+        person = person or f"person-{self.envelope_count}"
         payload = dummy_payload(envelope.id, form_version)
         envelope.body = body = Register(person, payload, categories or ("std",), form_version, access_code)
         body.payment, body.prices, body.invoice, body.booking = payment, prices, invoice, booking
@@ -214,6 +214,6 @@ class Partition:
         ]
 
 
-def kinds(judgement: Judgement) -> list[FactKind]:
+def fact_kinds(judgement: Judgement) -> list[FactKind]:
     """Return the kinds of the facts (state changes) that a decision produced, in order."""
     return [fact.kind for fact in judgement.facts]

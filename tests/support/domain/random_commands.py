@@ -42,7 +42,7 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 
-CATEGORIES: dict[str, tuple[str, ...]] = {
+POOLS_BY_TICKET_TYPE: dict[str, tuple[str, ...]] = {
     "std": ("main",),
     "veg": ("main", "kitchen"),
     "vip": ("lounge",),
@@ -77,7 +77,7 @@ BATCH = CodeBatch(
 CODE_NAMES = ("code-1", "code-2", "code-3", "press/0", "press/1", "press/2", "code-9")
 UNTIL_EVENT_END_S = 9_187_200  # from NOW_MS to the end of the generated events
 UNTIL_DAY_BEFORE_EVENT_S = 9_072_000  # from NOW_MS to the day before they start
-PEOPLE = 12
+PERSON_COUNT = 12
 
 
 def any_waitlist(random: Random) -> Waitlist | None:
@@ -200,7 +200,7 @@ def _any_plain_spec(random: Random, slug: str) -> EventSpec:
             price_minor=100 * len(pools),
             window=any_window(random) if key == "vip" and random.random() < 0.3 else None,
         )
-        for key, pools in CATEGORIES.items()
+        for key, pools in POOLS_BY_TICKET_TYPE.items()
     ]
     settings: dict[str, Any] = {"form": Form(version=2, min_version=1), **any_restriction(random)}
     return event_spec(
@@ -260,7 +260,7 @@ WEIGHTS = {
 }
 
 
-WEIGHTS_SINCE_4 = {
+WEIGHTS_SINCE_RULES_4 = {
     "choose": 25,
     "pay": 14,
     "wait_days": 4,
@@ -273,7 +273,7 @@ WEIGHTS_SINCE_4 = {
 
 def any_intent(random: Random, rules: int = 1) -> Intent:
     """Return an intent of a random kind, chosen by weight."""
-    weights = WEIGHTS if rules < VERSION_4 else WEIGHTS | WEIGHTS_SINCE_4
+    weights = WEIGHTS if rules < VERSION_4 else WEIGHTS | WEIGHTS_SINCE_RULES_4
     if rules >= APPROVAL:
         weights = weights | {"judge": 14}
     [name] = random.choices(list(weights), list(weights.values()))
@@ -296,7 +296,7 @@ def random_intent_of_kind(name: str, random: Random, rules: int = 1) -> Intent:
             for key in random.choice([(), ("rust",), ("cook",), ("dinner", "rust")])
             if ticket in ("std", "veg") or key != "dinner" or random.random() < 0.1
         )
-        extra["guests"] = tuple(random.choice([None, random.randrange(PEOPLE)]) for _ in range(tickets))
+        extra["guests"] = tuple(random.choice([None, random.randrange(PERSON_COUNT)]) for _ in range(tickets))
         extra["payment"] = random.choice([*[UNSET] * 20, *PaymentMethod])
         if rules >= CHOSEN_PRICES and random.random() < 0.3:
             extra["prices"] = tuple(
@@ -310,7 +310,7 @@ def random_intent_of_kind(name: str, random: Random, rules: int = 1) -> Intent:
             [any_codes(random), any_payment(random), {"returning": True}, {"passing_on": True}]
         )
     elif name == "move":
-        extra["category"] = random.choice([*CATEGORIES, *ADDONS])
+        extra["category"] = random.choice([*POOLS_BY_TICKET_TYPE, *ADDONS])
     return replace(intent, arguments=intent.arguments | extra)
 
 
@@ -320,7 +320,8 @@ def _plain_intent(name: str, random: Random) -> Intent:
         return Intent("turn", {"event": event, "body": LIFECYCLE_COMMANDS[name]})
     if name.startswith("register"):
         return Intent(
-            "register", {"event": event, **_register_arguments(random, oddly=name == "register_oddly")}
+            "register",
+            {"event": event, **_register_arguments(random, maybe_invalid=name == "register_oddly")},
         )
     if name in EVENT_ARGUMENTS:
         return Intent(name, {"event": event, **EVENT_ARGUMENTS[name](random)})
@@ -333,17 +334,17 @@ def _plain_intent(name: str, random: Random) -> Intent:
     return Intent(name, OTHER_ARGUMENTS[name](random))
 
 
-def _register_arguments(random: Random, *, oddly: bool) -> dict[str, Any]:
+def _register_arguments(random: Random, *, maybe_invalid: bool) -> dict[str, Any]:
     """Return arguments for `register`. With `maybe_invalid`, tickets and form version may be invalid."""
-    known = [*CATEGORIES, "std", "std", "veg"]
+    known = [*POOLS_BY_TICKET_TYPE, "std", "std", "veg"]
     categories = random.choices(known, k=random.choice([1, 1, 1, 2, 2, 3]))
-    if oddly:
-        categories = random.choices([*CATEGORIES, "none"], k=random.randint(0, 6))
+    if maybe_invalid:
+        categories = random.choices([*POOLS_BY_TICKET_TYPE, "none"], k=random.randint(0, 6))
     return {
-        "who": random.randrange(PEOPLE),
+        "who": random.randrange(PERSON_COUNT),
         "categories": categories,
         "code": random.choice(["code-1", "code-2", "code-2", "code-9", None]),
-        "form": random.randint(0, 4) if oddly else random.choice([2, 2, 2, 2, 1]),
+        "form": random.randint(0, 4) if maybe_invalid else random.choice([2, 2, 2, 2, 1]),
         "by": _any_actor(random),
     }
 
@@ -360,7 +361,7 @@ def _target_arguments(random: Random) -> dict[str, Any]:
     }
 
 
-def _any_seat(random: Random) -> int | None:
+def _any_ticket_index(random: Random) -> int | None:
     return random.choice([None, None, 0, 0, 1, 2])
 
 
@@ -375,7 +376,7 @@ LIFECYCLE_COMMANDS: dict[str, Command] = {
     "remind": commands.Remind(),
 }
 EVENT_ARGUMENTS: dict[str, Callable[[Random], dict[str, Any]]] = {
-    "erase": lambda random: {"who": random.randrange(PEOPLE)},
+    "erase": lambda random: {"who": random.randrange(PERSON_COUNT)},
     "proceed": lambda _: {},
     "resize": lambda random: {
         "capacities": tuple(random.randint(0, 12) for _ in POOLS),
@@ -411,11 +412,11 @@ OTHER_ARGUMENTS: dict[str, Callable[[Random], dict[str, Any]]] = {
         "older": int(random.random() < 0.1),
         "ahead_s": random.choice([0, 20, 60, 600]),
     },
-    "cancel": lambda random: {**_target_arguments(random), "seat": _any_seat(random)},
+    "cancel": lambda random: {**_target_arguments(random), "seat": _any_ticket_index(random)},
     "move": lambda random: {
         **_target_arguments(random),
         "seat": random.choice([0, 0, 1, 2]),
-        "category": random.choice([*CATEGORIES, *CATEGORIES, "none"]),
+        "category": random.choice([*POOLS_BY_TICKET_TYPE, *POOLS_BY_TICKET_TYPE, "none"]),
     },
     "choose": lambda random: {
         **_target_arguments(random),
@@ -429,8 +430,8 @@ OTHER_ARGUMENTS: dict[str, Callable[[Random], dict[str, Any]]] = {
     },
     "transfer": lambda random: {
         **_target_arguments(random),
-        "who": random.randrange(PEOPLE),
-        "seat": _any_seat(random),
+        "who": random.randrange(PERSON_COUNT),
+        "seat": _any_ticket_index(random),
     },
     "answer": lambda random: {**_target_arguments(random), "form": random.choice([2, 2, 1, 3])},
     "take_out": lambda random: {"which": random.randrange(40), "older": int(random.random() < 0.2)},
@@ -489,7 +490,7 @@ class CommandGenerator:
         payment: PaymentMethod | UnsetType = UNSET,
         prices: tuple[int | None, ...] | UnsetType = UNSET,
     ) -> Envelope:
-        envelope = self._about_event(event, commands.OpenEvent(), by)
+        envelope = self._event_command(event, commands.OpenEvent(), by)
         payload = dummy_payload(envelope.id, form)
         if isinstance(code, int):
             spec = self._event(event).spec
@@ -512,12 +513,12 @@ class CommandGenerator:
 
     def choose(self, which: int, seat: int, category: str, by: Actor, stale: int) -> Envelope | None:
         """Request an add-on for a ticket."""
-        return self._about(
+        return self._registration_command(
             which,
             by,
             stale,
             lambda registration: commands.ChooseAddOn(
-                registration.id, _seat(registration, seat) or 0, category
+                registration.id, _ticket_number(registration, seat) or 0, category
             ),
             _is_active,
         )
@@ -531,11 +532,11 @@ class CommandGenerator:
                 registration.id, registration.person, round(price * share) or 100, "bank"
             )
 
-        return self._about(which, by, stale=0, body=paid, preferred=_owes)
+        return self._registration_command(which, by, stale=0, body=paid, preferred=_owes)
 
     def confirm(self, which: int, by: Actor, stale: int, ref: str | None) -> Envelope | None:
         """Confirm a hold."""
-        return self._about(
+        return self._registration_command(
             which, by, stale, lambda registration: commands.ConfirmHold(registration.id, ref), _has_hold
         )
 
@@ -549,21 +550,25 @@ class CommandGenerator:
                 else commands.Decline(registration.id, registration.person)
             )
 
-        return self._about(which, Actor.ORGANIZER, stale=0, body=answer, preferred=_has_applied)
+        return self._registration_command(
+            which, Actor.ORGANIZER, stale=0, body=answer, preferred=_has_applied
+        )
 
     def extend(self, which: int, by: Actor, stale: int, ttl_s: int) -> Envelope | None:
         """Extend a hold."""
-        return self._about(
+        return self._registration_command(
             which, by, stale, lambda registration: commands.ExtendHold(registration.id, ttl_s), _has_hold
         )
 
     def release(self, which: int, by: Actor, stale: int) -> Envelope | None:
         """Release a hold."""
-        return self._about(which, by, stale, lambda registration: commands.ReleaseHold(registration.id))
+        return self._registration_command(
+            which, by, stale, lambda registration: commands.ReleaseHold(registration.id)
+        )
 
     def expire(self, which: int, older: int) -> Envelope | None:
         """Expire a hold, which may have ended already."""
-        return self._about(
+        return self._registration_command(
             which,
             Actor.SYSTEM,
             0,
@@ -582,7 +587,7 @@ class CommandGenerator:
 
     def correct_hold(self, which: int, older: int, ahead_s: int) -> Envelope | None:
         """Correct a hold's deadline for a clock that was `ahead_s` ahead."""
-        return self._about(
+        return self._registration_command(
             which,
             Actor.SYSTEM,
             0,
@@ -594,34 +599,45 @@ class CommandGenerator:
 
     def cancel(self, which: int, seat: int | None, by: Actor, stale: int) -> Envelope | None:
         """Cancel a registration or one of its tickets."""
-        return self._about(
-            which, by, stale, lambda registration: commands.Cancel(registration.id, _seat(registration, seat))
+        return self._registration_command(
+            which,
+            by,
+            stale,
+            lambda registration: commands.Cancel(registration.id, _ticket_number(registration, seat)),
         )
 
     def move(self, which: int, seat: int, category: str, by: Actor, stale: int) -> Envelope | None:
         """Change a ticket's type."""
-        return self._about(
+        return self._registration_command(
             which,
             by,
             stale,
-            lambda registration: commands.Move(registration.id, _seat(registration, seat) or 0, category),
+            lambda registration: commands.Move(
+                registration.id, _ticket_number(registration, seat) or 0, category
+            ),
         )
 
     def transfer(self, which: int, seat: int | None, who: int, by: Actor, stale: int) -> Envelope | None:
         """Transfer a registration or one of its tickets to another person."""
-        envelope = self._about(which, by, stale, lambda registration: commands.ReleaseHold(registration.id))
+        envelope = self._registration_command(
+            which, by, stale, lambda registration: commands.ReleaseHold(registration.id)
+        )
         if envelope is None:
             return None
         registration = self._registration(which)
         payload = dummy_payload(envelope.id)
         return replace(
             envelope,
-            body=commands.Transfer(registration.id, f"person-{who}", payload, _seat(registration, seat)),
+            body=commands.Transfer(
+                registration.id, f"person-{who}", payload, _ticket_number(registration, seat)
+            ),
         )
 
     def answer(self, which: int, form: int, by: Actor, stale: int) -> Envelope | None:
         """Change the answers to the registration form."""
-        envelope = self._about(which, by, stale, lambda registration: commands.ReleaseHold(registration.id))
+        envelope = self._registration_command(
+            which, by, stale, lambda registration: commands.ReleaseHold(registration.id)
+        )
         if envelope is None:
             return None
         registration = self._registration(which)
@@ -641,7 +657,7 @@ class CommandGenerator:
 
     def erase(self, event: int, who: int) -> Envelope:
         """Erase a person's data."""
-        return self._about_event(event, commands.ErasePerson(f"person-{who}"))
+        return self._event_command(event, commands.ErasePerson(f"person-{who}"))
 
     def take_out(self, which: int, older: int) -> Envelope | None:
         """Remove an attendee's data from a registration."""
@@ -666,7 +682,7 @@ class CommandGenerator:
 
     def proceed(self, event: int) -> Envelope:
         """Continue promotions from the waitlist."""
-        return self._about_event(event, commands.ContinuePromotions(), Actor.SYSTEM)
+        return self._event_command(event, commands.ContinuePromotions(), Actor.SYSTEM)
 
     def resize(self, event: int, capacities: tuple[int, ...], version_off: int, lost_pool: int) -> Envelope:
         """Change capacities, optionally with a stale version or a missing pool."""
@@ -676,20 +692,20 @@ class CommandGenerator:
         spec = replace(current.spec, pools=pools)
         if lost_pool:
             spec = replace(spec, pools=pools[:2], categories=spec.categories[:2])
-        return self._about_event(event, commands.ChangeEvent(spec, current.version - version_off))
+        return self._event_command(event, commands.ChangeEvent(spec, current.version - version_off))
 
     def reform(self, event: int, changes: dict[str, Any]) -> Envelope:
         """Change the event's settings."""
         current = self._event(event)
         if "holds" in changes:
             changes = {"payment": None, **changes}
-        return self._about_event(
+        return self._event_command(
             event, commands.ChangeEvent(replace(current.spec, **changes), current.version)
         )
 
     def turn(self, event: int, body: Command) -> Envelope:
         """Send one of `LIFECYCLE_COMMANDS`."""
-        return self._about_event(event, body)
+        return self._event_command(event, body)
 
     def again(self, which: int, other_body: bool) -> Envelope | None:
         """Repeat an earlier command, optionally with another body under the same id."""
@@ -701,7 +717,7 @@ class CommandGenerator:
 
     def trespass(self, which: int) -> Envelope | None:
         """Cancel a registration as an organizer who does not own it."""
-        envelope = self._about(
+        envelope = self._registration_command(
             which, Actor.ORGANIZER, stale=0, body=lambda registration: commands.Cancel(registration.id)
         )
         return envelope and replace(envelope, organizer="org_2")
@@ -712,7 +728,7 @@ class CommandGenerator:
     def _event(self, event: int) -> Any:
         return self.partition.event(self.events[event % len(self.events)])
 
-    def _about_event(self, event: int, body: Command, by: Actor = Actor.ORGANIZER) -> Envelope:
+    def _event_command(self, event: int, body: Command, by: Actor = Actor.ORGANIZER) -> Envelope:
         return self.partition.envelope(body, self.events[event % len(self.events)], actor=by)
 
     def _registrations(self) -> list[Registration]:
@@ -727,7 +743,7 @@ class CommandGenerator:
         registrations = self._registrations()
         return registrations[which % len(registrations)]
 
-    def _about(
+    def _registration_command(
         self,
         which: int,
         by: Actor,
@@ -764,7 +780,7 @@ def _is_active(registration: Registration) -> bool:
     return registration.status in ACTIVE
 
 
-def _seat(registration: Registration, index: int | None) -> int | None:
+def _ticket_number(registration: Registration, index: int | None) -> int | None:
     """Return the ticket number at an index. One index past the end gives a foreign number."""
     if index is None:
         return None

@@ -13,7 +13,7 @@ from veltrix.domain.statement import statement_of
 REFUND_STEPS = (RefundStep(30 * 24, percent=100), RefundStep(7 * 24, percent=50))
 """The refund terms: hours before the event's start, and the percentage refunded until then."""
 DAY_S = 86_400
-PAY, LATER = "pay_" + "1" * 32, "pay_" + "2" * 32
+FIRST_PAYMENT_ID, LATER_PAYMENT_ID = "pay_" + "1" * 32, "pay_" + "2" * 32
 
 
 def paid_conference(partition, **changes):
@@ -28,7 +28,7 @@ def buy_online(partition, event, *categories, **options):
     return record_online_payment(partition, held, held.total_minor())
 
 
-def record_online_payment(partition, registration, amount_minor, payment=PAY, **options):
+def record_online_payment(partition, registration, amount_minor, payment=FIRST_PAYMENT_ID, **options):
     """Record a provider payment, or a refund if negative, and return the registration."""
     body = commands.RecordPayment(
         registration.id, registration.person, amount_minor, payment, MoneySource.PROVIDER, **options
@@ -36,7 +36,7 @@ def record_online_payment(partition, registration, amount_minor, payment=PAY, **
     return registration_after(partition.submit(body, registration.event, actor=Actor.SYSTEM))
 
 
-def days_before(partition, event, days):
+def set_days_before_event(partition, event, days):
     """Set the clock to `days` days before the event starts."""
     partition.now_ms = partition.event(event).spec.starts_ms() - days * DAY_S * 1000
 
@@ -49,7 +49,7 @@ def statement(partition, registration):
 def automatic_refunds(partition, registration):
     """Return the amounts that are refunded automatically to the first and the later payment."""
     lines = {line.payment.id: line.automatic_minor for line in statement(partition, registration).payments}
-    return [lines.get(payment, 0) for payment in (PAY, LATER)]
+    return [lines.get(payment, 0) for payment in (FIRST_PAYMENT_ID, LATER_PAYMENT_ID)]
 
 
 def held_money(partition, registration):

@@ -86,7 +86,7 @@ class TranscriptRunner:
             key=settings.get("key"),
         )
         if judgement.decision.refusal is None:
-            name = person if person not in self.registrations else f"{person}-{self.partition.asked}"
+            name = person if person not in self.registrations else f"{person}-{self.partition.envelope_count}"
             self.registrations[name] = judgement.decision.subject
         return judgement
 
@@ -160,7 +160,7 @@ class TranscriptRunner:
             lines.append(f"{decision.outcome} of #{decision.original}")
         elif not decision.own_seq:
             lines.append("accepted, nothing changes")
-        if judgement.more:
+        if judgement.needs_continuation:
             lines.append("more promotions are due")
         return [f"#{decision.offset} {line}" for line in lines]
 

@@ -30,8 +30,8 @@ class Buyer:
         self.platform = platform
         self.double = double
         self.headers = {"authorization": f"Bearer {key}"}
-        self.deaths = 0
-        self.sent = []
+        self.kill_count = 0
+        self.delivered_webhooks = []
 
     def kill_server_at(self, request, step, later_s) -> None:
         """Kill the platform once, `later_s` after the provider reaches `step` of this kind of request."""
@@ -54,7 +54,7 @@ class Buyer:
 
     async def restart_server(self) -> None:
         """Restart the killed platform."""
-        self.deaths += 1
+        self.kill_count += 1
         await self.platform.process.wait()
         await self.platform.stop()
         await self.platform.start()
@@ -72,7 +72,7 @@ class Buyer:
             except httpx.HTTPError:
                 await self.restart_server()
                 # Queue the delivered webhooks again: the killed server may not have acted on them.
-                self.double.notices[:0], self.sent = self.sent, []
+                self.double.notices[:0], self.delivered_webhooks = self.delivered_webhooks, []
 
     async def buy(self, event, number):
         """Order, pay, and get a partial refund. Return the payment."""
@@ -101,7 +101,7 @@ class Buyer:
                 while not condition(result := await self.request(method, path, body)):
                     await self.deliver_webhooks()
         except TimeoutError:
-            pytest.fail(f"after {self.deaths} deaths {path} is still {result}")
+            pytest.fail(f"after {self.kill_count} deaths {path} is still {result}")
         return result
 
     async def deliver_webhooks(self):
@@ -114,4 +114,4 @@ class Buyer:
                     await http.post("/payment-notices/stripe/acme", content=content, headers=headers)
             except httpx.HTTPError:
                 return
-            self.sent.append(self.double.notices.pop(0))
+            self.delivered_webhooks.append(self.double.notices.pop(0))

@@ -16,7 +16,7 @@ class Course(NamedTuple):
     series: dict[str, Any]
     dates: list[dict[str, Any]]
     links: list[str]
-    card: str
+    pass_link: str
     """The link token of the pass's order."""
 
 
@@ -61,8 +61,8 @@ async def assert_course_works(course: Course, client: httpx.AsyncClient, http: h
     assert _checked_json(await client.get(f"/v1/series/{series['id']}/dates"))["items"] == course.dates
     booking = _checked_json(await http.get(f"/v1/registrations/{course.links[1]}/dates"))
     assert [date["link"] for date in booking["dates"]] == course.links
-    await _book_visit(http, course.card, course.dates[2]["event"], key_number=903)
-    assert _checked_json(await http.get(f"/v1/registrations/{course.card}/visits"))["left"] == 0
+    await _book_visit(http, course.pass_link, course.dates[2]["event"], key_number=903)
+    assert _checked_json(await http.get(f"/v1/registrations/{course.pass_link}/visits"))["left"] == 0
     path = f"/v1/registrations/{course.links[0]}/dates/cancel"
     cancelled = _checked_json(await http.post(path, headers={"idempotency-key": key_of(904)}))
     assert {date["status"] for date in cancelled["dates"]} == {"cancelled"}

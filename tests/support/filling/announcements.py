@@ -15,13 +15,13 @@ async def create_announcement_samples(platform: RemotePlatform) -> None:
     await _task_channels(platform)  # first, because task checks pause for minutes without subscribers
     await _new_time_and_place(platform)
     await _pinned_message(platform)
-    platform.example(CLUB, q="Marta")
+    platform.record_example(CLUB, q="Marta")
 
 
 async def _new_time_and_place(platform: RemotePlatform) -> None:
     """Change an event three times, notifying attendees of the first two changes."""
-    event = await platform.event(CLUB, "lecture", venue="Customs House", languages=["en", "es", "pl"])
-    guest = await platform.guest(event, "Marta Moved", locale="es")
+    event = await platform.create_event(CLUB, "lecture", venue="Customs House", languages=["en", "es", "pl"])
+    guest = await platform.register_guest(event, "Marta Moved", locale="es")
     for change in (
         {"venue": "Fire Station, Hill Road 9", "change_note": "A pipe burst."},
         {"starts_at": "2031-06-10T10:00"},
@@ -33,7 +33,7 @@ async def _new_time_and_place(platform: RemotePlatform) -> None:
 
 async def _pinned_message(platform: RemotePlatform) -> None:
     """Pin a message on all dates of a series, and create a check-in link for all of them."""
-    first = await platform.event(CLUB, "choir")
+    first = await platform.create_event(CLUB, "choir")
     body = {"event": first, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
     series = f"/v1/series/{(await platform.api(CLUB, 'POST', '/v1/series', body))['id']}"
 
@@ -42,7 +42,7 @@ async def _pinned_message(platform: RemotePlatform) -> None:
 
     await platform.until(has_all_dates)
     for date in (await platform.api(CLUB, "GET", f"{series}/dates"))["items"]:
-        guest = await platform.guest(date["event"], "Pina Pinned")
+        guest = await platform.register_guest(date["event"], "Pina Pinned")
     texts = {"en": {"subject": "News", "text": "Bring a cup."}}
     message = {"texts": texts, "pinned": True, "dates": "all", "send": {"when": "now"}}
     await platform.api(CLUB, "POST", f"/v1/events/{first}/messages", message)
@@ -59,14 +59,16 @@ async def _task_channels(platform: RemotePlatform) -> None:
     """Notify a member, and a webhook endpoint of each format, of a pending application."""
     endpoints = []
     for name in TASK_FORMATS:
-        body = {"url": f"{platform.outside}/hooks", "format": name, "kinds": ["tasks.waiting"]}
+        body = {"url": f"{platform.external_url}/hooks", "format": name, "kinds": ["tasks.waiting"]}
         endpoints.append((await platform.api(CLUB, "POST", "/v1/endpoints", body))["endpoint"]["id"])
-    await platform.member(CLUB, "club-owner", name="Della Delta", email="della@example.org", role="owner")
+    await platform.sign_in_new_member(
+        CLUB, "club-owner", name="Della Delta", email="della@example.org", role="owner"
+    )
     (member,) = (await platform.api(CLUB, "GET", "/v1/members"))["items"]
     notifications = {"tasks": True, "summary": True, "language": "fr"}
     await platform.api(CLUB, "PATCH", f"/v1/members/{member['id']}", {"notifications": notifications})
-    event = await platform.event(CLUB, "audition", needs_approval=True)
-    await platform.guest(event, "Abby Applies")
+    event = await platform.create_event(CLUB, "audition", needs_approval=True)
+    await platform.register_guest(event, "Abby Applies")
 
     async def is_notified() -> bool:
         notices = await platform.api(CLUB, "GET", "/v1/notices?channel=webhook&status=accepted")

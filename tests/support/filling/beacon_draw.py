@@ -16,10 +16,10 @@ async def open_beacon_draw(platform: RemotePlatform) -> str:
     """
     soon = (datetime.now(UTC) + timedelta(seconds=ENTRY_PERIOD_S)).isoformat(timespec="seconds")
     fields = {"pools": [{"key": "room", "capacity": 1}], "waitlist": {"size": 1}}
-    event = await platform.event("acme", "lottery", draw={"closes_at": soon}, **fields)
-    for entry in [await platform.guest(event, f"{name} Lot") for name in ("Lina", "Loki", "Lutz")]:
+    event = await platform.create_event("acme", "lottery", draw={"closes_at": soon}, **fields)
+    for entry in [await platform.register_guest(event, f"{name} Lot") for name in ("Lina", "Loki", "Lutz")]:
         await confirm_by_mail(platform, entry)
-        platform.example("", ref=entry["link"])
+        platform.record_example("", ref=entry["link"])
     return event
 
 

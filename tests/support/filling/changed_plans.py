@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.support.filling.announcements import CLUB
 from tests.support.filling.platform import RemotePlatform
-from tests.support.slots import item
+from tests.support.slots import programme_item
 
 PRICE = {"amount_minor": 2000, "currency": "EUR"}
 
@@ -17,7 +17,7 @@ async def change_plans(platform: RemotePlatform) -> None:
 
 async def _banquet(platform: RemotePlatform) -> None:
     """Sell a group ticket for a table and donations. Then translate the event and withdraw a ticket type."""
-    event = await platform.event(
+    event = await platform.create_event(
         CLUB,
         "banquet",
         venue="Town hall",
@@ -32,28 +32,30 @@ async def _banquet(platform: RemotePlatform) -> None:
         seats_per_registration=10,
     )
     path = f"/v1/events/{event}"
-    host = await platform.guest(event, "Tabea Table", "table", "donation")
-    await platform.guest(event, "Donna Donor", "donation")
+    host = await platform.register_guest(event, "Tabea Table", "table", "donation")
+    await platform.register_guest(event, "Donna Donor", "donation")
     venue = {"default": "en", "values": {"en": "Town hall", "de": "Rathaus"}}
     await platform.api(CLUB, "PATCH", path, {"venue": venue})
     await platform.api(CLUB, "PATCH", f"{path}/categories/seat", {"closes_at": "2020-01-01T00:00:00Z"})
     await platform.api(CLUB, "POST", f"{path}/doors", {"label": "Bar", "may_sell": True, "may_refund": False})
-    platform.example("", ref=host["link"])
+    platform.record_example("", ref=host["link"])
     platform.read_later("", f"/r/{host['link']}?lang=de", has=["Rathaus", "Tisch"])
 
 
 async def _night_tours(platform: RemotePlatform) -> None:
     """Postpone time slots past midnight, add an earlier slot, and draft a message to one slot."""
-    event = await platform.event(
+    event = await platform.create_event(
         CLUB,
         "night",
         starts_at="2031-06-10T20:00",
         ends_at="2031-06-10T23:30",
-        programme=[item("entry", "22:00", "seat")],
+        programme=[programme_item("entry", "22:00", "seat")],
     )
     path = f"/v1/events/{event}"
-    await platform.guest(event, "Nico Night", {"category": "seat", "slot": "entry/2"})
-    await platform.api(CLUB, "PATCH", path, {"programme": [item("entry", "21:30", "seat", count=4)]})
+    await platform.register_guest(event, "Nico Night", {"category": "seat", "slot": "entry/2"})
+    await platform.api(
+        CLUB, "PATCH", path, {"programme": [programme_item("entry", "21:30", "seat", count=4)]}
+    )
     await platform.api(CLUB, "POST", f"{path}/reschedule", {"starts_at": "2031-06-17T23:00"})
     await _wait_for_jobs(platform, event)
     texts = {"en": {"subject": "Your tour", "text": "Bring a lamp."}}
@@ -63,7 +65,7 @@ async def _night_tours(platform: RemotePlatform) -> None:
 
 async def _abandoned_match(platform: RemotePlatform) -> None:
     """Reschedule an event so that a used ticket is valid again. Then cancel it and refund unused tickets."""
-    event = await platform.event(
+    event = await platform.create_event(
         CLUB, "match", categories=[{"key": "seat", "price": PRICE}], payment={"at_door": True}
     )
     path = f"/v1/events/{event}"
@@ -73,9 +75,9 @@ async def _abandoned_match(platform: RemotePlatform) -> None:
     await platform.api(CLUB, "POST", f"{path}/reschedule", change)
     await _wait_for_jobs(platform, event)
     await platform.api(CLUB, "POST", f"{path}/cancel")
-    await platform.act(order, "money-returns", {"unused": True}, who=CLUB)
+    await platform.post_action(order, "money-returns", {"unused": True}, who=CLUB)
 
 
 async def _wait_for_jobs(platform: RemotePlatform, event: str) -> None:
     for job in (await platform.api(CLUB, "GET", f"/v1/jobs?event={event}"))["items"]:
-        assert (await platform.job(CLUB, job))["status"] == "done"
+        assert (await platform.wait_for_job(CLUB, job))["status"] == "done"

@@ -202,7 +202,7 @@ Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
 
 async def conference(platform: RemotePlatform) -> str:
     """Create the conference and return its id."""
-    event = await platform.event("acme", "devdays", **CONFERENCE)
+    event = await platform.create_event("acme", "devdays", **CONFERENCE)
     logo = await platform.api("acme", "POST", "/v1/images", content=picture("#224488"), **PNG_HEADERS)
     branding = {"name": "Dev Days", "colour": "#224488", "logo": logo["id"]}
     await platform.api("acme", "PUT", f"/v1/events/{event}/branding", branding)
@@ -225,7 +225,7 @@ async def conference(platform: RemotePlatform) -> str:
 
 async def _series(platform: RemotePlatform) -> None:
     """Create a weekly series with a booking of all dates and a pass."""
-    event = await platform.event(
+    event = await platform.create_event(
         "acme", "pottery", title={"default": "en", "values": {"en": "Pottery", "de": "Töpfern"}}
     )
     body = {
@@ -241,8 +241,8 @@ async def _series(platform: RemotePlatform) -> None:
     platform.read_later(
         "owner", f"/console/series/{series}/money", has=["Pottery"]
     )  # a free series has no such tab
-    ada = await platform.guest(event, "Ada Potter", "seat")
-    platform.example("", organizer="acme", series=series)
+    ada = await platform.register_guest(event, "Ada Potter", "seat")
+    platform.record_example("", organizer="acme", series=series)
     platform.read_later("", f"/e/acme/{series}", f"/r/{ada['link']}", has=["Pottery"])
 
     async def has_all_dates() -> bool:
@@ -260,8 +260,8 @@ async def _series(platform: RemotePlatform) -> None:
     platform.read_later("", f"/r/{links[0]['link']}", has=["Cy Potter"])
     offer = {"visits": 10, "months": 60, "price": {"amount_minor": 9000, "currency": "EUR"}}
     sale = (await platform.api("acme", "POST", f"/v1/series/{series}/cards", offer))["event"]
-    visit_pass = await platform.guest(sale, "Bo Potter", "visits-10", answers={"begin": True})
-    await platform.act(visit_pass["id"], "payments", {"amount_minor": 9000}, who="acme")
+    visit_pass = await platform.register_guest(sale, "Bo Potter", "visits-10", answers={"begin": True})
+    await platform.post_action(visit_pass["id"], "payments", {"amount_minor": 9000}, who="acme")
     platform.read_later("", f"/r/{visit_pass['link']}", f"/r/{visit_pass['link']}/withdraw", has=["Pottery"])
     platform.read_later("acme", f"/console/events/{sale}/people/{visit_pass['id']}", has=["Bo Potter"])
 
@@ -271,9 +271,9 @@ async def _payments(platform: RemotePlatform, event: str) -> dict[str, Any]:
 
     async def record_payment(registration: dict[str, Any], amount: int, reference: str = "") -> None:
         body = {"amount_minor": amount, "reference": reference}
-        await platform.act(registration["id"], "payments", body, who="acme")
+        await platform.post_action(registration["id"], "payments", body, who="acme")
 
-    ada = await platform.guest(
+    ada = await platform.register_guest(
         event,
         "Ada Lovelace",
         {"category": "early", "answers": TICKET_ANSWERS | {"first": True}, "addons": ["rust"]},
@@ -287,18 +287,18 @@ async def _payments(platform: RemotePlatform, event: str) -> dict[str, Any]:
         consents=[{"key": "terms", "version": "2031-01"}],
         locale="de",
     )
-    ben = await platform.guest(event, "Ben Bank", "early", **BY_TRANSFER)
-    pia = await platform.guest(event, "Pia Part", "early", **BY_TRANSFER)
-    olaf = await platform.guest(event, "Olaf Over", "regular", **BY_TRANSFER, access_code="FRIENDS")
-    await platform.guest(event, "Hella Held", "regular", **BY_TRANSFER)
+    ben = await platform.register_guest(event, "Ben Bank", "early", **BY_TRANSFER)
+    pia = await platform.register_guest(event, "Pia Part", "early", **BY_TRANSFER)
+    olaf = await platform.register_guest(event, "Olaf Over", "regular", **BY_TRANSFER, access_code="FRIENDS")
+    await platform.register_guest(event, "Hella Held", "regular", **BY_TRANSFER)
     for name, refund_state in (("Rita Refund", "back"), ("Otto Owed", "in a file"), ("Iris Iban", "owed")):
-        refunded = await platform.guest(event, name, "regular", **BY_TRANSFER)
+        refunded = await platform.register_guest(event, name, "regular", **BY_TRANSFER)
         await record_payment(refunded, 19900, "statement 3")
-        await platform.act(refunded["link"], "cancel")
+        await platform.post_action(refunded["link"], "cancel")
         if refund_state == "back":
             await record_payment(refunded, -19900, "refund 3")
         elif refund_state == "in a file":
-            await platform.act(refunded["id"], "money-returns", who="acme")
+            await platform.post_action(refunded["id"], "money-returns", who="acme")
             account = {"account_holder": name, "iban": "FR14 2004 1010 0505 0001 3M02 606"}
             await platform.api("acme", "PUT", f"/v1/registrations/{refunded['id']}/refund-account", account)
             await platform.api("acme", "POST", f"/v1/events/{event}/refund-files")
@@ -313,7 +313,7 @@ async def _payments(platform: RemotePlatform, event: str) -> dict[str, Any]:
     report = await platform.api("acme", "POST", path, content=file, content_type="text/csv")
     results = {item["result"] for item in report["payments"]}
     assert len(results) > 1, "some are recorded, and others are not"
-    platform.example("", ref=ada["link"])
+    platform.record_example("", ref=ada["link"])
     platform.read_later("", f"/r/{ada['link']}", has=["Dev Days", "Ada Lovelace", "Byron King"])
     return ben
 
@@ -321,8 +321,8 @@ async def _payments(platform: RemotePlatform, event: str) -> dict[str, Any]:
 async def _bank_problems(platform: RemotePlatform) -> None:
     """Create a refund that the bank returned, and an unmatched payment that the organizer dismissed."""
     categories = [{"key": "seat", "title": "Plain seat", "price": _euros(2500)}]
-    event = await platform.event("acme", "bank", categories=categories, payment={"transfer": TRANSFER})
-    buyer = await platform.guest(event, "Rolf Returned", payment="transfer")
+    event = await platform.create_event("acme", "bank", categories=categories, payment={"transfer": TRANSFER})
+    buyer = await platform.register_guest(event, "Rolf Returned", payment="transfer")
     day = datetime.now(UTC).date()
     rows = [
         f"{day},25.00,Rolf Returned,DE78370400440000000111,{buyer['payment']['reference']}",
@@ -334,8 +334,8 @@ async def _bank_problems(platform: RemotePlatform) -> None:
     (gift,) = [question["id"] for question in questions if question["amount_minor"] == 777]
     await platform.api("acme", "POST", f"/v1/payment-questions/{gift}/dismiss")
     platform.read_later("acme", "/v1/payment-questions?dismissed=true")
-    await platform.act(buyer["id"], "cancel", who="acme")
-    await platform.act(buyer["id"], "money-returns", who="acme")
+    await platform.post_action(buyer["id"], "cancel", who="acme")
+    await platform.post_action(buyer["id"], "money-returns", who="acme")
     files = f"/v1/events/{event}/refund-files"
     path = f"{files}/{(await platform.api('acme', 'POST', files))['id']}"
     await platform.api("acme", "POST", f"{path}/sent")
@@ -344,30 +344,30 @@ async def _bank_problems(platform: RemotePlatform) -> None:
 
 async def _codes(platform: RemotePlatform, event: str) -> dict[str, Any]:
     """Create orders with codes and add-ons, one of them waitlisted for a workshop. Return Dora's."""
-    dora = await platform.guest(
+    dora = await platform.register_guest(
         event,
         "Dora Door",
         {"category": "regular", "addons": ["rust", "dinner"], "answers": TICKET_ANSWERS},
         **AT_DOOR,
         access_code="MINUS20",
     )
-    waiting = await platform.guest(
+    waiting = await platform.register_guest(
         event, "Wim Workshop", {"category": "regular", "addons": ["rust"]}, **AT_DOOR
     )
     codes = {}
     for batch in ("speakers", "half"):
         path = f"/v1/events/{event}/code-batches/{batch}"
         codes[batch] = (await platform.api("acme", "GET", path))["codes"][0]["code"]
-        platform.example("acme", event=event, batch=batch)
-    speaker = await platform.guest(
+        platform.record_example("acme", event=event, batch=batch)
+    speaker = await platform.register_guest(
         event, "Sue Speaker", "speaker", **FORM_FIELDS, access_code=codes["speakers"]
     )
-    await platform.guest(event, "Petra Press", "vip", **AT_DOOR, access_code="PRESS")
-    await platform.guest(event, "Hal Half", "regular", **AT_DOOR, access_code=codes["half"])
+    await platform.register_guest(event, "Petra Press", "vip", **AT_DOOR, access_code="PRESS")
+    await platform.register_guest(event, "Hal Half", "regular", **AT_DOOR, access_code=codes["half"])
     dinner = {"seat": speaker["seats"][0]["number"], "category": "dinner"}
-    await platform.act(speaker["id"], "addons", dinner, who="acme")
+    await platform.post_action(speaker["id"], "addons", dinner, who="acme")
     for guest in (dora, waiting):
-        platform.example("", ref=guest["link"])
+        platform.record_example("", ref=guest["link"])
     return dora
 
 
@@ -375,25 +375,25 @@ async def _changes(platform: RemotePlatform, event: str, ben: dict[str, Any], do
     """Offer, transfer and upgrade tickets, add notes, and erase a person."""
     ticket_selections = [{"seat": item["seats"][0]["number"]} for item in (ben, dora)]
     offers = [
-        (await platform.act(item["link"], "offers", seat))["offer"]
+        (await platform.post_action(item["link"], "offers", seat))["offer"]
         for item, seat in zip((ben, dora), ticket_selections, strict=True)
     ]
     nora = {"contact": {"name": "Nora New", "email": "nora@example.org"}, "answers": ORDER_ANSWERS}
     await platform.api("", "POST", f"/v1/offers/{offers[0]}/accept", nora)
-    giver = await platform.guest(event, "Gil Giver", "regular", "regular", **AT_DOOR)
+    giver = await platform.register_guest(event, "Gil Giver", "regular", "regular", **AT_DOOR)
     tess = {"contact": {"name": "Tess Taker", "email": "tess@example.org"}, "answers": ORDER_ANSWERS}
-    await platform.act(giver["link"], "transfer", tess | {"seat": giver["seats"][1]["number"]})
-    upgraded = await platform.guest(event, "Mo Moved", "regular", **AT_DOOR)
+    await platform.post_action(giver["link"], "transfer", tess | {"seat": giver["seats"][1]["number"]})
+    upgraded = await platform.register_guest(event, "Mo Moved", "regular", **AT_DOOR)
     upgrade = {"seat": upgraded["seats"][0]["number"], "category": "vip"}
-    await platform.act(upgraded["id"], "move", upgrade, who="acme")
+    await platform.post_action(upgraded["id"], "move", upgrade, who="acme")
     change = {"contact": {"name": "Mo Renamed"}, "answers": {"wishes": None, "firm": "New & Co"}}
     await platform.api("", "PATCH", f"/v1/registrations/{upgraded['link']}", change)
     note = {"text": "Arrives late.", "add_tags": ["helper", "vip"]}
     await platform.api("acme", "PATCH", f"/v1/registrations/{upgraded['id']}/note", note)
-    erased = await platform.guest(event, "Erik Erased", "regular", **AT_DOOR)
+    erased = await platform.register_guest(event, "Erik Erased", "regular", **AT_DOOR)
     await platform.api("acme", "PATCH", f"/v1/registrations/{erased['id']}/note", {"text": "Erik called."})
     await platform.api("acme", "POST", f"/v1/events/{event}/erasures", {"email": "erik@example.org"})
-    platform.example("", offer=offers[1])
+    platform.record_example("", offer=offers[1])
     platform.read_later("", f"/o/{offers[1]}", has=["Dev Days"])
 
 
@@ -405,7 +405,7 @@ async def _at_the_door(platform: RemotePlatform, event: str, guest: dict[str, An
         row for row in map(json.loads, rows.splitlines()) if row["category"] in ("early", "regular", "vip")
     ]
     first, second, third = [row["ticket"] for row in seats if row.get("ticket")][:3]
-    platform.example("checker", event=event, ticket=first)
+    platform.record_example("checker", event=event, ticket=first)
     scans = [
         {"ticket": first},
         {"ticket": first, "list": "lunch"},
@@ -464,7 +464,7 @@ async def _invitations(platform: RemotePlatform, event: str) -> None:
         item["url"].rpartition("/")[2] for item in (await platform.api("acme", "GET", path))["items"]
     )
     await platform.api("", "POST", f"/v1/invitations/{declined}/decline")
-    platform.example("", invitation=unanswered)
+    platform.record_example("", invitation=unanswered)
     platform.read_later("", f"/i/{unanswered}", f"/i/{unanswered}/order", f"/i/{declined}", has=["Dev Days"])
 
 
@@ -492,17 +492,17 @@ async def _jobs(platform: RemotePlatform, event: str) -> None:
     people = {"people": {"status": "confirmed"}}
 
     async def run_job(job: dict[str, Any]) -> None:
-        await platform.job("acme", job)
+        await platform.wait_for_job("acme", job)
         await platform.api("acme", "POST", f"/v1/jobs/{job['id']}/begin")
-        ended = await platform.job("acme", job)
+        ended = await platform.wait_for_job("acme", job)
         assert ended["status"] == "done", ended
 
     tag = {"action": "add_tag", "tag": "seen", **people}
     await run_job(await platform.api("acme", "POST", f"{base}/actions", tag))
     resend = {"action": "send_tickets", **people}
-    await platform.job("acme", await platform.api("acme", "POST", f"{base}/actions", resend))
+    await platform.wait_for_job("acme", await platform.api("acme", "POST", f"{base}/actions", resend))
     export = {"format": "csv", **people}
-    file = await platform.job("acme", await platform.api("acme", "POST", f"{base}/exports", export))
+    file = await platform.wait_for_job("acme", await platform.api("acme", "POST", f"{base}/exports", export))
     assert file["file"], file
     rows = b"Attendee;E-Mail;Firm;Agreed\nUla Upload;ula@example.org;Upload Ltd;yes\nBroken;nowhere;;\n"
     upload = await platform.api("acme", "POST", f"{base}/uploads", content=rows, content_type="text/csv")
@@ -510,14 +510,14 @@ async def _jobs(platform: RemotePlatform, event: str) -> None:
     mapping = {"columns": columns, "category": "vip"}
     path = f"{base}/uploads/{upload['id']}"
     await run_job(await platform.api("acme", "POST", f"{path}/import", mapping))
-    platform.example("acme", event=event, upload=upload["id"])
+    platform.record_example("acme", event=event, upload=upload["id"])
     platform.read_later("owner", f"/console/events/{event}/lists/{upload['id']}", has=["Ula Upload"])
     ambiguous_csv, path = b"when,sum one,sum two\n2031-01-04,25,10\n", f"/v1/events/{event}/payments/uploads"
     upload = await platform.api("acme", "POST", path, content=ambiguous_csv, content_type="text/csv")
-    platform.example("acme", event=event, upload=upload["id"])
+    platform.record_example("acme", event=event, upload=upload["id"])
     platform.read_later("owner", f"/console/events/{event}/payments/files/{upload['id']}", has=["sum one"])
     path = "/v1/bank-statements/uploads"
     upload = await platform.api("acme", "POST", path, content=ambiguous_csv, content_type="text/csv")
-    platform.example("acme", upload=upload["id"])
+    platform.record_example("acme", upload=upload["id"])
     platform.read_later("owner", f"/console/finances/files/{upload['id']}", has=["sum one"])
     platform.read_later("owner", f"/console/events/{event}/export")

@@ -33,23 +33,23 @@ class Page(HTMLParser):
         super().__init__()
         self.links: list[str] = []
         self.texts: list[str] = []
-        self._within: list[str] = []
+        self._open_tags: list[str] = []
         self.feed(text)
 
     def handle_starttag(self, tag: str, attributes: list[tuple[str, str | None]]) -> None:
         values = {name: value or "" for name, value in attributes}
         if tag not in _VOID_TAGS:
-            self._within.append(tag)
+            self._open_tags.append(tag)
         self.links += [values[name] for name in _LINK_ATTRIBUTES if values.get(name)]
         self.texts += [values[name] for name in _TEXT_ATTRIBUTES if values.get(name) and tag != "meta"]
 
     def handle_endtag(self, tag: str) -> None:
         """Close the element, and any nested elements whose end tags were omitted."""
-        while tag in self._within and self._within.pop() != tag:
+        while tag in self._open_tags and self._open_tags.pop() != tag:
             pass
 
     def handle_data(self, data: str) -> None:
-        if data.strip() and not _HIDDEN_TAGS & {*self._within} and not _VERBATIM_TAGS & {*self._within}:
+        if data.strip() and not _HIDDEN_TAGS & {*self._open_tags} and not _VERBATIM_TAGS & {*self._open_tags}:
             self.texts.append(" ".join(data.split()))
 
 
@@ -73,7 +73,7 @@ class Crawler:
 
     router: Router
     within: tuple[str, ...]
-    _files: set[str] = field(default_factory=set)
+    _visited_file_routes: set[str] = field(default_factory=set)
 
     async def crawl(self, client: httpx.AsyncClient, begin: Iterable[str]) -> CrawlResult:
         """Follow all links from the paths in `begin`.
@@ -90,7 +90,7 @@ class Crawler:
             shape = parts.path, tuple(sorted(names))
             endpoint, _ = self.router.find(parts.path)
             streams = "GET" in endpoint.operations and endpoint.operations["GET"].streams
-            if shape in visited or endpoint.path in self._files or streams:
+            if shape in visited or endpoint.path in self._visited_file_routes or streams:
                 continue
             visited.add(shape)
             response = await client.get(path)
@@ -105,7 +105,7 @@ class Crawler:
                 continue
             result.routes.add(endpoint.path)
             if not response.headers.get("content-type", "").startswith("text/html"):
-                self._files.add(endpoint.path)
+                self._visited_file_routes.add(endpoint.path)
             elif path.startswith(self.within) and endpoint.path not in PREVIEW_ROUTES:
                 page = result.pages[path] = Page(response.text)
                 queue += _internal_links(page.links, path)

@@ -97,9 +97,9 @@ async def fill(platform: RemotePlatform) -> None:
 
 async def _other_events(platform: RemotePlatform) -> dict[str, str]:
     """Create smaller events in every state, and return their ids by name."""
-    closed, cancelled = [await platform.event("acme", slug) for slug in ("closed", "cancelled")]
+    closed, cancelled = [await platform.create_event("acme", slug) for slug in ("closed", "cancelled")]
     for event in (closed, cancelled):
-        await platform.guest(event, "Quin Guest")
+        await platform.register_guest(event, "Quin Guest")
     rows = [
         {"contact": {"name": f"Row {n}", "email": f"row{n}@example.org"}, "seats": [{"category": "seat"}]}
         for n in range(3)
@@ -109,14 +109,16 @@ async def _other_events(platform: RemotePlatform) -> dict[str, str]:
     await platform.api("acme", "POST", path, content=lines, content_type="application/x-ndjson")
     await platform.api("acme", "POST", f"/v1/events/{closed}/close")
     await platform.api("acme", "POST", f"/v1/events/{cancelled}/cancel")
-    draft = await platform.event("acme", "draft", opened=False, venue="Not decided")
+    draft = await platform.create_event("acme", "draft", opened=False, venue="Not decided")
     link = (await platform.api("acme", "POST", f"/v1/events/{draft}/preview"))["url"]
     platform.read_later("", urlsplit(link).path, has=["Not decided"])
     soon = datetime.now(UTC) + timedelta(minutes=1)
     times = [moment.strftime("%Y-%m-%dT%H:%M") for moment in (soon, soon + timedelta(minutes=1))]
-    ended = await platform.event("acme", "ended", time_zone="UTC", starts_at=times[0], ends_at=times[1])
-    await platform.guest(ended, "Rob Early")
-    platform.read_later("", await platform.place_in_line(ended, "Robin"), has=["Robin"])
+    ended = await platform.create_event(
+        "acme", "ended", time_zone="UTC", starts_at=times[0], ends_at=times[1]
+    )
+    await platform.register_guest(ended, "Rob Early")
+    platform.read_later("", await platform.register_async(ended, "Robin"), has=["Robin"])
     holds = await _holds(platform)
     website = {"sites": ["https://www.example.org"], "unlisted": [holds["holds"]]}
     await platform.api("acme", "PUT", "/v1/website", website)
@@ -130,7 +132,7 @@ async def _gala(platform: RemotePlatform) -> str:
     company.
     """
     await platform.api("acme", "PUT", "/v1/invoice-details", SELLER)
-    gala = await platform.event(
+    gala = await platform.create_event(
         "acme",
         "gala",
         categories=[{"key": "seat", "title": "Sitz", "price": {"amount_minor": 2550, "currency": "CHF"}}],
@@ -143,21 +145,25 @@ async def _gala(platform: RemotePlatform) -> str:
         seats_per_registration=3,
     )
     ticket_counts = {"Gina Gala": 1, "Hugo Gala": 2, "Ida Waits": 1, "Jan Waits": 2, "Kim Waits": 1}
-    people = [await platform.guest(gala, name, *["seat"] * seats) for name, seats in ticket_counts.items()]
+    people = [
+        await platform.register_guest(gala, name, *["seat"] * seats) for name, seats in ticket_counts.items()
+    ]
     for number in (0, 4):
-        await platform.act(people[number]["link"], "cancel")
-    await platform.act(people[1]["link"], "invoices", {})
+        await platform.post_action(people[number]["link"], "cancel")
+    await platform.post_action(people[1]["link"], "invoices", {})
     buyer = {"name": "Acme Rockets", "city": "Bern", "country": "CH", "order": "PO 7781"}
-    await platform.act(people[1]["id"], "invoices", {"buyer": buyer}, who="acme")
+    await platform.post_action(people[1]["id"], "invoices", {"buyer": buyer}, who="acme")
     month = datetime.now(ZoneInfo("Europe/Zurich")).strftime("%Y-%m")
-    await platform.job("acme", await platform.api("acme", "POST", "/v1/invoice-books", {"month": month}))
+    await platform.wait_for_job(
+        "acme", await platform.api("acme", "POST", "/v1/invoice-books", {"month": month})
+    )
     return gala
 
 
 async def _online(platform: RemotePlatform) -> str:
     """Create an event with online payment and three orders: paid, payment started, and not started."""
     await platform.api("acme", "PUT", "/v1/payment-account", {"provider": "practice"})
-    event = await platform.event(
+    event = await platform.create_event(
         "acme",
         "online",
         title="Paid online",
@@ -165,9 +171,9 @@ async def _online(platform: RemotePlatform) -> str:
         payment={"online": {"minutes": 10_000}},
     )
     for name, action in (("Olga Paid", "pay"), ("Otto Pays", "look"), ("Oda Waits", "")):
-        guest = await platform.guest(event, name)
+        guest = await platform.register_guest(event, name)
         if action:
-            payment = await platform.act(guest["link"], "online-payments", {})
+            payment = await platform.post_action(guest["link"], "online-payments", {})
             path = f"/practice-payments/{payment['id']}"
             platform.read_later("", f"/r/{guest['link']}/pay", path)
         if action == "pay":
@@ -178,9 +184,9 @@ async def _online(platform: RemotePlatform) -> str:
 
 async def _applications(platform: RemotePlatform) -> None:
     """Create an event with one approved, one declined and two pending applications."""
-    event = await platform.event("acme", "retreat", title="Retreat", needs_approval=True)
+    event = await platform.create_event("acme", "retreat", title="Retreat", needs_approval=True)
     anna, dirk, *_ = [
-        await platform.guest(event, f"{name} Applies") for name in ("Anna", "Dirk", "Una", "Ulf")
+        await platform.register_guest(event, f"{name} Applies") for name in ("Anna", "Dirk", "Una", "Ulf")
     ]
     await platform.api("acme", "POST", f"/v1/registrations/{anna['id']}/approve", {})
     await platform.api("acme", "POST", f"/v1/registrations/{dirk['id']}/decline", {"note": "Next year!"})
@@ -193,8 +199,10 @@ async def _draw(platform: RemotePlatform) -> str:
     """
     soon = (datetime.now(UTC) + timedelta(seconds=ENTRY_PERIOD_S)).isoformat(timespec="seconds")
     terms, pools = {"closes_at": soon, "beacon": False}, [{"key": "room", "capacity": 1}]
-    event = await platform.event("acme", "raffle", title="Raffle", draw=terms, pools=pools)
-    _, *entries = [await platform.guest(event, f"{name} Enters") for name in ("Edda", "Emil", "Enzo")]
+    event = await platform.create_event("acme", "raffle", title="Raffle", draw=terms, pools=pools)
+    _, *entries = [
+        await platform.register_guest(event, f"{name} Enters") for name in ("Edda", "Emil", "Enzo")
+    ]
     for entry in entries:
         await confirm_by_mail(platform, entry)
         platform.read_later("", f"/r/{entry['link']}", f"/r/{entry['link']}/draw")
@@ -212,17 +220,20 @@ async def _wait_for_draw(platform: RemotePlatform, event: str) -> None:
 async def _holds(platform: RemotePlatform) -> dict[str, str]:
     """Create holds (temporary reservations) that are confirmed, released, extended or left to expire."""
     long_holds = {"ttl_s": 7_776_000, "registrant_may_confirm": True}
-    event = await platform.event("acme", "holds", holds=long_holds, title="Holds", seats_per_registration=5)
+    event = await platform.create_event(
+        "acme", "holds", holds=long_holds, title="Holds", seats_per_registration=5
+    )
     lea, max_, nina, otis = [
-        await platform.guest(event, f"{name} Hold", "seat", "seat") for name in ("Lea", "Max", "Nina", "Otis")
+        await platform.register_guest(event, f"{name} Hold", "seat", "seat")
+        for name in ("Lea", "Max", "Nina", "Otis")
     ]
-    await platform.act(lea["link"], "confirm")
-    await platform.act(lea["id"], "cancel", {"seat": lea["seats"][1]["number"]}, who="acme")
-    await platform.act(max_["link"], "release")
-    await platform.act(nina["id"], "extend", {"ttl_s": 7_000_000}, who="acme")
-    await platform.act(otis["id"], "confirm", {"external_ref": "invoice 4711"}, who="acme")
-    short = await platform.event("acme", "short", holds={"ttl_s": 10})
-    await platform.guest(short, "Paul Expired")
+    await platform.post_action(lea["link"], "confirm")
+    await platform.post_action(lea["id"], "cancel", {"seat": lea["seats"][1]["number"]}, who="acme")
+    await platform.post_action(max_["link"], "release")
+    await platform.post_action(nina["id"], "extend", {"ttl_s": 7_000_000}, who="acme")
+    await platform.post_action(otis["id"], "confirm", {"external_ref": "invoice 4711"}, who="acme")
+    short = await platform.create_event("acme", "short", holds={"ttl_s": 10})
+    await platform.register_guest(short, "Paul Expired")
     return {"holds": event, "short": short}
 
 
@@ -238,7 +249,7 @@ async def _wait_for_expiry(platform: RemotePlatform, event: str) -> None:
 
 async def _tokyo(platform: RemotePlatform) -> None:
     """Create an event of another organizer, in a currency without cents."""
-    tokyo = await platform.event(
+    tokyo = await platform.create_event(
         "beta",
         "tokyo",
         time_zone="Asia/Tokyo",
@@ -246,7 +257,7 @@ async def _tokyo(platform: RemotePlatform) -> None:
         payment={"at_door": True},
         title={"default": "ja", "values": {"ja": "東京の夕べ", "en": "Tokyo evening"}},
     )
-    await platform.guest(tokyo, "Sakura 山田", locale="ja")
+    await platform.register_guest(tokyo, "Sakura 山田", locale="ja")
 
 
 async def _mails(platform: RemotePlatform) -> None:
@@ -280,4 +291,4 @@ def _add_filtered_requests(platform: RemotePlatform, event: str) -> None:
     platform.read_later("acme", f"/v1/jobs?event={event}", "/v1/notices?channel=webhook&limit=5&status=dead")
     platform.read_later("reader", "/v1/events?limit=100")
     for name in ("ada", "byron", "ben", "dora", "erik", "nora", "paul", "rita", "silent0", "walt", "nobody"):
-        platform.example("acme", email=f"{name}@example.org")
+        platform.record_example("acme", email=f"{name}@example.org")

@@ -21,29 +21,29 @@ async def change_guest_lists(platform: RemotePlatform) -> None:
 async def _late_companion(platform: RemotePlatform) -> None:
     """Add a companion to a private dinner, and change the venue while one invitation is unanswered."""
     fields = {"invited_only": True, "hides_details": True, "venue": "Boathouse", "seats_per_registration": 2}
-    event = await platform.event("acme", "dinner", **fields)
+    event = await platform.create_event("acme", "dinner", **fields)
     path = f"/v1/events/{event}"
     invitees = {"addresses": "mute@example.org, conny@example.org", "companions": 1}
     await platform.api("acme", "POST", f"{path}/invitations", invitees)
     newest, _ = (await platform.api("acme", "GET", f"{path}/invitations"))["items"]
-    guest = await platform.guest(event, "Conny Company", invitation=newest["url"].rpartition("/")[2])
-    await platform.act(guest["link"], "seats", {"category": "seat"})
+    guest = await platform.register_guest(event, "Conny Company", invitation=newest["url"].rpartition("/")[2])
+    await platform.post_action(guest["link"], "seats", {"category": "seat"})
     await platform.api("acme", "PATCH", path, {"venue": "Clubhouse"})
 
 
 async def _applications(platform: RemotePlatform) -> None:
     """Approve an application that was declined, and erase another applicant."""
-    event = await platform.event("acme", "residency", needs_approval=True, one_application=True)
-    declined = await platform.guest(event, "Delia Declined")
+    event = await platform.create_event("acme", "residency", needs_approval=True, one_application=True)
+    declined = await platform.register_guest(event, "Delia Declined")
     for action in ("decline", "approve"):
-        await platform.act(declined["id"], action, who="acme")
-    await platform.guest(event, "Erna Erased")
+        await platform.post_action(declined["id"], action, who="acme")
+    await platform.register_guest(event, "Erna Erased")
     await platform.api("acme", "POST", f"/v1/events/{event}/erasures", {"email": "erna@example.org"})
 
 
 async def _paid_elsewhere(platform: RemotePlatform) -> None:
     """Import a guest list with custom statuses and a partial payment, and record an external refund."""
-    event = await platform.event("acme", "cruise", **PAID_EVENT_FIELDS)
+    event = await platform.create_event("acme", "cruise", **PAID_EVENT_FIELDS)
     path = f"/v1/events/{event}/uploads"
     upload = await platform.api("acme", "POST", path, content=GUEST_LIST_CSV, content_type="text/csv")
     mapping = {
@@ -51,11 +51,11 @@ async def _paid_elsewhere(platform: RemotePlatform) -> None:
         "statuses": {"on board": "attending", "ashore": ""},
         "category": "seat",
     }
-    job = await platform.job(
+    job = await platform.wait_for_job(
         "acme", await platform.api("acme", "POST", f"{path}/{upload['id']}/import", mapping)
     )
     await platform.api("acme", "POST", f"/v1/jobs/{job['id']}/begin")
-    assert (await platform.job("acme", job))["status"] == "done"
-    guest = await platform.guest(event, "Elmo Elsewhere", who="acme", arrangement="paid_elsewhere")
-    await platform.act(guest["id"], "cancel", who="acme")
-    await platform.act(guest["id"], "money-returns", {"elsewhere": True}, who="acme")
+    assert (await platform.wait_for_job("acme", job))["status"] == "done"
+    guest = await platform.register_guest(event, "Elmo Elsewhere", who="acme", arrangement="paid_elsewhere")
+    await platform.post_action(guest["id"], "cancel", who="acme")
+    await platform.post_action(guest["id"], "money-returns", {"elsewhere": True}, who="acme")

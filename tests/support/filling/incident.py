@@ -14,7 +14,7 @@ from tests.support.filling.conference import TRANSFER
 from tests.support.filling.money import COMPANY, MERCHANT, PAID_EVENT, PRICE_MINOR, SELLER
 from tests.support.filling.platform import RemotePlatform, send
 from tests.support.filling.provider import Provider
-from tests.support.filling.served import MovedClock
+from tests.support.filling.served import AdjustableClock
 from tests.support.notification.mail_server import MailServer
 from tests.support.platform import new_idempotency_key
 from veltrix.domain import limits
@@ -42,14 +42,14 @@ class Incident:
 
     platform: RemotePlatform
     provider: Provider
-    clock: MovedClock
+    clock: AdjustableClock
     _course: str = ""
     _ball: str = ""
-    _event: str = ""
+    _concert: str = ""
     _paused_event: str = ""
     _payer: Json = field(default_factory=dict)
 
-    async def days_earlier(self) -> None:
+    async def create_history(self) -> None:
         """Create the earlier history while mails are only spooled, then advance the clock by `HISTORY_MS`."""
         platform = self.platform
         await self._api("PUT", "/v1/payment-account", self.provider.account)
@@ -57,13 +57,15 @@ class Incident:
         day = datetime.fromtimestamp(self.clock.now_ms() / 1000 + 86_400, UTC).date()
         times = {"starts_at": f"{day}T10:00", "ends_at": f"{day}T12:00"}
         form = {"questions": [{"key": "diet", "label": "Diet"}]}
-        past = await platform.event(MERCHANT, "past", answers_kept_days=1, form=form, **times)
-        await platform.guest(past, "Pia Past", answers={"diet": "vegan"})
+        past = await platform.create_event(MERCHANT, "past", answers_kept_days=1, form=form, **times)
+        await platform.register_guest(past, "Pia Past", answers={"diet": "vegan"})
         self._course = await self._open_course(day)
         grace = {"transfer_grace_days": 2 * limits.HOLD_AFTER_RESTORE_DAYS}  # or the restore sets a deadline
         terms = grace | {"payment": {"transfer": TRANSFER | {"days": 2, "remind_days": 1}}}
-        self._ball = await platform.event(MERCHANT, "ball", transfers_in_time=True, **PAID_EVENT | terms)
-        await platform.guest(self._ball, "Ove Overdue", payment="transfer")
+        self._ball = await platform.create_event(
+            MERCHANT, "ball", transfers_in_time=True, **PAID_EVENT | terms
+        )
+        await platform.register_guest(self._ball, "Ove Overdue", payment="transfer")
         await self.clock.later(HISTORY_MS / 1000)
 
     async def before_backup(self) -> None:
@@ -74,22 +76,24 @@ class Incident:
         platform = self.platform
         await self._wait_for(f"/v1/events/{self._ball}/registrations", step_s=0, status="held", version=2)
         await self._cancel_begun_course(self._course)
-        self._paused_event = await platform.event(MERCHANT, "matinee", **PAID_EVENT)
-        self._event = await platform.event(MERCHANT, "concert", **PAID_EVENT)
-        await platform.member(MERCHANT, "owner", name="Olive Owner", email="olive@example.org", role="owner")
+        self._paused_event = await platform.create_event(MERCHANT, "matinee", **PAID_EVENT)
+        self._concert = await platform.create_event(MERCHANT, "concert", **PAID_EVENT)
+        await platform.sign_in_new_member(
+            MERCHANT, "owner", name="Olive Owner", email="olive@example.org", role="owner"
+        )
         await self._api("PUT", "/v1/print-design", {"lists": {"signature": True}})
         await self._api("PUT", self._path("print-design"), {"badges": {"logo": True}})
         self._payer = await self._buy_online("Paula Payer")
         await self._add_to_wallet(self._payer)
-        refunded = await platform.guest(self._event, "Rita Refund", payment="transfer")
-        await platform.act(
+        refunded = await platform.register_guest(self._concert, "Rita Refund", payment="transfer")
+        await platform.post_action(
             refunded["id"], "payments", {"amount_minor": PRICE_MINOR, "source": "transfer"}, who=MERCHANT
         )
         for action in ("cancel", "money-returns"):
-            await platform.act(refunded["id"], action, who=MERCHANT)
+            await platform.post_action(refunded["id"], action, who=MERCHANT)
         await self._import_long_list()
         closes_at = rfc3339(self.clock.now_ms() // 1000 * 1000 + 120_000)  # between backup and restore
-        await platform.event(MERCHANT, "raffle", draw={"closes_at": closes_at, "beacon": False})
+        await platform.create_event(MERCHANT, "raffle", draw={"closes_at": closes_at, "beacon": False})
 
     async def after_backup(self) -> None:
         """Place the orders that the restore will lose."""
@@ -119,28 +123,30 @@ class Incident:
         times = {"starts_at": f"{first_day}T10:00", "ends_at": f"{first_day}T12:00"}
         fields = PAID_EVENT | times | {"ends_at": f"{first_day + timedelta(weeks=3)}T12:00"}
         days = times | {"rule": "FREQ=WEEKLY;COUNT=4"}
-        return await self.platform.event(MERCHANT, "course", days=days, prorated=True, **fields)
+        return await self.platform.create_event(MERCHANT, "course", days=days, prorated=True, **fields)
 
     async def _cancel_begun_course(self, course: str) -> None:
         """Sell the remaining three days of a course, cancel the course, and refund two days."""
-        late_buyer = await self.platform.guest(course, "Lasse Late", payment="transfer")
+        late_buyer = await self.platform.register_guest(course, "Lasse Late", payment="transfer")
         money = {"amount_minor": late_buyer["payment"]["total_minor"]}
-        await self.platform.act(late_buyer["id"], "payments", money, who=MERCHANT)
+        await self.platform.post_action(late_buyer["id"], "payments", money, who=MERCHANT)
         await self._api("POST", f"/v1/events/{course}/cancel")
-        await self.platform.act(late_buyer["id"], "money-returns", {"from_day": "day-3"}, who=MERCHANT)
+        await self.platform.post_action(
+            late_buyer["id"], "money-returns", {"from_day": "day-3"}, who=MERCHANT
+        )
 
     async def _resume_concert(self) -> None:
         """Add a lost buyer again and resume the concert's sale. The matinee and the draw stay paused."""
         fields = {"while_closed": True, "arrangement": "paid_elsewhere"}
-        await self.platform.guest(self._event, "Lena Lost", who=MERCHANT, **fields)
-        restore = await self._api("POST", "/v1/restore/resolve", {"resume_sales": [self._event]})
+        await self.platform.register_guest(self._concert, "Lena Lost", who=MERCHANT, **fields)
+        restore = await self._api("POST", "/v1/restore/resolve", {"resume_sales": [self._concert]})
         assert restore["paused_sales"] and restore["paused_draws"], restore
 
     async def _buy_online(self, name: str, *, event: str = "", signed: bool = True) -> Json:
-        event = event or self._event
+        event = event or self._concert
         payments = f"/v1/events/{event}/online-payments"
-        buyer = await self.platform.guest(event, name, payment="online")
-        payment = (await self.platform.act(buyer["link"], "online-payments"))["id"]
+        buyer = await self.platform.register_guest(event, name, payment="online")
+        payment = (await self.platform.post_action(buyer["link"], "online-payments"))["id"]
         await self._wait_for(payments, id=payment, state="open")
         self.provider.pay(self.provider.session_of(payment).id)
         _, _, content = self.provider.notices.pop()
@@ -165,7 +171,7 @@ class Incident:
         )
         await self.platform.api("", "POST", path, {"pushToken": "abc123"}, authorization=authorization)
         self.platform.read_later("", device)
-        self.platform.example(MERCHANT, email="paula@example.org")
+        self.platform.record_example(MERCHANT, email="paula@example.org")
 
     async def _import_long_list(self) -> None:
         """Import a list whose report needs its own record. No row is valid, which keeps the data small."""
@@ -174,13 +180,13 @@ class Incident:
         )
         upload = await self._api("POST", self._path("uploads"), content=rows, content_type="text/csv")
         column_mapping = {"columns": {"A": "name", "B": "email"}, "category": "seat"}
-        await self.platform.job(
+        await self.platform.wait_for_job(
             MERCHANT, await self._api("POST", self._path(f"uploads/{upload['id']}/import"), column_mapping)
         )
 
     async def _exceed_mailbox_limit(self) -> None:
         """Change an order so often that its mails exceed the limit per mailbox."""
-        guest = await self.platform.guest(self._event, "Cem Changes", payment="transfer")
+        guest = await self.platform.register_guest(self._concert, "Cem Changes", payment="transfer")
         for number in range(limits.MAILS_PER_MAILBOX_MAX + 1):
             change = {"contact": {"name": f"Cem Changes {number}"}}
             await self.platform.api("", "PATCH", f"/v1/registrations/{guest['link']}", change)
@@ -188,7 +194,7 @@ class Incident:
     async def _stall_refund(self) -> None:
         self.provider.read_only = True
         refund = {"payment": self._payer["online_payment"], "amount_minor": 700, "accept_less": True}
-        await self.platform.act(self._payer["id"], "refunds", refund, who=MERCHANT)
+        await self.platform.post_action(self._payer["id"], "refunds", refund, who=MERCHANT)
         await self._wait_for("/v1/stalled-work", step_s=2)
 
     async def _bounce(self, mail_server: MailServer) -> None:
@@ -197,7 +203,7 @@ class Incident:
 
         await self.platform.until(are_all_sent)
         mail_server.answers = {"RCPT": "550 5.1.1 No such user"}
-        await self.platform.guest(self._event, "Bo Bounce", payment="transfer")
+        await self.platform.register_guest(self._concert, "Bo Bounce", payment="transfer")
         await self._wait_for("/v1/bounces")
 
     async def _queue_mails(self) -> None:
@@ -208,13 +214,17 @@ class Incident:
         await self._api("POST", self._path("messages"), {"to": {}, "texts": texts, "send": {"when": "now"}})
         for kind in ("event_invitation", "message"):  # first, because they are not queued behind a backlog
             await self._wait_for("/v1/notices", step_s=0, kind=kind)
-        await platform.guest(self._event, "Quentin Queued", payment="transfer", invoice=COMPANY)
+        await platform.register_guest(self._concert, "Quentin Queued", payment="transfer", invoice=COMPANY)
         await self._api(
             "POST", "/v1/members", {"name": "Max Member", "email": "max@example.org", "role": "viewer"}
         )
         await self._api("POST", "/v1/templates/confirmed/en/test", {"to": "test@example.org"})
-        await platform.act(self._payer["link"], "address", {"email": "paula.new@example.org"})
-        body = {"event": await platform.event(MERCHANT, "yoga"), "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
+        await platform.post_action(self._payer["link"], "address", {"email": "paula.new@example.org"})
+        body = {
+            "event": await platform.create_event(MERCHANT, "yoga"),
+            "rule": "FREQ=WEEKLY;COUNT=2",
+            "open": True,
+        }
         series = (await self._api("POST", "/v1/series", body))["id"]
         await self._wait_for("/v1/series", unmade=0)
         dates = (await self._api("GET", f"/v1/series/{series}/dates"))["items"]
@@ -238,7 +248,7 @@ class Incident:
         await self.platform.until(is_listed)
 
     def _path(self, part: str) -> str:
-        return f"/v1/events/{self._event}/{part}"
+        return f"/v1/events/{self._concert}/{part}"
 
     async def _api(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
         return await self.platform.api(MERCHANT, method, path, body, **options)

@@ -45,8 +45,8 @@ async def own_mail_accounts(platform: RemotePlatform, microsoft: FakeTokenEndpoi
             "sending_limits": {"per_minute": 30, "per_hour": 100, "per_day": 500},
         }
         await platform.api(CLUB, "PUT", "/v1/mail-account", limited)
-        event = await platform.event(CLUB, "picnic")
-        await platform.guest(event, "Bodo Budget")
+        event = await platform.create_event(CLUB, "picnic")
+        await platform.register_guest(event, "Bodo Budget")
 
         async def is_sent() -> bool:
             notices = await platform.api(CLUB, "GET", f"/v1/notices?event={event}&status=accepted")

@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 from tests.support.filling.conference import TRANSFER
 from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.provider import Provider
-from tests.support.filling.served import MovedClock
+from tests.support.filling.served import AdjustableClock
 from tests.support.platform import new_idempotency_key
 
 MERCHANT = "gamma"
@@ -46,7 +46,7 @@ Json = dict[str, Any]
 class Merchant:
     """Sells tickets on a platform. Call `sell_in_advance`, `sell` and `leave_refund_requested` in order."""
 
-    def __init__(self, platform: RemotePlatform, provider: Provider, clock: MovedClock) -> None:
+    def __init__(self, platform: RemotePlatform, provider: Provider, clock: AdjustableClock) -> None:
         self._platform = platform
         self._provider = provider
         self._clock = clock
@@ -58,12 +58,12 @@ class Merchant:
         """Open the concert and write two invoices, of which one is paid."""
         await self._api("PUT", "/v1/payment-account", self._provider.account)
         await self._api("PUT", "/v1/invoice-details", SELLER)
-        self._concert = await self._platform.event(MERCHANT, "concert", **PAID_EVENT)
+        self._concert = await self._platform.create_event(MERCHANT, "concert", **PAID_EVENT)
         await self._api("PUT", f"/v1/events/{self._concert}/invoice-prefix", {"prefix": "CON-"})
         self._early_buyer = await self._buy_by_transfer("Edda Early", "seat", "seat")
-        unpaid = await self._platform.guest(self._concert, "Uwe Unpaid", payment="transfer")
+        unpaid = await self._platform.register_guest(self._concert, "Uwe Unpaid", payment="transfer")
         for buyer in (self._early_buyer, unpaid):
-            await self._platform.act(buyer["link"], "invoices", {"buyer": COMPANY})
+            await self._platform.post_action(buyer["link"], "invoices", {"buyer": COMPANY})
         today = datetime.fromtimestamp(self._clock.now_ms() / 1000, ZoneInfo("Europe/Berlin"))
         self._advance_month = today.strftime("%Y-%m")
 
@@ -72,8 +72,8 @@ class Merchant:
         await self._sell_with_test_key()
         await self._api("POST", "/v1/payment-account/check")
         seat = {"seat": self._early_buyer["seats"][1]["number"]}
-        await self._platform.act(self._early_buyer["id"], "cancel", seat, who=MERCHANT)
-        await self._platform.act(self._early_buyer["id"], "money-returns", who=MERCHANT)
+        await self._platform.post_action(self._early_buyer["id"], "cancel", seat, who=MERCHANT)
+        await self._platform.post_action(self._early_buyer["id"], "money-returns", who=MERCHANT)
         await self._refund_online()
         await self._dispute_payments()
         await self._refund_in_dashboard()
@@ -86,14 +86,14 @@ class Merchant:
         self._provider.pay_out("EUR")
         await self._refund_without_balance()
         books = await self._api("POST", "/v1/invoice-books", {"month": self._advance_month})
-        assert (await self._platform.job(MERCHANT, books))["status"] == "done"
+        assert (await self._platform.wait_for_job(MERCHANT, books))["status"] == "done"
 
     async def leave_refund_requested(self) -> None:
         """Request a refund that the provider rejects. The clock is stopped so that no retry becomes due."""
         buyer, payment = await self._buy_online(self._concert, "Rena Requested")
         self._clock.stop()
         self._provider.read_only = True
-        await self._platform.act(
+        await self._platform.post_action(
             buyer["id"], "refunds", {"payment": payment, "amount_minor": 700}, who=MERCHANT
         )
 
@@ -106,7 +106,7 @@ class Merchant:
         """Take a payment with test money, which stays out of the books, and return to the live key."""
         with self._provider.in_test_mode():
             await self._api("PUT", "/v1/payment-account", self._provider.account)
-            event = await self._platform.event(MERCHANT, "rehearsal", **PAID_EVENT)
+            event = await self._platform.create_event(MERCHANT, "rehearsal", **PAID_EVENT)
             await self._buy_online(event, "Tess Tester")
         await self._api("PUT", "/v1/payment-account", self._provider.account)
 
@@ -120,16 +120,16 @@ class Merchant:
         for name, (amount_minor, provider_state, state) in outcomes.items():
             buyer, payment = await self._buy_online(self._concert, name, invoice={})
             if amount_minor == PRICE_MINOR:
-                await self._platform.act(buyer["link"], "cancel")
+                await self._platform.post_action(buyer["link"], "cancel")
             refund = {"payment": payment, "amount_minor": amount_minor}
             if amount_minor < PRICE_MINOR:
                 refund["accept_less"] = True
-            await self._platform.act(buyer["id"], "refunds", refund, who=MERCHANT)
+            await self._platform.post_action(buyer["id"], "refunds", refund, who=MERCHANT)
             await self._wait_for_refund(payment, "on_its_way")
             self._provider.settle_refund(self._provider.session_of(payment).refunds[0].id, provider_state)
-            await self._deliver_notices()
+            await self._deliver_webhooks()
             await self._wait_for_refund(payment, state)
-        undecided = await self._platform.guest(self._concert, "Opal Open", payment="online")
+        undecided = await self._platform.register_guest(self._concert, "Opal Open", payment="online")
         await self._open_payment(undecided["link"])
 
     async def _dispute_payments(self) -> None:
@@ -153,7 +153,7 @@ class Merchant:
         before = (await self._payment(payment)).get(field)
         await self._clock.later(6)  # a webhook right after a payment is attributed to that payment
         change(self._provider.session_of(payment).id)
-        await self._deliver_notices()
+        await self._deliver_webhooks()
 
         async def has_changed() -> bool:
             return (await self._payment(payment)).get(field) != before
@@ -165,7 +165,7 @@ class Merchant:
         buyer, payment = await self._buy_online(self._concert, "Quinn Queued")
         self._provider.has_balance = False
         refund = {"payment": payment, "amount_minor": 300, "accept_less": True}
-        await self._platform.act(buyer["id"], "refunds", refund, who=MERCHANT)
+        await self._platform.post_action(buyer["id"], "refunds", refund, who=MERCHANT)
 
         async def is_waiting() -> bool:
             return bool((await self._api("GET", "/v1/waiting-refunds"))["sums"])
@@ -176,15 +176,15 @@ class Merchant:
         """Record a payment by mistake, and reverse it."""
         buyer = await self._buy_by_transfer("Mia Mistake")
         mistake = {"amount_minor": -PRICE_MINOR, "mistaken": True}
-        await self._platform.act(buyer["id"], "payments", mistake, who=MERCHANT)
+        await self._platform.post_action(buyer["id"], "payments", mistake, who=MERCHANT)
 
     async def _refund_by_transfer(self) -> None:
         """Create three refund files for the bank: one sent, one discarded, and one not yet sent."""
         files = f"/v1/events/{self._concert}/refund-files"
         for name in ("Sven Sent", "Bea Bankfile"):
             buyer = await self._buy_by_transfer(name)
-            await self._platform.act(buyer["link"], "cancel")
-            await self._platform.act(buyer["id"], "money-returns", who=MERCHANT)
+            await self._platform.post_action(buyer["link"], "cancel")
+            await self._platform.post_action(buyer["id"], "money-returns", who=MERCHANT)
             account = {"account_holder": name, "iban": "FR14 2004 1010 0505 0001 3M02 606"}
             await self._api("PUT", f"/v1/registrations/{buyer['id']}/refund-account", account)
             file = await self._api("POST", files)
@@ -197,7 +197,9 @@ class Merchant:
     async def _transfer_ticket(self) -> None:
         """Transfer one of two paid and invoiced tickets to another person."""
         buyer, _ = await self._buy_online(self._concert, "Gus Giver", "seat", "seat", invoice={})
-        offer = await self._platform.act(buyer["link"], "offers", {"seat": buyer["seats"][1]["number"]})
+        offer = await self._platform.post_action(
+            buyer["link"], "offers", {"seat": buyer["seats"][1]["number"]}
+        )
         recipient = {"contact": {"name": "Tara Taker", "email": "tara@example.org"}}
         await self._platform.api("", "POST", f"/v1/offers/{offer['offer']}/accept", recipient)
 
@@ -219,20 +221,20 @@ class Merchant:
                 await self._pay_online(link)
             else:
                 await self._pay_dates_by_transfer(link, len(dates) * PRICE_MINOR)
-            await self._platform.act(link, "invoices", {"buyer": COMPANY})
-            self._platform.example("", ref=link)
+            await self._platform.post_action(link, "invoices", {"buyer": COMPANY})
+            self._platform.record_example("", ref=link)
 
     async def _sell_dates_and_pass(self) -> None:
         """Rebook a paid order to another date, and use two visits of a multi-visit pass."""
         series, dates = await self._series("yoga", changeable_until=0)
         buyer, _ = await self._buy_online(dates[0], "Chad Changer", invoice={})
-        changed = await self._platform.act(buyer["link"], "other-dates", {"event": dates[1]})
-        self._platform.example("", ref=changed["link"])
+        changed = await self._platform.post_action(buyer["link"], "other-dates", {"event": dates[1]})
+        self._platform.record_example("", ref=changed["link"])
         offer = {"visits": 5, "months": 60, "price": {"amount_minor": 20_000, "currency": "EUR"}}
         sale = (await self._api("POST", f"/v1/series/{series}/cards", offer))["event"]
         holder, _ = await self._buy_online(sale, "Paula Pass", "visits-5", answers={"begin": True})
         for date in dates[:2]:
-            await self._platform.act(holder["link"], "visits", {"event": date})
+            await self._platform.post_action(holder["link"], "visits", {"event": date})
 
     async def _book_dates_by_transfer(self) -> None:
         """Book two of a series' three dates, and pay for both with one bank transfer."""
@@ -247,16 +249,16 @@ class Merchant:
         )
         link = booked["dates"][0]["link"]
         await self._pay_dates_by_transfer(link, 2 * PRICE_MINOR)
-        self._platform.example("", ref=link)
+        self._platform.record_example("", ref=link)
 
     async def _pay_dates_by_transfer(self, link: str, amount_minor: int) -> None:
         first = (await self._api("GET", f"/v1/registrations/{link}/dates"))["dates"][0]
         money = {"amount_minor": amount_minor, "source": "transfer"}
-        await self._platform.act(first["registration"], "dates/payments", money, who=MERCHANT)
+        await self._platform.post_action(first["registration"], "dates/payments", money, who=MERCHANT)
 
     async def _series(self, slug: str, **options: Any) -> tuple[str, list[str]]:
         """Create a series of three paid dates, and return its id and theirs."""
-        first = await self._platform.event(MERCHANT, slug, **PAID_EVENT)
+        first = await self._platform.create_event(MERCHANT, slug, **PAID_EVENT)
         body = {"event": first, "rule": "FREQ=WEEKLY;COUNT=3", "open": True, **options}
         series = (await self._api("POST", "/v1/series", body))["id"]
 
@@ -268,25 +270,25 @@ class Merchant:
         return series, [date["event"] for date in dates["items"]]
 
     async def _buy_by_transfer(self, name: str, *seats: str) -> Json:
-        buyer = await self._platform.guest(self._concert, name, *seats, payment="transfer")
+        buyer = await self._platform.register_guest(self._concert, name, *seats, payment="transfer")
         money = {"amount_minor": len(buyer["seats"]) * PRICE_MINOR, "source": "transfer"}
-        await self._platform.act(buyer["id"], "payments", money, who=MERCHANT)
+        await self._platform.post_action(buyer["id"], "payments", money, who=MERCHANT)
         return buyer
 
     async def _buy_online(self, event: str, name: str, *seats: str, **fields: Any) -> tuple[Json, str]:
         """Order and pay online. Return the registration and the payment's id."""
-        buyer = await self._platform.guest(event, name, *seats, payment="online", **fields)
+        buyer = await self._platform.register_guest(event, name, *seats, payment="online", **fields)
         payment = await self._pay_online(buyer["link"])
         if "invoice" in fields:
-            await self._platform.act(buyer["link"], "invoices")
-        self._platform.example("", ref=buyer["link"])
+            await self._platform.post_action(buyer["link"], "invoices")
+        self._platform.record_example("", ref=buyer["link"])
         return buyer, payment
 
     async def _open_payment(self, link: str) -> str:
         payment: Json = {}
 
         async def is_open() -> bool:
-            payment.update(await self._platform.act(link, "online-payments"))
+            payment.update(await self._platform.post_action(link, "online-payments"))
             return payment["url"] is not None
 
         await self._platform.until(is_open)
@@ -295,7 +297,7 @@ class Merchant:
     async def _pay_online(self, link: str) -> str:
         payment = await self._open_payment(link)
         assert self._provider.pay(self._provider.session_of(payment).id)
-        await self._deliver_notices()
+        await self._deliver_webhooks()
         event = (await self._platform.api("", "GET", f"/v1/registrations/{link}"))["registration"]["event"]
 
         async def is_paid() -> bool:
@@ -314,7 +316,7 @@ class Merchant:
         listed = await self._api("GET", f"/v1/events/{event or self._concert}/online-payments")
         return next(item for item in listed["items"] if item["id"] == payment)
 
-    async def _deliver_notices(self) -> None:
+    async def _deliver_webhooks(self) -> None:
         """Post the provider's webhooks, signed with the platform's time."""
         while self._provider.notices:
             _, _, content = self._provider.notices.pop(0)

@@ -31,10 +31,12 @@ HTML_TEMPLATE = (
 
 async def create_organizers(platform: RemotePlatform) -> list[str]:
     """Set up two organizers, and return the ids of the first one's webhook endpoints."""
-    owner = await platform.member(
+    owner = await platform.sign_in_new_member(
         "acme", "owner", name="Ada Owner", email="ada.owner@example.org", role="owner"
     )
-    await platform.member("beta", "beta-owner", name="Bo Beta", email="bo@example.org", role="owner")
+    await platform.sign_in_new_member(
+        "beta", "beta-owner", name="Bo Beta", email="bo@example.org", role="owner"
+    )
     await _keys(platform)
     await _passkey(owner, platform.public_url)
     await _linked_account(owner)
@@ -139,7 +141,7 @@ async def _mail_texts(platform: RemotePlatform) -> None:
 
 async def _webhooks(platform: RemotePlatform) -> list[str]:
     """Create a plain endpoint, one with all options, and one that responds with 410 Gone."""
-    external_url = platform.outside
+    external_url = platform.external_url
     kinds = ["registration.confirmed", "registration.cancelled"]
     options = {"ordered": True, "on_unknown": "hold", "rate_per_s": 50, "scheme": "v2a", "kinds": kinds}
     endpoints = [
@@ -158,7 +160,7 @@ async def _webhooks(platform: RemotePlatform) -> list[str]:
 async def create_team(platform: RemotePlatform, event: str) -> None:
     """Add a manager, a viewer and a door helper, and two pending invitations. Some are limited to `event`."""
     for role, limited in (("manager", False), ("viewer", True), ("door", True)):
-        await platform.member("acme", role, **_profile(role, limited, event))
+        await platform.sign_in_new_member("acme", role, **_profile(role, limited, event))
     for role, limited in (("owner", False), ("manager", True)):
         await platform.api("acme", "POST", "/v1/members", _profile(role, limited, event))
 

@@ -57,12 +57,12 @@ class RemotePlatform:
 
     connect: Callable[..., httpx.AsyncClient]
     public_url: str
-    outside: str
+    external_url: str
     later: Callable[[float], Awaitable[None]]
     mails: Callable[[], dict[str, str]]
     keys: dict[str, str]
     cookies: dict[str, str] = field(default_factory=dict)
-    questions: list[Question] = field(default_factory=list)
+    recorded_requests: list[Question] = field(default_factory=list)
     examples: list[Example] = field(default_factory=list)
     _client: httpx.AsyncClient | None = None
 
@@ -97,7 +97,7 @@ class RemotePlatform:
         is_json = response.headers.get("content-type", "").startswith("application/json")
         return response.json() if response.content and is_json else response.text
 
-    async def event(self, who: str, slug: str, *, opened: bool = True, **fields: Any) -> str:
+    async def create_event(self, who: str, slug: str, *, opened: bool = True, **fields: Any) -> str:
         """Create an event and return its id."""
         base = {
             "slug": slug,
@@ -113,7 +113,9 @@ class RemotePlatform:
             await self.api(who, "POST", f"/v1/events/{event_id}/open")
         return event_id
 
-    async def guest(self, event: str, name: str, *seats: Any, who: str = "", **fields: Any) -> dict[str, Any]:
+    async def register_guest(
+        self, event: str, name: str, *seats: Any, who: str = "", **fields: Any
+    ) -> dict[str, Any]:
         """Register a person, and return the registration with its link. `seats` are type keys or bodies."""
         bodies = [
             {"category": ticket} if isinstance(ticket, str) else ticket for ticket in seats or ("seat",)
@@ -124,21 +126,21 @@ class RemotePlatform:
         created = await self.api(who, "POST", f"/v1/events/{event}/registrations", body)
         return created["registration"] | {"link": created["link"]}
 
-    async def place_in_line(self, event: str, name: str) -> str:
+    async def register_async(self, event: str, name: str) -> str:
         """Register a person asynchronously, and return the path of their queue page."""
         contact = {"name": name, "email": f"{name.lower()}@example.org"}
         body = {"contact": contact, "seats": [{"category": "seat"}]}
         path = f"/v1/events/{event}/registrations"
         accepted = await self.api("", "POST", path, body, status=202, prefer="respond-async")
         token = str(accepted["location"]).rpartition("/")[2]
-        self.example("", token=token)
+        self.record_example("", token=token)
         return f"/d/{token}"
 
-    async def act(self, ref: str, action: str, body: Any = None, *, who: str = "") -> Any:
+    async def post_action(self, ref: str, action: str, body: Any = None, *, who: str = "") -> Any:
         """Post an action to a registration, identified by its link, or by its id if `who` is given."""
         return await self.api(who, "POST", f"/v1/registrations/{ref}/{action}", body or {})
 
-    async def job(self, who: str, created: dict[str, Any]) -> dict[str, Any]:
+    async def wait_for_job(self, who: str, created: dict[str, Any]) -> dict[str, Any]:
         """Wait until a job has ended or needs a user's action, and return it."""
         current: dict[str, Any] = {}
 
@@ -160,7 +162,7 @@ class RemotePlatform:
         """Return a browser without cookies."""
         return Browser(self.connect(**{"user-agent": "Mozilla/5.0 (X11; Linux) Firefox/140.0"}))
 
-    async def member(self, organizer: str, who: str, **profile: Any) -> Browser:
+    async def sign_in_new_member(self, organizer: str, who: str, **profile: Any) -> Browser:
         """Create a team member, sign them in as the user `who`, and return their browser."""
         created = (await self.api(organizer, "POST", "/v1/members", profile))["member"]
         link = (await self.api(organizer, "POST", f"/v1/members/{created['id']}/links"))["url"]
@@ -172,10 +174,10 @@ class RemotePlatform:
         return browser
 
     def read_later(self, who: str, *paths: str, has: list[str] | None = None) -> None:
-        """Add GET requests to `questions`."""
-        self.questions += [Question(who, path, has or []) for path in paths]
+        """Add GET requests to `recorded_requests`."""
+        self.recorded_requests += [Question(who, path, has or []) for path in paths]
 
-    def example(self, who: str, **values: str) -> None:
+    def record_example(self, who: str, **values: str) -> None:
         """Record parameter values that no list in the API reveals, such as a private link."""
         self.examples.append(Example(who, values))
 

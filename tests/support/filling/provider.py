@@ -51,7 +51,9 @@ class Provider(StripeDouble):
     @contextmanager
     def in_test_mode(self) -> Iterator[None]:
         """Act as Stripe's test mode, whose payments the live account does not know."""
-        with patch.multiple(self, mode="test", secret=TEST_KEY, payments=self._test_payments, moved=[]):
+        with patch.multiple(
+            self, mode="test", secret=TEST_KEY, payments=self._test_payments, balance_transactions=[]
+        ):
             yield
 
     def session_of(self, payment: str) -> Payment:
@@ -63,7 +65,7 @@ class Provider(StripeDouble):
         """Return a JSON snapshot of the payments, balance transactions and payouts."""
         movements = [
             vars(entry) | {"page": entry.page and entry.page.id, "refund": entry.refund and entry.refund.id}
-            for entry in self.moved
+            for entry in self.balance_transactions
         ]
         return {
             "payments": [asdict(payment) for payment in self.payments.values()],
@@ -81,7 +83,7 @@ class Provider(StripeDouble):
             self.payments[saved["id"]] = Payment(**saved | {"refunds": refunds})
         self._test_payments = {saved["id"]: Payment(**saved) for saved in state.get("test_payments", ())}
         by_id = {refund.id: refund for payment in self.payments.values() for refund in payment.refunds}
-        self.moved = [
+        self.balance_transactions = [
             BalanceTransaction(
                 **saved | {"page": self.payments.get(saved["page"]), "refund": by_id.get(saved["refund"])}
             )

@@ -21,9 +21,9 @@ from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sqlite import AccessFile
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.clocks import ClusterClock
-from veltrix.app.cluster import Running, run
+from veltrix.app.cluster import RunningProcess, run
 from veltrix.app.embedded import embedded
-from veltrix.app.engines import Kind
+from veltrix.app.engines import ServiceKind
 from veltrix.config import Config, load
 from veltrix.ports.access import Scope
 from veltrix.web.authentication import new_api_key
@@ -53,7 +53,7 @@ class ClientFactory:
         return router
 
 
-class MovedClock:
+class AdjustableClock:
     """An adjustable clock for the platforms in this process, which runs in real time unless it is stopped."""
 
     ahead_ms = 0
@@ -78,9 +78,9 @@ class MovedClock:
 
 
 @asynccontextmanager
-async def moved_clock() -> AsyncIterator[MovedClock]:
+async def moved_clock() -> AsyncIterator[AdjustableClock]:
     """Replace the clock of all platforms in this process for the duration of the block."""
-    clock = MovedClock()
+    clock = AdjustableClock()
     with (
         patch.object(SystemClock, "now_ms", lambda _: clock.now_ms()),
         patch.object(ClusterClock, "now_ms", lambda _: clock.now_ms()),
@@ -127,17 +127,17 @@ async def served(config: Config, *, decides: bool = True) -> AsyncIterator[Clien
 
 
 @asynccontextmanager
-async def run_in_cluster(config: Config, *kinds: Kind) -> AsyncIterator[ClientFactory]:
+async def run_in_cluster(config: Config, *kinds: ServiceKind) -> AsyncIterator[ClientFactory]:
     """Start cluster services one after another, and yield a client factory for the last one."""
     tasks: list[asyncio.Task[None]] = []
     try:
         for kind in kinds:
-            ready: asyncio.Future[Running] = asyncio.get_running_loop().create_future()
+            ready: asyncio.Future[RunningProcess] = asyncio.get_running_loop().create_future()
             tasks.append(asyncio.create_task(run(kind, config, ready=ready.set_result)))
             await asyncio.wait([ready, tasks[-1]], return_when=asyncio.FIRST_COMPLETED)
             if not ready.done():
                 await tasks[-1]
-        async with clients(base_url=ready.result().watch, timeout=30, trust_env=False) as connect:
+        async with clients(base_url=ready.result().operations_url, timeout=30, trust_env=False) as connect:
             yield connect
     finally:
         for task in reversed(tasks):
@@ -152,7 +152,7 @@ def spooled(config: Config) -> dict[str, str]:
 
 
 @asynccontextmanager
-async def empty_platform(directory: Path) -> AsyncIterator[tuple[RemotePlatform, MovedClock]]:
+async def empty_platform(directory: Path) -> AsyncIterator[tuple[RemotePlatform, AdjustableClock]]:
     """Run a platform without data, and yield a connection to it and its adjustable clock."""
     async with external_services() as external, moved_clock() as clock:
         config = config_of(directory, external.settings)

@@ -6,7 +6,7 @@ from typing import Any
 
 from tests.support.filling.conference import TRANSFER
 from tests.support.filling.platform import RemotePlatform
-from tests.support.slots import item
+from tests.support.slots import programme_item
 
 HALL = "= Stalls\n[front]\nbest B\nA-B: 1-3 _ 4-6\nC: 1w 2c 3-4 5-6x\n= Balcony\n[back]\nA: 1-3/2\nB: 2-1"
 """A seating plan in Veltrix's text format: `=` starts a section, and `[…]` names the pool of the next
@@ -26,7 +26,7 @@ async def fill_venues(platform: RemotePlatform) -> None:
 
 async def _opera(platform: RemotePlatform) -> str:
     """Sell numbered seats: two buyers request the same seat, and a discounted group returns a ticket."""
-    event = await platform.event(
+    event = await platform.create_event(
         "acme",
         "opera",
         hall=HALL,
@@ -38,7 +38,7 @@ async def _opera(platform: RemotePlatform) -> str:
         returning=True,
     )
     for name in ("Wilma Wish", "Wolf Wish"):
-        second_buyer = await platform.guest(
+        second_buyer = await platform.register_guest(
             event, name, {"category": "front", "spot": "Stalls/A/1"}, payment="at_door"
         )
     assert second_buyer["seats"][0]["wished_spot"], second_buyer
@@ -49,12 +49,12 @@ async def _opera(platform: RemotePlatform) -> str:
         "terminal": True,
     }
     await platform.api("door", "POST", f"/v1/events/{event}/door-payments", payment)
-    group_order = await platform.guest(event, "Greta Group", *["back"] * 3, payment="transfer")
-    await platform.act(
+    group_order = await platform.register_guest(event, "Greta Group", *["back"] * 3, payment="transfer")
+    await platform.post_action(
         group_order["id"], "payments", {"amount_minor": 8100, "source": "transfer"}, who="acme"
     )
-    await platform.act(group_order["link"], "cancel", {"seat": group_order["seats"][2]["number"]})
-    platform.example("", ref=group_order["link"])
+    await platform.post_action(group_order["link"], "cancel", {"seat": group_order["seats"][2]["number"]})
+    platform.record_example("", ref=group_order["link"])
     return event
 
 
@@ -77,7 +77,7 @@ async def _box_office(platform: RemotePlatform, event: str) -> None:
 
 async def _festival(platform: RemotePlatform) -> None:
     """Create a festival with a swapped workshop, a waitlisted tour, and a cancelled slot and day."""
-    event = await platform.event(
+    event = await platform.create_event(
         "acme",
         "festival",
         days=[{"starts_at": f"2031-06-{day}T09:00", "ends_at": f"2031-06-{day}T17:00"} for day in (10, 11)],
@@ -88,7 +88,7 @@ async def _festival(platform: RemotePlatform) -> None:
             _category("tour", 500, "extras", addon_to=[]),
             *(_category(key, 1000, "extras", addon_to=[], group="noon") for key in ("knots", "radar")),
         ],
-        programme=[item("tour", "10:00", day="day-1", once=True, place="Gate")],
+        programme=[programme_item("tour", "10:00", day="day-1", once=True, place="Gate")],
         payment={"at_door": True},
         waitlist={"size": 5},
     )
@@ -97,21 +97,23 @@ async def _festival(platform: RemotePlatform) -> None:
 
     async def book(name: str, slot: str, *addons: str) -> dict[str, Any]:
         tour = {"category": "tour", "slot": slot}
-        return await platform.guest(
+        return await platform.register_guest(
             event, name, {"category": "both", "addons": addons, "timed_addons": [tour]}
         )
 
     swapper = await book("Swen Swap", first, "knots")
-    await platform.act(swapper["link"], "invoices")
+    await platform.post_action(swapper["link"], "invoices")
     seats = {seat["category"]: seat["number"] for seat in swapper["seats"]}
-    await platform.act(swapper["link"], "move", {"seat": seats["knots"], "category": "radar"})
-    await platform.act(swapper["link"], "move", {"seat": seats["tour"], "category": "tour", "slot": second})
+    await platform.post_action(swapper["link"], "move", {"seat": seats["knots"], "category": "radar"})
+    await platform.post_action(
+        swapper["link"], "move", {"seat": seats["tour"], "category": "tour", "slot": second}
+    )
     await book("Wally Waits", second)
     await book("Carlo Cancelled", third)
     await platform.api("acme", "POST", f"{path}/slots/cancel", {"slots": [third]})
     for job in (await platform.api("acme", "GET", f"/v1/jobs?event={event}"))["items"]:
-        await platform.job("acme", job)
-    visitor = await platform.guest(event, "Sunny Second", "second")
+        await platform.wait_for_job("acme", job)
+    visitor = await platform.register_guest(event, "Sunny Second", "second")
     await platform.api("acme", "POST", f"{path}/days/day-2/cancel", {"refund": True})
 
     async def is_cancelled() -> bool:
@@ -119,4 +121,4 @@ async def _festival(platform: RemotePlatform) -> None:
         return view["registration"]["status"] == "cancelled"
 
     await platform.until(is_cancelled)
-    platform.example("", ref=swapper["link"])
+    platform.record_example("", ref=swapper["link"])

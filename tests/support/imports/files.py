@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import json
 
-from tests.support.platform import lines
+from tests.support.platform import parse_ndjson
 
 
-async def send(platform, event, content, kind="text/csv", query="", **headers):
+async def import_file(platform, event, content, kind="text/csv", query="", **headers):
     """Import a file. Return the report's rows and its last line, or no rows and the error body."""
     response = await platform.organizer.post(
         f"/v1/events/{event}/imports{query}", content=content, headers={"content-type": kind} | headers
     )
     if response.status_code != 200:
         return [], response.json()
-    *rows, last = lines(response.text)
+    *rows, last = parse_ndjson(response.text)
     return rows, last
 
 
-async def people(platform, event):
+async def registered_people(platform, event):
     """Return the name, first ticket type and answers of each registration."""
     rows = (await platform.organizer.get(f"/v1/events/{event}/registrations?limit=500")).json()["items"]
     return [(row["contact"]["name"], row["seats"][0]["category"], row["answers"]) for row in rows]

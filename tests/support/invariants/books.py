@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from tests.support.domain.partition import event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import event_spec, make_ticket_type, partition_with_rules
 from tests.support.rules_versions import MONEY_SOURCES
 from veltrix.domain import commands
 from veltrix.domain.events.event import BankTransfer, PaymentTerms
@@ -19,11 +19,11 @@ from veltrix.domain.orders.registration import MoneySource, Registration
 from veltrix.lab.invariants.money import check_money
 
 
-class Books:
+class FactRecorder:
     """The facts and recorded payments of an event whose ticket costs 100 minor units by bank transfer."""
 
     def __init__(self, rules: int = MONEY_SOURCES) -> None:
-        self.partition = under_rules(rules)
+        self.partition = partition_with_rules(rules)
         adopted = Fact(FactKind.RULES_ADOPTED, "", "", rules_version=rules)
         self.facts = [
             NumberedFact(partition=0, seq=0, offset=-1, command="", log_time_ms=0, trace="", fact=adopted)

@@ -18,7 +18,7 @@ async def wait_for_attachments(files, *notice):
 
 async def invoice_attachments(platform, isolation):
     """Return an `InvoiceAttachments` that uses the platform's stores."""
-    base = platform.service.base
+    base = platform.service.foundation
     ports = base.ports
     return InvoiceAttachments(
         ports.vault, ports.documents, base.stores.brandings, base.signer, ports.entropy, isolation

@@ -2,7 +2,7 @@
 
 from tests.support.invoices.business import COMPANY, SELLER
 from tests.support.payments.shop import eventually, send_payment_webhook, start_online_payment
-from tests.support.series.bookings import book, booking, open_dates, paid_dates
+from tests.support.series.bookings import book, booking_body, open_dates, paid_dates
 from tests.support.series.priced_dates import PRICED
 
 
@@ -16,7 +16,7 @@ async def invoices(platform, ref):
 
 async def book_paid_dates(platform, provider, **overrides):
     """Book three dates, pay for them together, and return their links."""
-    booked = (await book(platform, booking(await paid_dates(platform, [3, 3, 3]), **overrides))).json()
+    booked = (await book(platform, booking_body(await paid_dates(platform, [3, 3, 3]), **overrides))).json()
     payment = await start_online_payment(platform, booked["dates"][0]["link"])
     assert provider.pay(payment["id"])
     await send_payment_webhook(platform, payment["id"])
@@ -35,7 +35,7 @@ async def book_dates_payable_at_door(platform, **changes):
     """Book three unpaid dates with an invoice. Return the event ids and the registration ids."""
     await platform.organizer.put("/v1/invoice-details", json=SELLER)
     events = await open_dates(platform, [3, 3, 3], **PRICED | changes)
-    booked = (await book(platform, booking(events, payment="at_door", invoice=COMPANY))).json()
+    booked = (await book(platform, booking_body(events, payment="at_door", invoice=COMPANY))).json()
     responses = [await platform.public.get(f"/v1/registrations/{date['link']}") for date in booked["dates"]]
     ids = [response.json()["registration"]["id"] for response in responses]
     await eventually(lambda: invoices(platform, ids[0]))

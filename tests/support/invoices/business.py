@@ -7,7 +7,7 @@ import pypdfium2
 from python_calamine import CalamineWorkbook
 
 from tests.support.payments.shop import eventually
-from tests.support.platform import local_today, new_idempotency_key, person, running_platform
+from tests.support.platform import local_today, new_idempotency_key, order_body, running_platform
 from veltrix.domain.decider import NEWEST_RULES
 
 SELLER = {
@@ -64,7 +64,7 @@ async def request_invoice(platform, ref, buyer=COMPANY, status=200):
 
 async def register_buyer(platform, event, name="Ada", seats=1):
     """Register a person, and return the registration's id and link."""
-    created = (await platform.register(event, person(name, seats))).json()
+    created = (await platform.register(event, order_body(name, seats))).json()
     return created["registration"]["id"], created["link"]
 
 
@@ -83,7 +83,7 @@ def text_of_pdf(pdf):
     return "\n".join(page.get_textpage().get_text_range() for page in pages).replace("\u00a0", " ")
 
 
-async def books(platform, month, *, files=True):
+async def export_accounting(platform, month, *, files=True):
     """Export a month's accounting archive, or only its workbook if `files` is false."""
     started = await platform.organizer.post("/v1/invoice-books", json={"month": month, "files": files})
     assert started.status_code == 201, started.text
@@ -98,7 +98,9 @@ async def books(platform, month, *, files=True):
 
 async def workbook_rows(platform, month):
     """Return the rows of each sheet of a month's accounting workbook, without the headings."""
-    workbook = CalamineWorkbook.from_filelike(io.BytesIO(await books(platform, month, files=False)))
+    workbook = CalamineWorkbook.from_filelike(
+        io.BytesIO(await export_accounting(platform, month, files=False))
+    )
     return [workbook.get_sheet_by_name(name).to_python()[1:] for name in workbook.sheet_names]
 
 

@@ -17,7 +17,7 @@ from tests.support.invoices.business import (
     register_buyer,
     request_invoice,
 )
-from tests.support.platform import person
+from tests.support.platform import order_body
 
 RULE_SETS = Path(facturx.__file__).parent / "xsd_and_schematron"
 EN_16931 = RULE_SETS / "facturx-en16931" / "FACTUR-X_EN16931.xslt"
@@ -84,7 +84,7 @@ async def documents_of_all_kinds(seller, buyers, rates):
             changes = {"slug": slug, "categories": [category], "payment": {"transfer": BANK}}
             event = await platform.open_event(**changes, pools=[{"key": "main", "capacity": 20}])
             for index, buyer in enumerate(buyers):
-                response = await platform.register(event, person(f"Ada{index}", 2) | {"invoice": buyer})
+                response = await platform.register(event, order_body(f"Ada{index}", 2) | {"invoice": buyer})
                 registration = response.json()["registration"]["id"]
                 await post_payment(platform, registration, 5_000)
                 await request_invoice(platform, registration, buyer | {"order": "PO 2"})

@@ -70,8 +70,8 @@ class FakeServer:
     strict: bool = True
     spec: Json = field(default_factory=dict)
     next_offset: int = 1
-    next_seat: int = 1
-    parties: Json = field(default_factory=dict)
+    next_ticket_number: int = 1
+    registrations: Json = field(default_factory=dict)
     answers: Json = field(default_factory=dict)
     deferred: Json = field(default_factory=dict)
     fault_counters: Counter[str] = field(default_factory=Counter)
@@ -95,7 +95,7 @@ class FakeServer:
     def taken(self) -> Counter[str]:
         """Return the number of confirmed seats in each pool."""
         taken: Counter[str] = Counter()
-        for registration in self.parties.values():
+        for registration in self.registrations.values():
             if registration.status == "confirmed":
                 taken.update(registration.need)
         return taken
@@ -113,7 +113,9 @@ class FakeServer:
     def waiting(self) -> list[FakeRegistration]:
         """Return the waitlisted registrations in arrival order."""
         registrations = [
-            registration for registration in self.parties.values() if registration.status == "waitlisted"
+            registration
+            for registration in self.registrations.values()
+            if registration.status == "waitlisted"
         ]
         return sorted(registrations, key=lambda registration: registration.offset)
 
@@ -139,7 +141,7 @@ class FakeServer:
             need.update(category["pools"])
         active = [
             existing
-            for existing in self.parties.values()
+            for existing in self.registrations.values()
             if existing.email == email and existing.status != "cancelled"
         ]
         if self.one_per_email and active and not self.faults.double_person:
@@ -158,16 +160,18 @@ class FakeServer:
         seats = []
         for seat in body["seats"]:
             number = (
-                self.next_seat - 1 if self.next_seat > 1 and self.triggers("same_seat") else self.next_seat
+                self.next_ticket_number - 1
+                if self.next_ticket_number > 1 and self.triggers("same_seat")
+                else self.next_ticket_number
             )
             seats.append({"number": number, "category": seat["category"], "status": "active"})
-            self.next_seat += 1
+            self.next_ticket_number += 1
         registration = FakeRegistration(
             f"reg_{offset:032x}", offset, status, email, contact["name"], seats, need
         )
         response = self.accepted(registration, offset)
         if not self.triggers("lose"):
-            self.parties[registration.id] = registration
+            self.registrations[registration.id] = registration
         if self.triggers("swap_name"):
             registration.name = "Somebody Else"
         return 201, response
@@ -196,7 +200,7 @@ class FakeServer:
     def cancel(self, link: str) -> tuple[int, Json]:
         """Cancel a registration and promote from the waitlist."""
         offset = self.offset()
-        registration = self.parties.get("reg_" + link[2:])
+        registration = self.registrations.get("reg_" + link[2:])
         if registration is None:
             return self.refused("unknown_registration", offset)
         response = self.accepted(
@@ -252,7 +256,9 @@ class FakeServer:
                 "seats": registration.seats,
                 "contact": {"name": registration.name, "email": registration.email},
             }
-            for registration in sorted(self.parties.values(), key=lambda registration: registration.offset)
+            for registration in sorted(
+                self.registrations.values(), key=lambda registration: registration.offset
+            )
         ]
         return b"".join(json.dumps(row).encode() + b"\n" for row in rows)
 

@@ -23,7 +23,7 @@ from tests.support.matrix.sales import (
     TESTED_TYPE,
     Json,
     Sale,
-    category,
+    ticket_type_body,
 )
 
 CODE, CODE_USES = "SPRING-FAIR", 5
@@ -79,7 +79,7 @@ WAYS_KEEPING_SEATS = (Way.ADDED_EXTRA, Way.TICKET_TRANSFER)
 
 
 def _extra(key: str, price_minor: int) -> Json:
-    return category(key, price_minor, pools=["extras"], addon_to=[])
+    return ticket_type_body(key, price_minor, pools=["extras"], addon_to=[])
 
 
 def _slots(key: str, category_key: str) -> Json:
@@ -106,7 +106,7 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
         "day ticket in a mixed party": _DAY_TICKET | Sale(mixed_party=True),
         "entry time": Sale(event={"programme": [_slots("entry", TESTED_TYPE)]}, seat={"slot": "entry/2"}),
         "appointment": _APPOINTMENT,
-        "donation": Sale(event={"categories": [category(DONATION, 3000, admits=0, pools=[])]}),
+        "donation": Sale(event={"categories": [ticket_type_body(DONATION, 3000, admits=0, pools=[])]}),
     },
     {
         "seats": Sale(event={"hall": "[room]\nA-C: 1-8", "choose_spots": True}, seat={"spot": "/C/{}"}),
@@ -135,7 +135,7 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
         "early bird": Sale(
             event={
                 "pools": [{"key": "early", "capacity": 9}],
-                "categories": [category(NEXT_PRICE_STEP_TYPE, 5400, after=TESTED_TYPE)],
+                "categories": [ticket_type_body(NEXT_PRICE_STEP_TYPE, 5400, after=TESTED_TYPE)],
             },
             ticket_type={"pools": ["early"]},
         ),
@@ -148,7 +148,7 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
     {"invoice": Sale(order={"invoice": BILLING_ADDRESS})},
     {
         "group ticket": Sale(
-            event={"categories": [category(ORDINARY_TYPE, 6000, admits=3)]}, ticket_type={"admits": 3}
+            event={"categories": [ticket_type_body(ORDINARY_TYPE, 6000, admits=3)]}, ticket_type={"admits": 3}
         )
     },
 )

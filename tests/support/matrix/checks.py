@@ -42,14 +42,14 @@ def amount(name: str, *orders: Json) -> int:
     return sum(order.get("payment", {}).get(f"{name}_minor", 0) for order in orders)
 
 
-def _names(items: list[Json]) -> list[str]:
+def _item_labels(items: list[Json]) -> list[str]:
     """Return a sorted list with the ticket type and time slot of each item."""
     return sorted(" ".join(select(item, "category", "slot").values()) for item in items)
 
 
 def check_refusal(shop: Shop, before: list[Json], orders: list[Json], mails: list[Mail]) -> None:
     """Check that nothing was issued or charged, and that a pending order is cancelled with a mail."""
-    expect("places", _names(active_items_of(*orders)), _names(active_items_of(*before)))
+    expect("places", _item_labels(active_items_of(*orders)), _item_labels(active_items_of(*before)))
     active, were_active = ([order for order in group if active_items_of(order)] for group in (orders, before))
     expect(
         "the orders are the same",
@@ -66,13 +66,13 @@ def check_refusal(shop: Shop, before: list[Json], orders: list[Json], mails: lis
 
 
 async def check_order(shop: Shop, order: Json, outcome: Outcome) -> None:
-    expected_items = [part for ticket in outcome.tickets for part in (ticket.seat, *extras_of(ticket.seat))]
-    admission_tickets = [ticket.seat for ticket in outcome.tickets if ticket.seat["category"] != DONATION]
+    expected_items = [part for ticket in outcome.tickets for part in (ticket.item, *extras_of(ticket.item))]
+    admission_tickets = [ticket.item for ticket in outcome.tickets if ticket.item["category"] != DONATION]
     # A group ticket admits `sale.admits` people, each of whom has an item in the order.
     expect(
         "places",
-        _names(active_items_of(order)),
-        _names(expected_items + admission_tickets * (shop.sale.admits - 1)),
+        _item_labels(active_items_of(order)),
+        _item_labels(expected_items + admission_tickets * (shop.sale.admits - 1)),
     )
     expect("the total", amount("total", order), outcome.total_minor)
     if "hall" in shop.sale.event:
@@ -85,8 +85,8 @@ async def check_order(shop: Shop, order: Json, outcome: Outcome) -> None:
         }
         expect("rows or tables, one for each ticket", len(rows), len(admission_tickets))
     for item, ticket in zip(tickets_of(order), outcome.tickets, strict=True):
-        if "spot" in ticket.seat:
-            expect("the reserved seat", item["spot"], ticket.seat["spot"])
+        if "spot" in ticket.item:
+            expect("the reserved seat", item["spot"], ticket.item["spot"])
     if "form" in shop.sale.event:
         await _check_answers(shop, order, outcome)
     if "access_codes" in shop.sale.event:
@@ -97,7 +97,7 @@ async def _check_answers(shop: Shop, order: Json, outcome: Outcome) -> None:
     path = f"/v1/registrations/{order['id']}"
     view = await shop.get(path)
     for item, ticket in zip(tickets_of(view["registration"]), outcome.tickets, strict=True):
-        answers = ticket.seat.get("answers", {})
+        answers = ticket.item.get("answers", {})
         expect("answered questions", sorted(item["answers"]), sorted(answers))
         for question, answer in answers.items():
             if answer == UPLOAD:
@@ -152,7 +152,7 @@ def check_mailed_times(shop: Shop, outcome: Outcome, mails: list[Mail]) -> datet
     mailed_starts = {datetime(2031, 4, *map(int, time), tzinfo=UTC) for time in times}
     valid_starts = {start for ticket in outcome.tickets for start in ticket.starts}
     valid_starts |= {
-        DAYS[FIRST_DAY] + SLOT_DELAY for ticket in outcome.tickets if "timed_addons" in ticket.seat
+        DAYS[FIRST_DAY] + SLOT_DELAY for ticket in outcome.tickets if "timed_addons" in ticket.item
     }
     if shop.cell.way in (Way.SEVERAL_DATES, *DATE_CHANGES):
         valid_starts |= {start + (DAYS[SECOND_DAY] - DAYS[FIRST_DAY]) for start in valid_starts}

@@ -48,40 +48,51 @@ class Rule(Enum):
     STATED_PRICE = auto()
     PREPAID = auto()
     NO_CODE_FOR_NEW_TICKET = auto()
-    NO_DEARER_DATE = auto()
+    NO_MORE_EXPENSIVE_DATE = auto()
     NEXT_PRICE_STEP = auto()
     DROPS_LAPSED_PARTS = auto()
     FORGETS_ANSWERS = auto()
     RETURN_KEEPS_DISCOUNTS = auto()
-    LEAVES_FILES = auto()
-    BEST_SEATS = auto()
+    OMITS_FILES = auto()
+    AUTO_ASSIGNS_SEATS = auto()
 
 
 @dataclass(frozen=True)
-class Lacks:
+class UnsupportedField:
     """A field that the way's request does not support. The API must reject it rather than ignore it."""
 
     field: str
 
 
 @dataclass(frozen=True)
-class Excludes:
+class IncompatibleWith:
     """A feature or event change (interlude) that the API must refuse to combine with the way."""
 
     name: str
 
 
-Difference = Policy | Rule | Lacks | Excludes
+Difference = Policy | Rule | UnsupportedField | IncompatibleWith
 
-_STAFF = (Way.ORGANIZER_ADDS, Way.ALREADY_PAID, Way.IMPORT, Way.IMPORTED_EXPORT, Way.ADDED_GUEST)
-_EARLIER_TICKETS = (*WAITING_WAYS, *WAYS_KEEPING_SEATS, *DATE_CHANGES)
-_ON_SALE = (Policy.SALE_PERIOD, Policy.TYPE_SALE_PERIOD, Policy.WITHDRAWN_TYPE, Policy.HIDDEN_TYPE)
+_STAFF_WAYS = (Way.ORGANIZER_ADDS, Way.ALREADY_PAID, Way.IMPORT, Way.IMPORTED_EXPORT, Way.ADDED_GUEST)
+_WAYS_WITH_EXISTING_ORDER = (*WAITING_WAYS, *WAYS_KEEPING_SEATS, *DATE_CHANGES)
+_AVAILABILITY_POLICIES = (
+    Policy.SALE_PERIOD,
+    Policy.TYPE_SALE_PERIOD,
+    Policy.WITHDRAWN_TYPE,
+    Policy.HIDDEN_TYPE,
+)
 
 EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
     (
         "Organizers decide who comes, and may record a past visit.",
-        _STAFF,
-        (*_ON_SALE, Policy.INVITATION, Policy.REQUIRED_CODE, Policy.BEGUN_SLOT, Policy.PAST_PERIOD),
+        _STAFF_WAYS,
+        (
+            *_AVAILABILITY_POLICIES,
+            Policy.INVITATION,
+            Policy.REQUIRED_CODE,
+            Policy.BEGUN_SLOT,
+            Policy.PAST_PERIOD,
+        ),
     ),
     (
         "Organizers may enlarge an order beyond its limits.",
@@ -105,17 +116,17 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
         (Way.BOX_OFFICE,),
         (
             Policy.REQUIRED_ANSWER,
-            *map(Lacks, ("answers", "access_code", "payment", "invoice", "price_minor")),
+            *map(UnsupportedField, ("answers", "access_code", "payment", "invoice", "price_minor")),
         ),
     ),
     (
         "An export lists people and their tickets, without their files or how they paid.",
         (Way.IMPORTED_EXPORT,),
-        (Rule.LEAVES_FILES, *map(Lacks, ("access_code", "payment", "invoice", "price_minor"))),
+        (Rule.OMITS_FILES, *map(UnsupportedField, ("access_code", "payment", "invoice", "price_minor"))),
     ),
     (
         "The sales policy was met, and the price accepted, when the tickets were ordered.",
-        _EARLIER_TICKETS,
+        _WAYS_WITH_EXISTING_ORDER,
         (
             Policy.TYPE_SALE_PERIOD,
             Policy.WITHDRAWN_TYPE,
@@ -141,7 +152,7 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
     ),
     (
         "An order keeps its refund terms, and never pays for a day that was refunded since.",
-        (*_EARLIER_TICKETS, *AMENDING_WAYS),
+        (*_WAYS_WITH_EXISTING_ORDER, *AMENDING_WAYS),
         (Rule.KEEPS_TERMS, Rule.DEDUCTS_REFUNDED_DAYS),
     ),
     (
@@ -182,12 +193,15 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
     (
         "A pending order cannot reserve a particular seat.",
         (*APPROVALS, Way.WAITLIST, *DRAWS),
-        (Rule.BEST_SEATS,),
+        (Rule.AUTO_ASSIGNS_SEATS,),
     ),
     (
         "The request names only a type and a slot. Seats, extras and answers have requests of their own.",
         AMENDING_WAYS,
-        (Policy.REQUIRED_ANSWER, *map(Lacks, ("spot", "addons", "timed_addons", "answers", "price_minor"))),
+        (
+            Policy.REQUIRED_ANSWER,
+            *map(UnsupportedField, ("spot", "addons", "timed_addons", "answers", "price_minor")),
+        ),
     ),
     (
         "An access code applies only to the tickets that were ordered with it.",
@@ -200,7 +214,7 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
         (Way.APPROVAL, Way.WAITLIST, Way.DRAW, Way.CHANGE_OF_TYPE, Way.ADDED_EXTRA, *DATE_CHANGES),
         (Policy.PERSONAL_LIMIT,),
     ),
-    ("Series and draws are public.", (*SERIES_WAYS, *DRAWS), (Excludes("invitation is required"),)),
+    ("Series and draws are public.", (*SERIES_WAYS, *DRAWS), (IncompatibleWith("invitation is required"),)),
     (
         "Price, code and answers were settled when the pass was bought.",
         (Way.PASS,),
@@ -211,23 +225,23 @@ EXCEPTIONS: tuple[tuple[str, tuple[Way, ...], tuple[Difference, ...]], ...] = (
             Policy.HIDDEN_TYPE,
             Policy.REQUIRED_CODE,
             Policy.REQUIRED_ANSWER,
-            *map(Lacks, ("answers", "access_code", "invoice", "price_minor")),
+            *map(UnsupportedField, ("answers", "access_code", "invoice", "price_minor")),
         ),
     ),
     (
         "A change of date costs nothing, so it must not be an upgrade.",
         (Way.CHANGE_OF_DATE,),
-        (Rule.NO_DEARER_DATE,),
+        (Rule.NO_MORE_EXPENSIVE_DATE,),
     ),
     (
         "Each date of a series has one day.",
         SERIES_WAYS,
-        (Excludes("day ticket"), Excludes("day ticket in a mixed party")),
+        (IncompatibleWith("day ticket"), IncompatibleWith("day ticket in a mixed party")),
     ),
     (
         "A draw allocates one set of places, before the event begins.",
         DRAWS,
-        tuple(map(Excludes, ("entry time", "appointment", "early bird", "day passes"))),
+        tuple(map(IncompatibleWith, ("entry time", "appointment", "early bird", "day passes"))),
     ),
 )
 """Each row has the reason, the ways, and what differs."""
@@ -238,4 +252,4 @@ def differences_of(way: Way) -> set[Difference]:
 
 
 def lacking_fields(differences: set[Difference]) -> list[str]:
-    return sorted(difference.field for difference in differences if isinstance(difference, Lacks))
+    return sorted(difference.field for difference in differences if isinstance(difference, UnsupportedField))

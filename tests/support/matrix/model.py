@@ -15,7 +15,7 @@ from math import ceil
 
 from tests.support.matrix.axes import AMENDING_WAYS, FILE_QUESTION, WAYS_KEEPING_SEATS, Way
 from tests.support.matrix.cells import Cell
-from tests.support.matrix.exceptions import Difference, Excludes, Policy, Rule, lacking_fields
+from tests.support.matrix.exceptions import Difference, IncompatibleWith, Policy, Rule, lacking_fields
 from tests.support.matrix.sales import (
     DAY_LENGTH,
     DAYS,
@@ -35,7 +35,7 @@ from tests.support.matrix.sales import (
 class Ticket:
     """An expected ticket. `item` is its JSON in the order, and `starts` has the start time of each day."""
 
-    seat: Json
+    item: Json
     price_minor: int
     starts: tuple[datetime, ...]
     uses_code: bool
@@ -63,11 +63,11 @@ class Model:
         refused.
         """
         names = (*self._cell.features, self._cell.interlude_name)
-        return any(Excludes(name) in self._differences for name in names)
+        return any(IncompatibleWith(name) in self._differences for name in names)
 
     def outcome(self) -> Outcome | None:
         """Return the expected outcome, or None if the request must be refused."""
-        items = self._requested_seats()
+        items = self._requested_items()
         if self._is_refused(items):
             return None
         usable = [self._usable_part(item) for item in items]
@@ -85,14 +85,14 @@ class Model:
         refund_percent = terms.event["refund_steps"][0]["percent"]
         return Outcome(tuple(tickets), total, ceil(Fraction(returned * refund_percent, 100)))
 
-    def _requested_seats(self) -> list[Json]:
+    def _requested_items(self) -> list[Json]:
         lacking = lacking_fields(self._differences)
-        if Rule.BEST_SEATS in self._differences:
+        if Rule.AUTO_ASSIGNS_SEATS in self._differences:
             lacking.append("spot")
         if Rule.FORGETS_ANSWERS in self._differences:
             lacking.append("answers")
         items = without(self._sale.party, *lacking)
-        if Rule.LEAVES_FILES in self._differences:
+        if Rule.OMITS_FILES in self._differences:
             items = without(items, FILE_QUESTION)
         return items[-1:] if self._cell.way is Way.PASS else items
 
@@ -112,7 +112,7 @@ class Model:
         is_full = sale.quota < len(items) and self._cell.way not in (*WAYS_KEEPING_SEATS, Way.CHANGE_OF_TYPE)
         is_full |= self._needs_next_step and Rule.NEXT_PRICE_STEP not in self._differences
         price_has_risen = _price(sale.ticket_type) > _price(self._cell.before.ticket_type)
-        if has_ended or is_full or (price_has_risen and Rule.NO_DEARER_DATE in self._differences):
+        if has_ended or is_full or (price_has_risen and Rule.NO_MORE_EXPENSIVE_DATE in self._differences):
             return True
         needs_code = any("discount" not in code for code in sale.event.get("access_codes", ()))
         violated = {
@@ -179,9 +179,9 @@ class Model:
             else item["category"]
         )
         price = _price(original_type if keeps_price else self._sale.categories[type_key])
-        if not self._is_stated(item):
+        if not self._has_explicit_price(item):
             price = item.get("price_minor", price)
-        price = 0 if Rule.PREPAID in self._differences else int(price * self._share(item))
+        price = 0 if Rule.PREPAID in self._differences else int(price * self._charged_fraction(item))
         starts = [
             DAYS[day] + SLOT_DELAY * ("slot" in item)
             for day in self._days(item)
@@ -201,7 +201,7 @@ class Model:
         is_exempt = is_added or (is_discount and item["category"] == DONATION)
         return "access_code" in self._order and not is_exempt
 
-    def _share(self, item: Json) -> Fraction:
+    def _charged_fraction(self, item: Json) -> Fraction:
         """Return the part of a ticket's days that is charged. A recorded past visit costs the full price."""
         if item["category"] == DONATION:
             return Fraction(1)
@@ -216,7 +216,7 @@ class Model:
             charged = [day for day in charged if not self._is_over(day)]
         return Fraction(len(charged or days), len(days))
 
-    def _is_stated(self, item: Json) -> bool:
+    def _has_explicit_price(self, item: Json) -> bool:
         """Return whether the request sets the ticket's price explicitly, and the way accepts such a price."""
         return Rule.STATED_PRICE in self._differences and "price_minor" in item
 
@@ -226,19 +226,21 @@ class Model:
 
     def _total(self, tickets: list[Ticket], party_size: int) -> int:
         """Sum the prices, most expensive first. Each ticket gets the better of code and quantity discount."""
-        party_size -= sum(self._is_freely_priced(ticket.seat) for ticket in tickets)
+        party_size -= sum(self._is_freely_priced(ticket.item) for ticket in tickets)
         total = position = 0
         for ticket in sorted(tickets, key=lambda ticket: -ticket.price_minor):
             code = self._sale.event["access_codes"][0] if ticket.uses_code else {}
             code_percent = code.get("discount", {}).get("percent", 0)
             percent = code_percent
-            if not self._is_freely_priced(ticket.seat):
+            if not self._is_freely_priced(ticket.item):
                 position += 1
                 percent = max(code_percent, self._quantity_percent(position, party_size))
-            extras = sum(_price(self._sale.categories[extra["category"]]) for extra in extras_of(ticket.seat))
+            extras = sum(_price(self._sale.categories[extra["category"]]) for extra in extras_of(ticket.item))
             price = ticket.price_minor
-            if self._is_stated(ticket.seat):  # gets no discount, but counts for the other tickets' discounts
-                price, percent = ticket.seat["price_minor"], 0
+            if self._has_explicit_price(
+                ticket.item
+            ):  # gets no discount, but counts for the other tickets' discounts
+                price, percent = ticket.item["price_minor"], 0
             total += (price * (100 - percent) + extras * (100 - code_percent)) // 100
         return total
 

@@ -11,11 +11,19 @@ from datetime import datetime, timedelta
 from tests.support.matrix import checks
 from tests.support.matrix.axes import Way
 from tests.support.matrix.cells import DRAW_DELAY, Cell
-from tests.support.matrix.exceptions import Lacks, differences_of
+from tests.support.matrix.exceptions import UnsupportedField, differences_of
 from tests.support.matrix.model import Model, Outcome
 from tests.support.matrix.sales import BEFORE_EVENT, DAYS, LAST_DAY, Json
 from tests.support.matrix.scripts import SCRIPTS
-from tests.support.matrix.shop import WORK_S, Client, Mail, ModelMismatchError, RefusedError, Shop, expect
+from tests.support.matrix.shop import (
+    BACKGROUND_WORK_S,
+    Client,
+    Mail,
+    ModelMismatchError,
+    RefusedError,
+    Shop,
+    expect,
+)
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.money_stories.player import SELLER
 from tests.support.money_stories.transport import Transport
@@ -26,7 +34,7 @@ PAUSE = timedelta(minutes=5)
 """A wait long enough for all delayed effects of a change."""
 
 
-def wrong_cells(cells: Sequence[Cell]) -> list[str]:
+def find_mismatches(cells: Sequence[Cell]) -> list[str]:
     """Run the cells, and describe the first mismatch of each cell that differs from the model."""
     return run_in_process(0, lambda transport: _play_all(transport, cells))
 
@@ -49,7 +57,7 @@ async def _play_all(transport: Transport, cells: Sequence[Cell]) -> list[str]:
     while resume_times:
         earliest = min(resume_times.values())
         transport.skip(max(earliest - transport.now(), timedelta()))
-        await asyncio.sleep(WORK_S)
+        await asyncio.sleep(BACKGROUND_WORK_S)
         await asyncio.gather(*(resume(cell) for cell, moment in resume_times.items() if moment == earliest))
     return sorted(mismatches) + transport.new_errors()
 
@@ -104,9 +112,11 @@ async def _use_tickets(shop: Shop, orders: list[Json], mails: list[Mail], outcom
         if checks.amount("due", order) > 0:
             await shop.record_payment(order)
     # The buyer accesses the order with the secret token from the mailed link.
-    buyer_path = "/v1/registrations/" + await shop.mailed(r"/r/(r1\w+)")
+    buyer_path = "/v1/registrations/" + await shop.find_in_mails(r"/r/(r1\w+)")
     if outcome.total_minor:
-        was_requested = "invoice" in shop.sale.order and Lacks("invoice") not in differences_of(way)
+        was_requested = "invoice" in shop.sale.order and UnsupportedField("invoice") not in differences_of(
+            way
+        )
         await checks.check_invoice(shop, orders, was_requested=was_requested)
     order = (await shop.get(buyer_path, public=True))["registration"]
     expect("the status after paying", order["status"], "confirmed")

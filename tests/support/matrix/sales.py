@@ -146,7 +146,7 @@ def local_time(moment: datetime) -> str:
     return f"{moment:%Y-%m-%dT%H:%M}"
 
 
-def category(key: str, price_minor: int, **fields: Any) -> Json:
+def ticket_type_body(key: str, price_minor: int, **fields: Any) -> Json:
     price = {"amount_minor": price_minor, "currency": "EUR"}
     return {"key": key, "price": price, "tax_percent": 19, "pools": ["room", "quota"]} | fields
 
@@ -156,7 +156,7 @@ BASE = Sale(
         "title": "Spring Fair",
         "time_zone": "UTC",
         "pools": [{"key": "room", "capacity": 24}, {"key": "extras", "capacity": 24}],
-        "categories": [category(ORDINARY_TYPE, 6000)],
+        "categories": [ticket_type_body(ORDINARY_TYPE, 6000)],
         "payment": {
             "at_door": True,
             "transfer": {"account_holder": "Example Society", "iban": "DE89370400440532013000", "days": 3},
@@ -164,7 +164,7 @@ BASE = Sale(
         "refund_steps": ({"hours": 24, "percent": 80},),
         "reminders": [],
     },
-    ticket_type=category(TESTED_TYPE, 4800),
+    ticket_type=ticket_type_body(TESTED_TYPE, 4800),
     order={"payment": "at_door"},
     seat={"category": TESTED_TYPE},
     quota=20,

@@ -21,7 +21,7 @@ from tests.support.matrix.sales import (
     select,
     without,
 )
-from tests.support.matrix.shop import WORK_S, RefusedError, Shop, expect
+from tests.support.matrix.shop import BACKGROUND_WORK_S, RefusedError, Shop, expect
 
 Script = AsyncIterator[None]
 
@@ -37,7 +37,7 @@ async def _invite(shop: Shop) -> str:
         f"{shop.path}/invitations",
         {"addresses": shop.contact["email"], "companions": PARTY_SIZE * shop.sale.admits - 1},
     )
-    return await shop.mailed(r"/i/(\w+)")
+    return await shop.find_in_mails(r"/i/(\w+)")
 
 
 async def invitation(shop: Shop) -> Script:
@@ -67,7 +67,7 @@ async def import_line(shop: Shop) -> Script:
 async def imported_export(shop: Shop) -> Script:
     original = await shop.open_event()
     await shop.order(original)
-    await asyncio.sleep(WORK_S)
+    await asyncio.sleep(BACKGROUND_WORK_S)
     export = await shop.client.request("GET", f"/v1/events/{original}/export?format=csv&by=seat")
     yield
     await _import(shop, export.content, "text/csv")
@@ -104,7 +104,7 @@ async def waitlist(shop: Shop) -> Script:
 
 async def draw(shop: Shop, *, confirmed_late: bool = False) -> Script:
     order = await shop.order()
-    code = await shop.mailed(r"code=([\w-]+)")
+    code = await shop.find_in_mails(r"code=([\w-]+)")
     if confirmed_late:
         yield
     await shop.post(f"{order['own_path']}/confirm", {"mail_code": code}, public=True)
@@ -176,7 +176,7 @@ async def several_dates(shop: Shop) -> Script:
 async def visit_with_pass(shop: Shop) -> Script:
     offer = {"visits": 3, "price": {"amount_minor": 9000}, "ticket": TESTED_TYPE}
     sale = await shop.post(f"/v1/series/{shop.series}/cards", offer)
-    await asyncio.sleep(WORK_S)
+    await asyncio.sleep(BACKGROUND_WORK_S)
     fields: Json = {"payment": "transfer", "answers": {"begin": True}}
     if "required code" not in shop.cell.features:
         fields["access_code"] = None

@@ -24,7 +24,7 @@ from tests.support.matrix.exceptions import differences_of, lacking_fields
 from tests.support.matrix.sales import DAYS, FIRST_DAY, Json, extras_of, local_time, select, shifted, without
 from tests.support.money_stories.transport import Response, Transport
 
-WORK_S = 3
+BACKGROUND_WORK_S = 3
 """Virtual time in which jobs finish and mails are sent."""
 FORM_HEADERS = {"content-type": "application/x-www-form-urlencoded"}
 PDF = b"%PDF-1.4\n%%EOF\n"
@@ -92,7 +92,7 @@ class Client:
         return response
 
     async def mails_to(self, address: str) -> list[Mail]:
-        await asyncio.sleep(WORK_S)
+        await asyncio.sleep(BACKGROUND_WORK_S)
         for recipient, content in await self.transport.new_mails():
             self._mails[recipient].append(Mail(content))
         return list(self._mails[address])
@@ -137,7 +137,7 @@ class Shop:
     async def mails(self) -> list[Mail]:
         return await self.client.mails_to(self.contact["email"])
 
-    async def mailed(self, pattern: str) -> str:
+    async def find_in_mails(self, pattern: str) -> str:
         """Return the pattern's first group from the latest matching mail."""
         for mail in reversed(await self.mails()):
             if match := re.search(pattern, mail.text):
@@ -162,7 +162,7 @@ class Shop:
                 "changeable_until": 2,
             }
             self.series = (await self.post("/v1/series", body))["id"]
-            await asyncio.sleep(WORK_S)
+            await asyncio.sleep(BACKGROUND_WORK_S)
             self.events = [
                 date["event"] for date in (await self.get(f"/v1/series/{self.series}/dates"))["items"]
             ]

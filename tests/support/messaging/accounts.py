@@ -59,7 +59,7 @@ class MailAccountHarness:
 
     async def status(self) -> dict[str, Any]:
         # Drop the cached state, so that the response is current.
-        self.platform.service.base.mail_states.invalidate("acme")
+        self.platform.service.foundation.mail_states.invalidate("acme")
         return (await self.platform.organizer.get("/v1/mail-status")).json()
 
     async def invite(self, event: str, *addresses: str) -> None:
@@ -105,7 +105,7 @@ async def mail_account_harness(
     """Run a console, the notification service, and an SMTP server that requires STARTTLS and a login."""
     server_tls, client_tls = certificate(directory)
     resolver, spool = Resolver(), Spool(directory / "spool")
-    sockets = GuardedSockets(networks, names=HostResolver(resolver))
+    sockets = GuardedSockets(networks, resolver=HostResolver(resolver))
     async with AsyncExitStack() as stack:
         microsoft = await stack.enter_async_context(running_token_endpoint())
         servers = AccountServers(
@@ -115,7 +115,7 @@ async def mail_account_harness(
             stack.push_async_callback(part.close)
         console = running_console(fast_settings(mail_leaves=False), mail_servers=servers, **changes)
         platform, _, sign_in = await stack.enter_async_context(console)
-        stores = platform.service.base.stores
+        stores = platform.service.foundation.stores
         router = MailRouter(stores.mail_accounts, servers, platform.notices)
         service = NotificationService(
             notices=platform.notices,

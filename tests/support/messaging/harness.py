@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from tests.support.notification.mails import parse_mail
-from tests.support.platform import POLL_S, person, running_platform
+from tests.support.platform import POLL_S, order_body, running_platform
 from veltrix.adapters.memory import MemoryMailbox
 from veltrix.notification.config import NotificationConfig
 from veltrix.notification.service import NotificationService
@@ -47,10 +47,10 @@ class MessageHarness:
 
     async def register(self, name: str, **fields: Any) -> str:
         """Register a person and return the registration's id."""
-        response = await self.platform.register(self.event, person(name, **fields))
+        response = await self.platform.register(self.event, order_body(name, **fields))
         return response.json()["registration"]["id"]
 
-    async def write(self, status: int = 201, **body: Any) -> dict[str, Any]:
+    async def create_message(self, status: int = 201, **body: Any) -> dict[str, Any]:
         """Create a message, assert the response's status, and return its JSON."""
         response = await self.platform.organizer.post(self.path, json={"texts": MESSAGE_TEXTS, **body})
         assert response.status_code == status, response.text

@@ -8,7 +8,7 @@ from veltrix.ports.notification.notices import WEBHOOK, Notice
 EVENT = "evt_" + "0" * 32
 REGISTRATION = "reg_" + "1" * 32
 ENDPOINT = "ep_" + "2" * 32
-MS = 1_900_000_000_000
+BASE_TIME_MS = 1_900_000_000_000
 """An arbitrary base timestamp in milliseconds. Notice `seq` is created `seq` seconds later."""
 
 
@@ -25,6 +25,6 @@ def make_notice(seq: int, organizer: str = "acme", channel: str = WEBHOOK, **cha
         recipient=recipient,
         channel=channel,
         key_id="",
-        created_ms=MS + seq * 1000,
+        created_ms=BASE_TIME_MS + seq * 1000,
         **changes,
     )

@@ -32,7 +32,7 @@ BASE_URL = "http://house.example.org"
 """The URL looks public because Mollie sends webhooks only to public URLs. Nothing connects to it."""
 POLL_ROUND_S = 1.3 * limits.JOB_POLL_S
 """Every worker looks for due work within this time."""
-QUIET_S = limits.INVOICE_QUIET_S + 1
+QUIET_S = limits.INVOICE_DEBOUNCE_S + 1
 """The longest intentional delay of background work, except for daily checks."""
 SETTLE_ROUNDS_MAX = 30
 STORY_MAX_S = 10 * 365 * 86_400
@@ -158,7 +158,7 @@ class InProcessTransport:
                 return
         self._loop.defects.append("the platform does not become idle")
 
-    async def resumes(self, within_s: float) -> bool:
+    async def has_new_activity(self, within_s: float) -> bool:
         return False
 
     async def new_mails(self) -> list[tuple[str, bytes]]:
@@ -181,7 +181,7 @@ class InProcessTransport:
     async def _activity(self) -> tuple[object, ...]:
         log_ends = [await self._platform.log.bounds(partition) for partition in range(PARTITIONS)]
         # An open payment page is polled for as long as it is open.
-        provider_changes = sum(request.method != "GET" for request in self.provider.asked)
+        provider_changes = sum(request.method != "GET" for request in self.provider.received_requests)
         return log_ends, len(self._mailbox.tries), provider_changes
 
 

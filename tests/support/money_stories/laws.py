@@ -29,7 +29,7 @@ from tests.support.money_stories.player import (
     REFUND_HOURS,
     REFUND_PERCENT,
     Player,
-    Sighting,
+    SeenContent,
 )
 from tests.support.money_stories.snapshot import (
     Books,
@@ -130,7 +130,7 @@ def _named_recipient(snapshot: Snapshot, failed_refund: Json) -> Person | None:
     if failed_refund["owed_to"] is None:
         return snapshot.registration(failed_refund["registration"]).holder
     name = failed_refund["owed_to"]["name"]
-    return snapshot.world.named(name) if name else None
+    return snapshot.world.find_person(name) if name else None
 
 
 def invoices_equal_charges(player: Player) -> Violations:
@@ -204,7 +204,7 @@ def _unmatched_transfers(snapshot: Snapshot, *people: Person) -> int:
     """Sum these people's bank transfers that await the organizer's decision."""
     return sum(
         question["amount_minor"]
-        for question in snapshot.questions.values()
+        for question in snapshot.unmatched_transfers.values()
         if snapshot.world.account_owner(question["account"]) in people
     )
 
@@ -279,7 +279,11 @@ def balances_agree_with_the_world(player: Player) -> Violations:
             yield Violation(Law.ACCOUNTS, symptom, detail)
     waiting = world.waiting_for_balance(*world.people)
     at_provider = world.paid_by_card(*world.people), world.refunded_to_card(*world.people) - waiting, waiting
-    in_books = snapshot.online["paid"], snapshot.online["refunded"], snapshot.online["waiting"]
+    in_books = (
+        snapshot.online_totals["paid"],
+        snapshot.online_totals["refunded"],
+        snapshot.online_totals["waiting"],
+    )
     if at_provider != in_books:
         detail = f"paid, refunded and waiting: {at_provider} at the provider, {in_books} in the books"
         yield Violation(Law.ACCOUNTS, "the online books differ from the provider's", detail)
@@ -291,13 +295,13 @@ def no_private_data_leaks(player: Player) -> Violations:
             if owner is not sighting.person:
                 detail = f"{sighting.person} sees {owner}'s {secret} in {sighting.where}"
                 yield Violation(Law.PRIVACY, f"another person's {secret} is shown", detail)
-        if sighting.address in player.world.mistyped and LINK.search(sighting.text):
+        if sighting.address in player.world.mistyped_addresses and LINK.search(sighting.text):
             yield Violation(Law.PRIVACY, "a link is mailed to a mistyped address", sighting.where)
-    if any(link.startswith(ORDER_LINK) for link in player.views):
+    if any(link.startswith(ORDER_LINK) for link in player.registrations_by_link):
         yield Violation(Law.PRIVACY, "an order link opens the registration", "")
 
 
-def _secrets(player: Player, sighting: Sighting) -> Iterator[tuple[str, Person]]:
+def _secrets(player: Player, sighting: SeenContent) -> Iterator[tuple[str, Person]]:
     """Yield the kind and owner of each private item in a text.
 
     The two parties of a ticket transfer may see each other's names, but not on their pages.
@@ -311,18 +315,19 @@ def _secrets(player: Player, sighting: Sighting) -> Iterator[tuple[str, Person]]
         if number in text:
             yield "invoice", player.snapshot.recipient(invoice)
     for person in player.world.people:
-        may_know_name = {person, sighting.person} == player.introduced and not sighting.where.startswith(
-            "GET"
-        )
+        may_know_name = {
+            person,
+            sighting.person,
+        } == player.transfer_parties and not sighting.where.startswith("GET")
         if person.company["name"] in text:
             yield "invoice", person
         elif person.surname.lower() in lower_text and not may_know_name:
             yield "name", person
-        if any(account in text or _in_groups(account) in text for account in person.accounts):
+        if any(account in text or _format_iban(account) in text for account in person.accounts):
             yield "bank account", person
 
 
-def _in_groups(account: str) -> str:
+def _format_iban(account: str) -> str:
     return " ".join(re.findall(".{1,4}", account))
 
 
@@ -330,7 +335,7 @@ def visits_are_conserved(player: Player) -> Violations:
     if player.setup.kind != "pass":
         return
     for purchase in player.world.purchases:
-        registrations = player.snapshot.of(purchase)
+        registrations = player.snapshot.registrations_of(purchase)
         passes = [entry for entry in registrations if entry.event not in player.occurrences and entry.tickets]
         visits = [entry for entry in registrations if entry.event in player.occurrences]
         booked = [visit for visit in visits if visit.tickets and not visit.event.cancelled]
@@ -366,7 +371,7 @@ def places_have_one_ticket(player: Player) -> Violations:
         seats = [ticket.get("spot") for order in orders for ticket in order.tickets]
         if "seats" in player.setup.venue and len(set(seats) - {None}) < len(seats):
             yield Violation(Law.PLACES, "a ticket has no seat of its own", f"{event}: {seats}")
-        booked = Counter(seat.get("slot") for order in orders for seat in order.seats)
+        booked = Counter(seat.get("slot") for order in orders for seat in order.active_items)
         for slot in player.snapshot.slots.get(event, ()):
             count = booked[slot["key"]]
             if count != slot["taken"] or count > (0 if slot["cancelled"] else slot["capacity"]):
@@ -389,7 +394,7 @@ def external_payments_are_not_charged(player: Player) -> Violations:
     """
     for purchase in (purchase for purchase in player.world.purchases if purchase.paid_elsewhere):
         covered = min(PRICES[key] for key in purchase.paid_elsewhere)
-        registrations = player.snapshot.of(purchase)
+        registrations = player.snapshot.registrations_of(purchase)
         if not any("arrangement" in seat for entry in registrations for seat in entry.data["seats"]):
             yield Violation(Law.ACCOUNTS, "nothing is paid elsewhere", str(purchase))
         for registration in registrations:
@@ -405,7 +410,7 @@ def external_payments_are_not_charged(player: Player) -> Violations:
 def chargebacks_follow_the_provider(player: Player) -> Violations:
     world = player.world
     for session, refunds_before in world.disputes.items():
-        payment, payer = world.provider.payments[session], world.cards[session]
+        payment, payer = world.provider.payments[session], world.card_payers[session]
         entries = [
             entry
             for entry in player.snapshot.entries(payer)
@@ -448,7 +453,7 @@ STANDING_LAWS = (
 
 async def closed_months_are_unchanged(player: Player) -> AsyncIterator[Violation]:
     for month, closed in player.closed_months.items():
-        before, after = closed.parts(), (await player.make_books(month)).parts()
+        before, after = closed.parts(), (await player.export_accounting(month)).parts()
         if part := next((name for name in before if before[name] != after[name]), None):
             gone = [row for row in before[part] if row not in after[part]]
             new = [row for row in after[part] if row not in before[part]]
@@ -464,7 +469,8 @@ async def sales_equal_money_kept(player: Player) -> AsyncIterator[Violation]:
         yield Violation(Law.SALES, "a balance cannot be settled", detail)
         return
     books = {
-        month: player.closed_months.get(month) or await player.make_books(month) for month in player.months()
+        month: player.closed_months.get(month) or await player.export_accounting(month)
+        for month in player.months()
     }
     sales = {month: entry.sales_minor for month, entry in books.items()}
     kept = sum(map(player.world.kept_for, player.world.purchases))
@@ -530,8 +536,10 @@ def money_position(snapshot: Snapshot, purchase: Purchase) -> dict[str, object]:
         "the refunds": {name: minor for name, minor in refunds.items() if minor},
         "the amount paid": snapshot.amount(purchase, "paid"),
         "the price": snapshot.amount(purchase, "total"),
-        "the amount due": sum(registration.payable for registration in snapshot.of(purchase)),
-        "the undecided amount": sum(registration.undecided for registration in snapshot.of(purchase)),
+        "the amount due": sum(registration.payable for registration in snapshot.registrations_of(purchase)),
+        "the undecided amount": sum(
+            registration.undecided for registration in snapshot.registrations_of(purchase)
+        ),
         "the invoices": {name: minor for name, minor in snapshot.invoiced(purchase).items() if minor},
     }
 

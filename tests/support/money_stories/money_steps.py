@@ -1,9 +1,9 @@
 """Steps of the random payment scenarios: payments, refunds, invoices and the passing of time.
 
 Each step sends requests through `player` (as the organizer if the person is None), makes its random choices
-with `choose`, and may return invariant violations. `require` skips a step that is impossible in the current
-state. `player.world` records the real movements of money, and `player.snapshot` what the platform reports. A
-question is a bank transfer that the platform could not match to an order.
+with `choose`, and may return invariant violations. `skip_unless` skips a step that is impossible in the
+current state. `player.world` records the real movements of money, and `player.snapshot` what the platform
+reports. A question is a bank transfer that the platform could not match to an order.
 """
 
 import math
@@ -11,9 +11,9 @@ from datetime import timedelta
 from functools import partial
 
 from tests.support.money_stories.laws import Law, Violation
-from tests.support.money_stories.player import Actor, Player, Sighting, next_month
+from tests.support.money_stories.player import Actor, Player, SeenContent, next_month
 from tests.support.money_stories.snapshot import Event, Json, Registration, pot_balance
-from tests.support.money_stories.steps import Chooser, require
+from tests.support.money_stories.steps import Chooser, skip_unless
 from tests.support.money_stories.world import BankTransfer, CashPayment, Person, RefundFile, euros
 
 SETTLING_ROUNDS = 3
@@ -37,28 +37,28 @@ async def _due_for_all_dates(player: Player, actor: Actor) -> int:
 
 async def _open_page(player: Player, actor: Actor) -> str | None:
     """Start an online payment. Return the provider's session id, or None if the request is refused."""
-    payment = await player.act(actor.person, f"{actor.path}/online-payments", {})
+    payment = await player.attempt(actor.person, f"{actor.path}/online-payments", {})
     if payment.ok and not payment.json["url"]:
         await player.settle()
-        payment = await player.act(actor.person, f"{actor.path}/online-payments", {})
+        payment = await player.attempt(actor.person, f"{actor.path}/online-payments", {})
     if not payment.ok or not payment.json["url"]:
         return None
     session = payment.json["url"].rpartition("/")[2]
     fields = player.world.provider.payments[session].sent.values()
-    player.show(Sighting(actor.person, "the provider's page", " ".join(map(str, fields))))
+    player.record_seen(SeenContent(actor.person, "the provider's page", " ".join(map(str, fields))))
     return session
 
 
 def _pay_page(player: Player, session: str, payer: Person) -> None:
     if player.world.provider.pay(session):
-        player.world.cards[session] = payer
+        player.world.card_payers[session] = payer
     else:
-        player.lines[-1] += " [the page is closed]"
+        player.narration[-1] += " [the page is closed]"
 
 
 async def pay_online(player: Player, choose: Chooser):
-    actor = choose(actor for actor in player.holders() if actor.registration.payable)
-    leaves_page_open = choose.chance(8)
+    actor = choose(actor for actor in player.holder_actors() if actor.registration.payable)
+    leaves_page_open = choose.one_in(8)
     player.narrate(f"{actor} {'opens the payment page' if leaves_page_open else 'pays online'}.")
     if session := await _open_page(player, actor):
         if leaves_page_open:
@@ -76,18 +76,20 @@ async def pay_open_page(player: Player, choose: Chooser):
 
 async def buy_parking(player: Player, choose: Chooser):
     """Let the recipient of a paid ticket add a parking space and pay for it with their own card."""
-    require(player.setup.kind != "pass")
+    skip_unless(player.setup.kind != "pass")
     actor = choose(
         actor
-        for actor in player.holders()
+        for actor in player.holder_actors()
         if actor.registration.tickets and actor.person is not actor.purchase.people[0]
     )
     purchase, payer = actor.purchase, actor.person
-    require(purchase.parking_payer is None and not player.world.paid_by(payer))
-    require(all(registration.amount("due") == 0 for registration in player.snapshot.of(purchase)))
+    skip_unless(purchase.parking_payer is None and not player.world.paid_by(payer))
+    skip_unless(
+        all(registration.amount("due") == 0 for registration in player.snapshot.registrations_of(purchase))
+    )
     player.narrate(f"{actor} adds a parking space, and pays online.")
     addon = {"seat": actor.registration.tickets[0]["number"], "category": "parking"}
-    if (await player.act(payer, f"{actor.path}/addons", addon)).ok and (
+    if (await player.attempt(payer, f"{actor.path}/addons", addon)).ok and (
         session := await _open_page(player, actor)
     ):
         _pay_page(player, session, payer)
@@ -96,8 +98,8 @@ async def buy_parking(player: Player, choose: Chooser):
 
 async def refund_card(player: Player, choose: Chooser):
     """Refund part of an online payment as a discount."""
-    require(player.world.cards)
-    actor = choose(actor for actor in player.organizer() if actor.registration.amount("paid"))
+    skip_unless(player.world.card_payers)
+    actor = choose(actor for actor in player.organizer_actors() if actor.registration.amount("paid"))
     payments = (await player.read(f"{actor.path}/online-payments"))["items"]
     paid = [payment["id"] for payment in payments if payment["state"] == "paid"]
     payment = choose(paid, player.world.card_payer)
@@ -116,11 +118,11 @@ async def _refund_part(player: Player, actor: Actor, operation: str, body: Json,
         return pot_balance(player.snapshot.entries(*actor.purchase.people), "price", "fee", "undecided")
 
     before_minor, registration = retained_minor(), actor.registration
-    prices_minor = sum(seat["price"]["amount_minor"] for seat in registration.seats)
+    prices_minor = sum(seat["price"]["amount_minor"] for seat in registration.active_items)
     must_be_exact = prices_minor == before_minor == player.world.paid_by(*actor.purchase.people)
     must_be_exact &= registration.amount("paid") == registration.amount("total") == prices_minor
-    is_accepted = (await player.act(None, f"{actor.path}/{operation}", body)).ok
-    await player.observe()
+    is_accepted = (await player.attempt(None, f"{actor.path}/{operation}", body)).ok
+    await player.refresh_snapshot()
     released_minor, expected_minor = before_minor - retained_minor(), asked_minor * is_accepted
     if released_minor > expected_minor or (must_be_exact and released_minor < expected_minor):
         detail = f"{euros(released_minor)} instead of {euros(expected_minor)}"
@@ -146,12 +148,12 @@ async def handle_failed_refund(player: Player, choose: Chooser):
     refund = choose(
         player.snapshot.failed_refunds.values(), lambda refund: world.card_payer(refund["payment"])
     )
-    if choose.chance(2):
+    if choose.one_in(2):
         await _compensate(player, refund["payment"])
         return
     player.narrate(f"The organizer retries the refund of {euros(refund['amount_minor'])}.")
     body = {"payment": refund["payment"], "amount_minor": refund["amount_minor"]}
-    await player.act(None, f"/v1/registrations/{refund['registration']}/refunds", body)
+    await player.attempt(None, f"/v1/registrations/{refund['registration']}/refunds", body)
 
 
 async def _compensate(player: Player, payment: str) -> None:
@@ -160,7 +162,7 @@ async def _compensate(player: Player, payment: str) -> None:
     payer, amount_minor = player.world.card_payer(payment), sum(refund["amount_minor"] for refund in refunds)
     player.narrate(f"The organizer returns the failed {euros(amount_minor)} to {payer} in another way.")
     path = f"/v1/events/{refunds[0]['event'].id}/online-payment-problems/{payment}/dismiss"
-    if (await player.act(None, path, {"returned": True})).ok:
+    if (await player.attempt(None, path, {"returned": True})).ok:
         player.world.compensations.append((payer, amount_minor))
 
 
@@ -169,10 +171,10 @@ async def _compensate(player: Player, payment: str) -> None:
 
 async def pay_by_bank(player: Player, choose: Chooser):
     """Make a bank transfer, and upload a statement with either this transfer or all transfers so far."""
-    may_pay_when_not_due = choose.chance(8)
+    may_pay_when_not_due = choose.one_in(8)
     actor = choose(
         actor
-        for actor in player.holders()
+        for actor in player.holder_actors()
         if actor.registration.payable or (may_pay_when_not_due and actor.registration.amount("total"))
     )
     payer, registration, bank = actor.person, actor.registration, player.world.bank
@@ -180,8 +182,8 @@ async def pay_by_bank(player: Player, choose: Chooser):
     due_minor = (
         await _due_for_all_dates(player, actor) or registration.payable or registration.amount("total")
     )
-    amount_minor = earlier_amounts[-1] if earlier_amounts and choose.chance(2) else _amount(choose, due_minor)
-    is_joint_account = choose.chance(3 if earlier_amounts else 8)
+    amount_minor = earlier_amounts[-1] if earlier_amounts and choose.one_in(2) else _amount(choose, due_minor)
+    is_joint_account = choose.one_in(3 if earlier_amounts else 8)
     name = f"Kim and {payer.name}" if is_joint_account else payer.name
     reference = registration.data["payment"]["reference"]
     text = f"{reference} {'our' if is_joint_account else 'my'} tickets"
@@ -189,8 +191,8 @@ async def pay_by_bank(player: Player, choose: Chooser):
         payer, name, payer.accounts[is_joint_account], player.transport.now().date(), amount_minor, text
     )
     # A row identical to an earlier one counts as a new transfer only if the statement has both.
-    overlapping = choose.chance(4) or row in bank.incoming
-    player.world.paid_for[reference] = registration.id
+    overlapping = choose.one_in(4) or row in bank.incoming
+    player.world.registration_by_reference[reference] = registration.id
     account = "a shared" if is_joint_account else "their own"
     player.narrate(
         f"{actor} transfers {euros(amount_minor)} from {account} account{' (full statement)' * overlapping}."
@@ -203,8 +205,8 @@ async def pay_after_transfer(player: Player, choose: Chooser):
 
     The amount is the unpaid part of their orders, or else the amount that was due before the ticket transfer.
     """
-    payer, order_before_transfer = choose(player.world.asked.items(), lambda option: option[0])
-    del player.world.asked[payer]
+    payer, order_before_transfer = choose(player.world.unpaid_at_transfer.items(), lambda option: option[0])
+    del player.world.unpaid_at_transfer[payer]
     journal = {row["order"] for row in player.snapshot.journal}
     orders = [order for order, buyer in player.world.buyers.items() if buyer is payer and order in journal]
     unpaid_minor = 0
@@ -214,9 +216,9 @@ async def pay_after_transfer(player: Player, choose: Chooser):
         order_before_transfer["payment"]["reference"],
         unpaid_minor or order_before_transfer["payment"]["due_minor"],
     )
-    require(amount_minor > 0)
+    skip_unless(amount_minor > 0)
     day, text = player.transport.now().date(), f"{reference} earlier tickets"
-    player.world.paid_for[reference] = order_before_transfer["id"]
+    player.world.registration_by_reference[reference] = order_before_transfer["id"]
     player.narrate(
         f"{payer} transfers {euros(amount_minor)} with the reference from before they passed tickets on."
     )
@@ -228,16 +230,16 @@ async def _import_transfer(player: Player, event: str, row: BankTransfer, *, ove
     bank = player.world.bank
     bank.incoming.append(row)
     statement = bank.statement(len(bank.incoming) if overlapping else 1)
-    report = await player.act(None, f"/v1/events/{event}/payments", statement)
+    report = await player.attempt(None, f"/v1/events/{event}/payments", statement)
     result = report.json["payments"][-1]["result"] if report.ok else "refused"
-    player.lines[-1] += f" [{result}]"
+    player.narration[-1] += f" [{result}]"
     if result == "refused":  # the organizer has the bank return it
         bank.incoming.pop()
 
 
 async def answer_question(player: Player, choose: Chooser):
     await _record_question(
-        player, choose(player.snapshot.questions.values(), lambda question: question["payer"])
+        player, choose(player.snapshot.unmatched_transfers.values(), lambda question: question["payer"])
     )
 
 
@@ -246,10 +248,10 @@ async def _record_question(player: Player, question: Json) -> None:
     suggested = [player.snapshot.registration(part["registration"]) for part in question["suggestion"]]
     is_wrong = question["reason"] == "returned_refund"  # the bank of these stories returns no refund
     if is_wrong or not suggested or any(entry.holder.purchase is not payer.purchase for entry in suggested):
-        registration = player.world.paid_for[question["text"].rsplit(maxsplit=2)[0]]
+        registration = player.world.registration_by_reference[question["text"].rsplit(maxsplit=2)[0]]
         body = {"parts": [{"registration": registration, "amount_minor": question["amount_minor"]}]}
     player.narrate(f"The organizer records {payer}'s unclear transfer of {euros(question['amount_minor'])}.")
-    await player.act(
+    await player.attempt(
         None, f"/v1/events/{question['event'].id}/payment-questions/{question['id']}/record", body
     )
 
@@ -259,16 +261,18 @@ async def enter_account(player: Player, choose: Chooser):
         player.snapshot.registration(refund["registration"]).holder.purchase
         for refund in player.snapshot.bank_refunds
     }
-    actor = choose(actor for actor in (*player.holders(), *player.former_holders) if actor.purchase in owed)
+    actor = choose(
+        actor for actor in (*player.holder_actors(), *player.former_holders) if actor.purchase in owed
+    )
     player.narrate(f"{actor} enters their account for refunds.")
     account = {"account_holder": actor.person.name, "iban": actor.person.accounts[0]}
-    await player.act(actor.person, f"{actor.path}/refund-account", account, "PUT")
+    await player.attempt(actor.person, f"{actor.path}/refund-account", account, "PUT")
 
 
 async def make_refund_file(player: Player, choose: Chooser):
     listed = [refund for refund in player.snapshot.bank_refunds if refund["account"] and not refund["file"]]
     event = choose(dict.fromkeys(refund["event"] for refund in listed))
-    upload = choose.chance(2)
+    upload = choose.one_in(2)
     decided = pot_balance(player.snapshot.entries(*player.world.people), "owed")
     if (file := await _make_file(player, event)) is None:
         return None
@@ -282,7 +286,7 @@ async def make_refund_file(player: Player, choose: Chooser):
 
 async def _make_file(player: Player, event: Event) -> RefundFile | None:
     player.narrate(f"The organizer makes a refund file at {event}.")
-    response = await player.act(None, f"/v1/events/{event.id}/refund-files", {})
+    response = await player.attempt(None, f"/v1/events/{event.id}/refund-files", {})
     if not response.ok:
         return None
     player.world.refund_files.append(
@@ -293,7 +297,7 @@ async def _make_file(player: Player, event: Event) -> RefundFile | None:
 
 async def _upload_file(player: Player, file: RefundFile) -> None:
     player.narrate(f"The organizer gives the file of {euros(file.amount_minor)} to the bank.")
-    if (download := await player.act(None, file.path, method="GET")).ok:
+    if (download := await player.attempt(None, file.path, method="GET")).ok:
         file.transfers = player.world.bank.execute(download.content)
 
 
@@ -301,12 +305,12 @@ async def _close_file(player: Player, file: RefundFile) -> None:
     """Mark the refund file as sent if the bank has executed it, and otherwise discard it."""
     player.world.refund_files.remove(file)
     player.narrate(f"The organizer {'marks the file as sent' if file.transfers else 'discards the file'}.")
-    await player.require(*(("POST", f"{file.path}/sent") if file.transfers else ("DELETE", file.path)))
+    await player.request_ok(*(("POST", f"{file.path}/sent") if file.transfers else ("DELETE", file.path)))
 
 
 async def finish_refund_file(player: Player, choose: Chooser):
     file = choose(player.world.refund_files, lambda _: "file")
-    if not choose.chance(3) and not file.transfers:
+    if not choose.one_in(3) and not file.transfers:
         await _upload_file(player, file)
     await _close_file(player, file)
 
@@ -322,7 +326,7 @@ def _note_cash(player: Player, registration: Registration, amount_minor: int) ->
 
 
 async def pay_at_door(player: Player, choose: Chooser):
-    actor = choose(actor for actor in player.organizer() if actor.registration.payable)
+    actor = choose(actor for actor in player.organizer_actors() if actor.registration.payable)
     registration, booking_due_minor = actor.registration, await _due_for_all_dates(player, actor)
     amount_minor = booking_due_minor or registration.payable
     player.narrate(f"{registration.holder} pays {euros(amount_minor)} at the door of {registration.event}.")
@@ -331,14 +335,14 @@ async def pay_at_door(player: Player, choose: Chooser):
         "amount_minor": amount_minor,
         "all_dates": bool(booking_due_minor),
     }
-    body["scan_id"] = f"scan-{len(player.lines):08d}"
-    if (await player.act(None, f"/v1/events/{registration.event.id}/door-payments", body)).ok:
+    body["scan_id"] = f"scan-{len(player.narration):08d}"
+    if (await player.attempt(None, f"/v1/events/{registration.event.id}/door-payments", body)).ok:
         _note_cash(player, registration, amount_minor)
 
 
 async def record_payment(player: Player, choose: Chooser):
-    actor = choose(actor for actor in player.organizer() if actor.registration.payable)
-    booking_due_minor = 0 if choose.chance(4) else await _due_for_all_dates(player, actor)
+    actor = choose(actor for actor in player.organizer_actors() if actor.registration.payable)
+    booking_due_minor = 0 if choose.one_in(4) else await _due_for_all_dates(player, actor)
     amount_minor = _amount(choose, booking_due_minor or actor.registration.payable)
     details = {
         "plain": {},
@@ -353,7 +357,7 @@ async def record_payment(player: Player, choose: Chooser):
         f"{actor} records {euros(amount_minor)}{' for all dates' * bool(booking_due_minor)} ({how})."
     )
     path = f"{actor.path}{'/dates' * bool(booking_due_minor)}/payments"
-    if (await player.act(None, path, {"amount_minor": amount_minor} | details[how])).ok:
+    if (await player.attempt(None, path, {"amount_minor": amount_minor} | details[how])).ok:
         _note_cash(player, actor.registration, amount_minor)
 
 
@@ -361,20 +365,20 @@ async def undo_mistake(player: Player, choose: Chooser):
     """Reverse the last manually recorded payment as a mistake, provided that nothing was refunded since."""
     world = player.world
     payment = choose(world.cash[-1:], lambda _: "the last")
-    require(world.refunded_for(payment.payers[0].purchase) == payment.refunded_minor)
-    require(not world.refund_files and not player.snapshot.failed_refunds)
+    skip_unless(world.refunded_for(payment.payers[0].purchase) == payment.refunded_minor)
+    skip_unless(not world.refund_files and not player.snapshot.failed_refunds)
     view = await player.read(f"/v1/registrations/{payment.registration}")
     newest = (view["registration"].get("payment") or {}).get("money", [])[-1:]
-    require(not any(money["reference"].startswith("bank ") for money in newest))
+    skip_unless(not any(money["reference"].startswith("bank ") for money in newest))
     player.narrate(f"The organizer takes back the {euros(payment.amount_minor)} recorded by mistake.")
     body = {"amount_minor": -payment.amount_minor, "mistaken": True}
-    if (await player.act(None, f"/v1/registrations/{payment.registration}/payments", body)).ok:
+    if (await player.attempt(None, f"/v1/registrations/{payment.registration}/payments", body)).ok:
         world.cash.remove(payment)
         payment.payers[0].purchase.parking_payer = None
 
 
 async def refund_by_hand(player: Player, choose: Chooser):
-    actor = choose(actor for actor in player.organizer() if actor.registration.refundable)
+    actor = choose(actor for actor in player.organizer_actors() if actor.registration.refundable)
     entries = player.snapshot.entries(*actor.purchase.people)
     registration_entries = [entry for entry in entries if entry["registration"] == actor.registration.id]
     if await _hand_back(player, actor) and actor.registration.refundable > pot_balance(
@@ -387,8 +391,8 @@ async def refund_by_hand(player: Player, choose: Chooser):
 async def _hand_back(player: Player, actor: Actor) -> bool:
     amount_minor = actor.registration.refundable
     player.narrate(f"{actor} refunds {euros(amount_minor)} by hand.")
-    response = await player.act(None, f"{actor.path}/payments", {"amount_minor": -amount_minor})
-    actor.purchase.handed_back_minor += amount_minor if response.ok else 0
+    response = await player.attempt(None, f"{actor.path}/payments", {"amount_minor": -amount_minor})
+    actor.purchase.manual_refunds_minor += amount_minor if response.ok else 0
     return response.ok
 
 
@@ -402,9 +406,9 @@ def _awaits_decision(registration: Registration) -> bool:
 
 
 async def decide(player: Player, choose: Chooser):
-    actor = choose(actor for actor in player.organizer() if _awaits_decision(actor.registration))
+    actor = choose(actor for actor in player.organizer_actors() if _awaits_decision(actor.registration))
     await _decide(
-        player, actor, keep=choose.chance(2), all_dates=player.setup.kind == "course" and choose.chance(2)
+        player, actor, keep=choose.one_in(2), all_dates=player.setup.kind == "course" and choose.one_in(2)
     )
 
 
@@ -412,52 +416,52 @@ async def _decide(player: Player, actor: Actor, *, keep: bool, all_dates: bool =
     player.narrate(
         f"{actor} decides to {'keep' if keep else 'refund'} the money{' of all dates' * all_dates}."
     )
-    await player.act(None, f"{actor.path}{'/dates' * all_dates}/money-returns", {"keep": keep})
+    await player.attempt(None, f"{actor.path}{'/dates' * all_dates}/money-returns", {"keep": keep})
 
 
 async def refund_percent(player: Player, choose: Chooser):
     actor = choose(
         actor
-        for actor in player.organizer()
+        for actor in player.organizer_actors()
         if actor.registration.tickets and actor.registration.amount("paid")
     )
     percent = choose([10, 33, 50])
     actor.purchase.parking_payer = None
     player.narrate(f"{actor} refunds {percent} % of the price.")
-    prices = [seat["price"]["amount_minor"] for seat in actor.registration.seats]
+    prices = [seat["price"]["amount_minor"] for seat in actor.registration.active_items]
     asked_minor = sum(math.ceil(price * percent / 100) for price in prices)
     return await _refund_part(player, actor, "money-returns", {"percent": percent}, asked_minor)
 
 
 async def cancel_day(player: Player, choose: Chooser):
-    require(player.setup.has_days)
+    skip_unless(player.setup.has_days)
     path = f"/v1/events/{player.events[0].id}"
     day = choose([day["key"] for day in (await player.read(path))["days"][1:] if not day["cancelled"]])
-    refund = not choose.chance(4)
-    for actor in player.organizer():
+    refund = not choose.one_in(4)
+    for actor in player.organizer_actors():
         actor.purchase.parking_payer = None
     player.narrate(f"The organizer cancels {day}{' with a refund' * refund}.")
-    await player.act(None, f"{path}/days/{day}/cancel", {"refund": refund})
+    await player.attempt(None, f"{path}/days/{day}/cancel", {"refund": refund})
 
 
 async def claim_refund(player: Player, choose: Chooser):
-    require(player.setup.kind != "event")
+    skip_unless(player.setup.kind != "event")
     actor = choose(
         actor
-        for actor in player.holders()
+        for actor in player.holder_actors()
         if actor.registration.event.cancelled and actor.registration.amount("paid")
     )
     player.narrate(f"{actor} asks for the money on their page.")
-    await player.act(actor.person, f"/r/{actor.ref}/money-back")
+    await player.attempt(actor.person, f"/r/{actor.ref}/money-back")
 
 
 async def ask_for_invoice(player: Player, choose: Chooser):
-    include_free_orders = choose.chance(10)
+    include_free_orders = choose.one_in(10)
     holders = [
-        actor for actor in player.holders() if include_free_orders or actor.registration.amount("total")
+        actor for actor in player.holder_actors() if include_free_orders or actor.registration.amount("total")
     ]
     actor = choose([*holders, *player.former_holders])
-    person, for_company = actor.person, not choose.chance(3)
+    person, for_company = actor.person, not choose.one_in(3)
     actor.purchase.invoice_requested = True
 
     def invoiced_to_others() -> dict[str, int]:
@@ -469,12 +473,12 @@ async def ask_for_invoice(player: Player, choose: Chooser):
 
     before = invoiced_to_others()
     player.narrate(f"{actor} asks for an invoice{' for their company' * for_company}.")
-    await player.act(
+    await player.attempt(
         person,
         f"{actor.path}/invoices",
         {"buyer": person.company | ({} if for_company else {"name": person.name})},
     )
-    await player.observe()
+    await player.refresh_snapshot()
     if invoiced_to_others() != before:
         return [
             Violation(
@@ -491,15 +495,15 @@ async def ask_for_invoice(player: Player, choose: Chooser):
 
 async def wait(player: Player, choose: Chooser):
     """Advance time until holds for online payments, and sometimes for bank transfers, expire."""
-    require(player.transport.can_skip_time)
+    skip_unless(player.transport.can_skip_time)
     days = choose([2, 2, 15])
     player.narrate(f"{days} days pass.")
     player.transport.skip(timedelta(days, hours=1))
 
 
 async def end_month(player: Player, choose: Chooser):
-    require(player.transport.can_skip_time and len(player.months()) < 3)
-    postpones_closing, now = choose.chance(6), player.transport.now()
+    skip_unless(player.transport.can_skip_time and len(player.months()) < 3)
+    postpones_closing, now = choose.one_in(6), player.transport.now()
     player.transport.skip(next_month(now) + timedelta(2, hours=10) - now)
     player.narrate(f"It is {player.transport.now().date()}.")
     if not postpones_closing:
@@ -509,10 +513,10 @@ async def end_month(player: Player, choose: Chooser):
 
 async def close_months(player: Player, _choose: Chooser):
     months = [month for month in player.months()[:-1] if month not in player.closed_months]
-    require(months)
+    skip_unless(months)
     for month in months:
         player.narrate(f"The organizer makes the books of {month}.")
-        player.closed_months[month] = await player.make_books(month)
+        player.closed_months[month] = await player.export_accounting(month)
 
 
 # The end of every story
@@ -525,27 +529,27 @@ async def settle_everything(player: Player, *, keep: bool) -> None:
     """
     if not player.world.provider.has_balance:
         player.world.provider.top_up()
-        await player.observe()
+        await player.refresh_snapshot()
     for _ in range(SETTLING_ROUNDS):
-        lines_before_round = len(player.lines)
+        lines_before_round = len(player.narration)
         for task in (_finish_open_items, partial(_decide_all, keep=keep), _send_refunds, _settle_by_hand):
-            lines_before_task = len(player.lines)
+            lines_before_task = len(player.narration)
             await task(player)
-            if len(player.lines) > lines_before_task:
-                await player.observe()
-        if len(player.lines) == lines_before_round:
+            if len(player.narration) > lines_before_task:
+                await player.refresh_snapshot()
+        if len(player.narration) == lines_before_round:
             return
 
 
 async def _finish_open_items(player: Player) -> None:
     for file in list(player.world.refund_files):
         await _close_file(player, file)
-    for question in player.snapshot.questions.values():
+    for question in player.snapshot.unmatched_transfers.values():
         await _record_question(player, question)
 
 
 async def _decide_all(player: Player, *, keep: bool) -> None:
-    for actor in player.organizer():
+    for actor in player.organizer_actors():
         if _awaits_decision(actor.registration):
             await _decide(player, actor, keep=keep and not actor.registration.event.cancelled)
 
@@ -570,6 +574,8 @@ async def _settle_by_hand(player: Player) -> None:
             await _hand_back(player, actor)
         elif registration.payable:
             player.narrate(f"{actor} records {euros(registration.payable)}.")
-            if (await player.act(None, f"{actor.path}/payments", {"amount_minor": registration.payable})).ok:
+            if (
+                await player.attempt(None, f"{actor.path}/payments", {"amount_minor": registration.payable})
+            ).ok:
                 _note_cash(player, registration, registration.payable)
-                await player.observe()
+                await player.refresh_snapshot()

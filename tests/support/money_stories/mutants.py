@@ -169,7 +169,9 @@ MUTANTS = (
         Law.DECISIONS,
         373,
         Patch(
-            "veltrix.domain.money.fees", "if difference_minor <= 0 or not is_firm(before, old):", "if True:"
+            "veltrix.domain.money.fees",
+            "if difference_minor <= 0 or not is_confirmed_ticket(before, old_ticket):",
+            "if True:",
         ),
     ),
     MoneyMutant(
@@ -218,8 +220,8 @@ MUTANTS = (
         1013,
         Patch(
             "veltrix.domain.rules.seats.assigning",
-            "if occupancy and tickets:",
-            "if occupancy and tickets and not before:",
+            "if occupancy and unseated:",
+            "if occupancy and unseated and not before:",
         ),
     ),
     MoneyMutant(

@@ -34,7 +34,7 @@ Follow-up work is briefly only in a process's memory. If it is stored later than
 `has_new_activity` notices it.
 """
 BUSY_POLL_MAX_S = 1.0
-DEADLINE_S = limits.SERIES_AGAIN_MS / 1000 + 2 * limits.SERIES_LOOK_S
+DEADLINE_S = limits.SERIES_RECHECK_MS / 1000 + 2 * limits.SERIES_POLL_S
 """The longest recovery time, which a series needs if its process dies just before starting its first job."""
 RETRY_STATUSES = (202, 429, 503)
 SHORT_MAIL_LEASE = {"VELTRIX_NOTIFICATION_LEASE": "5 s", "VELTRIX_SMTP_TIMEOUT": "4 s"}
@@ -57,7 +57,7 @@ class StripeAccounts(Double):
     def answer(self, asked: ProviderRequest):
         response = self._accounts[asked.secret].answer(asked)
         if asked.method != "GET":
-            killing = self._killer.provider_has_acted(asked.port)
+            killing = self._killer.on_provider_request(asked.port)
             asyncio.run_coroutine_threadsafe(killing, self._loop).result()
         return response
 
@@ -89,11 +89,11 @@ class SharedCluster:
 
     async def watch_jobs(self) -> None:
         seen = set[tuple[str, str]]()
-        while self.killer.wants(Moment.JOB):
+        while self.killer.has_kills_left(Moment.JOB):
             for organizer, job in await claimed_jobs(self.database):
                 if (organizer, job) not in seen:
                     seen.add((organizer, job))
-                    self.killer.job_runs(self.servers[organizer])
+                    self.killer.on_job_running(self.servers[organizer])
             await asyncio.sleep(JOB_POLL_S)
 
 
@@ -137,10 +137,10 @@ class ClusterTransport:
                 if method != "GET":
                     shared.servers[self.organizer] = server
                 if is_new_change:
-                    shared.killer.request_begins(server)
+                    shared.killer.on_request_start(server)
                     is_new_change = False
                 with suppress(httpx.TransportError):
-                    url = server.watch + path
+                    url = server.base_url + path
                     response = await shared.client.request(method, url, headers=headers, content=body)
                     if response.status_code not in RETRY_STATUSES:
                         return Response(response.status_code, response.content)
@@ -157,7 +157,7 @@ class ClusterTransport:
                 return
         raise TimeoutError(f"the platform does not become idle: {backlog}")
 
-    async def resumes(self, within_s: float) -> bool:
+    async def has_new_activity(self, within_s: float) -> bool:
         deadline_s = time.monotonic() + within_s
         while await self._backlog() == self._idle:
             if time.monotonic() >= deadline_s:

@@ -121,7 +121,7 @@ class FormerHolder:
 
 
 @dataclass
-class Sighting:
+class SeenContent:
     """A page, response or mail that a person saw. `address` is set for a mail."""
 
     person: Person
@@ -144,18 +144,18 @@ class Player:
         self.world = World(transport.provider, f"{transport.organizer}.example.org")
         self.started = transport.now()
         self.events: list[Event] = []
-        self.pass_category = ""
+        self.pass_ticket_type = ""
         self.snapshot = Snapshot(self.world)
-        self.sightings: list[Sighting] = []
-        self.introduced: set[Person] = set()
+        self.sightings: list[SeenContent] = []
+        self.transfer_parties: set[Person] = set()
         self.link_owners: dict[str, Person] = {}
         self.ticket_owners: dict[str, Person] = {}
-        self.views: dict[str, Registration] = {}
+        self.registrations_by_link: dict[str, Registration] = {}
         self.former_holders: list[FormerHolder] = []
-        self.paid_seats: set[tuple[str, int, int]] = set()
+        self.paid_tickets: set[tuple[str, int, int]] = set()
         self.journal_rows: dict[str, Json] = {}
         self.closed_months: dict[str, Books] = {}
-        self.lines: list[str] = []
+        self.narration: list[str] = []
         self.responses = Counter[str]()
         self._keys = Random(f"{transport.organizer} {seed}")
 
@@ -164,7 +164,7 @@ class Player:
         return self.events[:OCCURRENCES]
 
     def narrate(self, line: str) -> None:
-        self.lines.append(line)
+        self.narration.append(line)
 
     def entry_time(self, choose: Callable[[Iterable[str]], str]) -> Json:
         """Return the field that a new ticket needs in a story with slots."""
@@ -185,25 +185,27 @@ class Player:
         content = body if isinstance(body, bytes) else b"" if body is None else json.dumps(body).encode()
         response = await self._send(method, path, headers, content)
         if person is not None:
-            self.show(Sighting(person, f"{method} {_route(path)}", response.content.decode()))
+            self.record_seen(SeenContent(person, f"{method} {_route(path)}", response.content.decode()))
         return response
 
-    async def act(self, person: Person | None, path: str, body: Any = None, method: str = "POST") -> Response:
+    async def attempt(
+        self, person: Person | None, path: str, body: Any = None, method: str = "POST"
+    ) -> Response:
         """Request a change that may be refused, and note any refusal in the story's last line."""
         response = await self.request(person, method, path, body)
         self.responses["accepted" if response.ok else response.problem] += 1
         if not response.ok:
-            self.lines[-1] += f" [refused: {response.problem}]"
+            self.narration[-1] += f" [refused: {response.problem}]"
         return response
 
-    async def require(self, method: str, path: str, body: Any = None) -> Response:
+    async def request_ok(self, method: str, path: str, body: Any = None) -> Response:
         response = await self.request(None, method, path, body)
         if not response.ok:
             raise ServerError(f"{method} {_route(path)}: {response.content.decode()[:300]}")
         return response
 
     async def read(self, path: str) -> Json:
-        return (await self.require("GET", path)).json
+        return (await self.request_ok("GET", path)).json
 
     async def _send(self, method: str, path: str, headers: dict[str, str], content: bytes) -> Response:
         response = await self.transport.request(method, path, headers, content)
@@ -212,7 +214,7 @@ class Player:
             raise ServerError(f"{method} {_route(path)}: {response.status} {response.problem}\n{errors}")
         return response
 
-    def show(self, sighting: Sighting) -> None:
+    def record_seen(self, sighting: SeenContent) -> None:
         self.sightings.append(sighting)
         for link in LINK.findall(sighting.text):
             if link not in self.link_owners:
@@ -233,21 +235,25 @@ class Player:
             message = email.message_from_bytes(content)
             parts = [part for part in message.walk() if part.get_content_maintype() == "text"]
             text = "\n".join(part.get_payload(decode=True).decode() for part in parts)
-            self.show(Sighting(self.world.named(address), f"the mail {message['subject']!r}", text, address))
+            self.record_seen(
+                SeenContent(
+                    self.world.find_person(address), f"the mail {message['subject']!r}", text, address
+                )
+            )
 
-    async def observe(self) -> Snapshot:
+    async def refresh_snapshot(self) -> Snapshot:
         """Wait until the platform is idle and take a snapshot. Retry if it did more work meanwhile."""
         before = self.snapshot
-        while self.snapshot is before or await self.transport.resumes(0):
+        while self.snapshot is before or await self.transport.has_new_activity(0):
             await self.settle()
             self.snapshot = await read_snapshot(self.read, self.world, self.events)
         self.journal_rows = {row["id"]: row for row in self.snapshot.journal} | self.journal_rows
         paid_before = {registration.id: registration.amount("paid") for registration in before.registrations}
         for registration in self.snapshot.registrations:
             if registration.amount("paid") < paid_before.get(registration.id, 0):
-                self.paid_seats = {key for key in self.paid_seats if key[0] != registration.id}
+                self.paid_tickets = {key for key in self.paid_tickets if key[0] != registration.id}
             if registration.amount("due") <= 0:
-                self.paid_seats |= {seat_key(registration, seat) for seat in registration.seats}
+                self.paid_tickets |= {ticket_key(registration, seat) for seat in registration.active_items}
         return self.snapshot
 
     async def open_links(self) -> None:
@@ -261,10 +267,10 @@ class Player:
         for person in self.world.people:
             for link in person.links:  # grows if a response has another link
                 response = await self.request(person, "GET", f"/v1/registrations/{link}?consistency=strong")
-                self.views.pop(link, None)
+                self.registrations_by_link.pop(link, None)
                 if response.ok:
                     data = response.json["registration"]
-                    self.views[link] = Registration(data, events[data["event"]], person)
+                    self.registrations_by_link[link] = Registration(data, events[data["event"]], person)
                 if len(person.purchase.people) > 1:
                     await self._browse(person, link)
 
@@ -280,24 +286,26 @@ class Player:
             "visits": self.setup.kind == "pass",
         }
         for name in (
-            name for name, relevant in lists.items() if relevant and (is_order_link or link in self.views)
+            name
+            for name, relevant in lists.items()
+            if relevant and (is_order_link or link in self.registrations_by_link)
         ):
             await self.request(person, "GET", f"/v1/registrations/{link}/{name}")
 
-    def holders(self) -> list[Actor]:
+    def holder_actors(self) -> list[Actor]:
         """Return an actor for each working link."""
-        return [Actor(view.holder, link, view) for link, view in self.views.items()]
+        return [Actor(view.holder, link, view) for link, view in self.registrations_by_link.items()]
 
-    def organizer(self) -> list[Actor]:
+    def organizer_actors(self) -> list[Actor]:
         """Return an organizer actor for each registration."""
         return [Actor(None, registration.id, registration) for registration in self.snapshot.registrations]
 
-    async def make_books(self, month: str) -> Books:
+    async def export_accounting(self, month: str) -> Books:
         """Export the accounting workbook of a month, and return it."""
-        job = (await self.require("POST", "/v1/invoice-books", {"month": month, "files": False})).json
+        job = (await self.request_ok("POST", "/v1/invoice-books", {"month": month, "files": False})).json
         for _ in range(JOB_WAITS_MAX):
             if job["status"] == "done":
-                return Books(job, (await self.require("GET", f"/v1/jobs/{job['id']}/file")).content)
+                return Books(job, (await self.request_ok("GET", f"/v1/jobs/{job['id']}/file")).content)
             await self.transport.settle()
             job = await self.read(f"/v1/jobs/{job['id']}")
         raise ServerError(f"the books of {month} are {job['status']}: {job['problem']}")
@@ -314,24 +322,24 @@ class Player:
 
     async def set_up(self) -> None:
         self.narrate(f"-- The organizer has an account at {self.world.provider.name.title()}.")
-        await self.require("PUT", "/v1/payment-account", self.world.provider.account)
-        await self.require("PUT", "/v1/invoice-details", SELLER)
-        first = (await self.require("POST", "/v1/events", self._with_venue(self._event_body()))).json["id"]
-        await self.require("POST", f"/v1/events/{first}/open")
+        await self.request_ok("PUT", "/v1/payment-account", self.world.provider.account)
+        await self.request_ok("PUT", "/v1/invoice-details", SELLER)
+        first = (await self.request_ok("POST", "/v1/events", self._with_venue(self._event_body()))).json["id"]
+        await self.request_ok("POST", f"/v1/events/{first}/open")
         if self.setup.kind == "event":
             self.events = [Event(first, "the event")]
             return
         body = {"event": first, "rule": f"FREQ=WEEKLY;INTERVAL=4;COUNT={OCCURRENCES}", "open": True}
         body |= {"changeable_until": 2, "only_together": self.setup.kind == "course"}
-        series = (await self.require("POST", "/v1/series", body)).json["id"]
+        series = (await self.request_ok("POST", "/v1/series", body)).json["id"]
         await self.settle()
         occurrences = (await self.read(f"/v1/series/{series}/dates"))["items"]
         self.events = [Event(item["event"], f"date {number}") for number, item in enumerate(occurrences, 1)]
         if self.setup.kind == "pass":
             offer = {"visits": PASS_VISITS, "months": 12, "price": {"amount_minor": PASS_PRICE}}
-            sale = (await self.require("POST", f"/v1/series/{series}/cards", offer)).json
+            sale = (await self.request_ok("POST", f"/v1/series/{series}/cards", offer)).json
             self.events.append(Event(sale["event"], "the pass"))
-            self.pass_category = sale["offers"][0]["category"]
+            self.pass_ticket_type = sale["offers"][0]["category"]
             await self.settle()
 
     def occurrence_start(self, event: Event) -> datetime:
@@ -422,7 +430,7 @@ def next_month(moment: datetime) -> datetime:
     return (first + timedelta(32)).replace(day=1)
 
 
-def seat_key(registration: Registration, ticket: Json) -> tuple[str, int, int]:
+def ticket_key(registration: Registration, ticket: Json) -> tuple[str, int, int]:
     return registration.id, ticket["number"], ticket["price"]["amount_minor"]
 
 

@@ -1,7 +1,7 @@
 """Steps of the random payment scenarios that compare a previewed refund with the accounting journal.
 
 Each step sends requests through `player`, makes its random choices with `choose`, and returns invariant
-violations. `require` skips a step that is impossible in the current state. A pot is a journal account.
+violations. `skip_unless` skips a step that is impossible in the current state. A pot is a journal account.
 """
 
 import re
@@ -10,7 +10,7 @@ from decimal import Decimal
 from tests.support.money_stories.laws import Law, Violation
 from tests.support.money_stories.player import Player
 from tests.support.money_stories.snapshot import Json, pot_balance
-from tests.support.money_stories.steps import Chooser, require
+from tests.support.money_stories.steps import Chooser, skip_unless
 from tests.support.money_stories.world import Person, euros
 
 
@@ -36,17 +36,17 @@ async def _observe_released_amount(player: Player, *payers: Person) -> int:
     for purchase in player.world.purchases:
         # Disable the step `cancel_parking`, which needs a payment that is still intact.
         purchase.parking_payer = None
-    await player.observe()
+    await player.refresh_snapshot()
     return before - _retained(player, *payers)
 
 
 async def return_ticket(player: Player, choose: Chooser):
     """Cancel one ticket, either as its holder after reading the dialog or as the organizer."""
     # The organizer acts in one of four cases.
-    actors = player.organizer() if choose.chance(4) else player.holders()
+    actors = player.organizer_actors() if choose.one_in(4) else player.holder_actors()
     actor = choose(actor for actor in actors if len(actor.registration.tickets) > 1)
     before, person = player.snapshot.registration(actor.registration.id), actor.person
-    require(not before.event.cancelled)
+    skip_unless(not before.event.cancelled)
     ticket = choose(before.tickets, lambda seat: seat["category"])
     option = ""
     if person:
@@ -57,7 +57,7 @@ async def return_ticket(player: Player, choose: Chooser):
         )
         option = choose((text for text in options if field in text), lambda _: "its option")
     player.narrate(f"{actor} returns a {ticket['category']} ticket.")
-    if not (await player.act(person, f"{actor.path}/cancel", {"seat": ticket["number"]})).ok:
+    if not (await player.attempt(person, f"{actor.path}/cancel", {"seat": ticket["number"]})).ok:
         return None
     disputed_before = pot_balance(player.snapshot.entries(before.holder), "disputed")
     moved, violations = await _observe_released_amount(player, before.holder), []
@@ -74,23 +74,23 @@ async def return_ticket(player: Player, choose: Chooser):
 
 
 async def refund_day(player: Player, choose: Chooser):
-    require(player.setup.has_days and _retained(player))
+    skip_unless(player.setup.has_days and _retained(player))
     path = f"/v1/events/{player.events[0].id}"
     day = choose(day["key"] for day in (await player.read(path))["days"][1:] if not day["cancelled"])
     impact = await player.read(f"{path}/days/{day}/impact")
     shown = impact["refund_minor"] + impact["slots_refund_minor"]
     player.narrate(f"The organizer cancels {day}, and refunds {euros(shown)}.")
-    response = await player.act(None, f"{path}/days/{day}/cancel", {"refund": True})
+    response = await player.attempt(None, f"{path}/days/{day}/cancel", {"refund": True})
     return compare("cancelling a day", shown * response.ok, await _observe_released_amount(player))
 
 
 async def cancel_course(player: Player, _choose: Chooser):
     event = player.events[0]
-    require(player.setup.has_days and not event.cancelled and _retained(player))
+    skip_unless(player.setup.has_days and not event.cancelled and _retained(player))
     impact = await player.read(f"/v1/events/{event.id}/cancellation-impact")
-    require(impact["from_day"])
+    skip_unless(impact["from_day"])
     player.narrate(f"The organizer cancels the course, and refunds it from {impact['from_day']} on.")
-    event.cancelled = (await player.require("POST", f"/v1/events/{event.id}/cancel")).ok
+    event.cancelled = (await player.request_ok("POST", f"/v1/events/{event.id}/cancel")).ok
     await player.settle()
     shown = await _run_action(player, {"action": "return_money", "from_day": impact["from_day"]})
     moved = await _observe_released_amount(player)
@@ -103,9 +103,9 @@ async def refund_everybody(player: Player, choose: Chooser):
 
     A full refund requires that nothing is owed yet, since its preview includes such sums.
     """
-    require(_retained(player))
+    skip_unless(_retained(player))
     percent = choose([0, 25, 33])
-    require(percent or not pot_balance(player.snapshot.entries(*player.world.people), "owed"))
+    skip_unless(percent or not pot_balance(player.snapshot.entries(*player.world.people), "owed"))
     player.narrate(
         f"The organizer refunds everybody {f'{percent} %' if percent else 'their cancelled tickets'}."
     )
@@ -115,10 +115,10 @@ async def refund_everybody(player: Player, choose: Chooser):
 
 async def _run_action(player: Player, body: Json) -> int:
     """Run a bulk action, repeat it for skipped orders, and return the refund that its preview showed."""
-    job = (await player.require("POST", f"/v1/events/{player.events[0].id}/actions", body)).json
+    job = (await player.request_ok("POST", f"/v1/events/{player.events[0].id}/actions", body)).json
     await player.settle()
     preview = await player.read(f"/v1/jobs/{job['id']}")
-    await player.require("POST", f"/v1/jobs/{job['id']}/begin")
+    await player.request_ok("POST", f"/v1/jobs/{job['id']}/begin")
     await player.settle()
     report = await player.read(f"/v1/jobs/{job['id']}/report")
     skipped = [row["registration"] for row in report["items"] if row["result"] == "changed"]

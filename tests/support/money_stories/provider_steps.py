@@ -1,7 +1,7 @@
 """Steps of the random payment scenarios that happen at the payment provider: an empty balance, dashboard
 refunds, disputes, fees and payouts.
 
-`player.world.provider` is a test double of Stripe or Mollie. `choose` makes random choices, and `require`
+`player.world.provider` is a test double of Stripe or Mollie. `choose` makes random choices, and `skip_unless`
 skips a step that is impossible in the current state. Clearing `parking_payer` disables the step
 `cancel_parking`, which needs a payment that is still intact.
 """
@@ -9,18 +9,18 @@ skips a step that is impossible in the current state. Clearing `parking_payer` d
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.money_stories.laws import Law, Violation
 from tests.support.money_stories.player import Player
-from tests.support.money_stories.steps import Chooser, require
+from tests.support.money_stories.steps import Chooser, skip_unless
 from tests.support.money_stories.world import euros
 
 
 async def empty_balance(player: Player, _choose: Chooser):
-    require(player.world.cards and player.world.provider.has_balance)
+    skip_unless(player.world.card_payers and player.world.provider.has_balance)
     player.narrate("The balance at the provider is paid out.")
     player.world.provider.has_balance = False
 
 
 async def top_up(player: Player, _choose: Chooser):
-    require(player.world.waiting_for_balance(*player.world.people))
+    skip_unless(player.world.waiting_for_balance(*player.world.people))
     player.narrate("The organizer tops up the balance.")
     player.world.provider.top_up()
 
@@ -31,19 +31,25 @@ async def refund_in_dashboard(player: Player, choose: Chooser):
     Queued Mollie refunds are excluded: they cause no webhook, so the platform would notice them days later.
     """
     world = player.world
-    require(world.provider.has_balance or isinstance(world.provider, StripeDouble))
-    session, payer = choose(world.cards.items(), lambda card: card[1])
+    skip_unless(world.provider.has_balance or isinstance(world.provider, StripeDouble))
+    session, payer = choose(world.card_payers.items(), lambda card: card[1])
     purchase, payment = payer.purchase, world.provider.payments[session]
-    require(world.refunded_for(purchase) == world.refunded_to_card(*purchase.people))
-    require(not world.charged_back(payment))
+    skip_unless(world.refunded_for(purchase) == world.refunded_to_card(*purchase.people))
+    skip_unless(not world.charged_back(payment))
     left_minor = world.provider.minor(payment) - world.provider.minor(payment, payment.refunded)
     amount_minor = left_minor // choose([1, 2, 4])
-    require(amount_minor)
+    skip_unless(amount_minor)
     player.narrate(f"The organizer refunds {euros(amount_minor)} to {payer} in the dashboard.")
     world.provider.refund_in_dashboard(session, amount_minor)
     purchase.parking_payer = None
-    due_minor = sum(registration.payable for registration in player.snapshot.of(purchase))
-    if sum(registration.payable for registration in (await player.observe()).of(purchase)) > due_minor:
+    due_minor = sum(registration.payable for registration in player.snapshot.registrations_of(purchase))
+    if (
+        sum(
+            registration.payable
+            for registration in (await player.refresh_snapshot()).registrations_of(purchase)
+        )
+        > due_minor
+    ):
         return [Violation(Law.DECISIONS, "a refund in the dashboard is due again", str(payer))]
     return None
 
@@ -51,7 +57,7 @@ async def refund_in_dashboard(player: Player, choose: Chooser):
 async def dispute(player: Player, choose: Chooser):
     """Open a dispute, which charges back the whole payment even if part of it was refunded."""
     world = player.world
-    undisputed = [card for card in world.cards.items() if card[0] not in world.disputes]
+    undisputed = [card for card in world.card_payers.items() if card[0] not in world.disputes]
     session, payer = choose(undisputed, lambda card: card[1])
     payment = world.provider.payments[session]
     player.narrate(f"{payer} disputes the payment of {euros(world.provider.minor(payment))}.")
@@ -63,15 +69,17 @@ async def dispute(player: Player, choose: Chooser):
 async def end_dispute(player: Player, choose: Chooser):
     """Win or lose a dispute. A lost dispute can still be won later."""
     world, payments = player.world, player.world.provider.payments
-    session = choose((key for key in world.disputes if world.charged_back(payments[key])), world.cards.get)
-    is_lost = payments[session].dispute_status != "lost" and choose.chance(2)
-    player.narrate(f"The organizer {'loses' if is_lost else 'wins'} {world.cards[session]}'s dispute.")
+    session = choose(
+        (key for key in world.disputes if world.charged_back(payments[key])), world.card_payers.get
+    )
+    is_lost = payments[session].dispute_status != "lost" and choose.one_in(2)
+    player.narrate(f"The organizer {'loses' if is_lost else 'wins'} {world.card_payers[session]}'s dispute.")
     (world.provider.lose_dispute if is_lost else world.provider.win_dispute)(session)
-    world.cards[session].purchase.parking_payer = None
+    world.card_payers[session].purchase.parking_payer = None
 
 
 async def pay_out(player: Player, _choose: Chooser):
-    require(player.world.provider.balance > 0)
+    skip_unless(player.world.provider.balance > 0)
     player.narrate("The provider pays out the balance.")
     player.world.provider.pay_out("EUR")
 

@@ -48,14 +48,14 @@ class Registration:
         return self.data["status"] in ACTIVE
 
     @property
-    def seats(self) -> list[Json]:
+    def active_items(self) -> list[Json]:
         """The active or held tickets and add-ons."""
         items = self.data["seats"] if self.active else ()
         return [item for item in items if item["status"] in ("active", "held")]
 
     @property
     def tickets(self) -> list[Json]:
-        return [item for item in self.seats if "addon_to" not in item]
+        return [item for item in self.active_items if "addon_to" not in item]
 
     def amount(self, name: str) -> int:
         """Return the named amount (total, paid, due, undecided or promised) in minor units."""
@@ -88,15 +88,15 @@ class Snapshot:
     world: World
     registrations: list[Registration] = field(default_factory=list)
     invoices: dict[str, Json] = field(default_factory=dict)
-    questions: dict[str, Json] = field(default_factory=dict)
+    unmatched_transfers: dict[str, Json] = field(default_factory=dict)
     failed_refunds: dict[str, Json] = field(default_factory=dict)
     bank_refunds: list[Json] = field(default_factory=list)
-    online: Counter[str] = field(default_factory=Counter)
+    online_totals: Counter[str] = field(default_factory=Counter)
     journal: list[Json] = field(default_factory=list)
     orders: dict[str, Json] = field(default_factory=dict)
     slots: dict[Event, list[Json]] = field(default_factory=dict)
 
-    def of(self, purchase: Purchase) -> list[Registration]:
+    def registrations_of(self, purchase: Purchase) -> list[Registration]:
         return [
             registration for registration in self.registrations if registration.holder.purchase is purchase
         ]
@@ -105,10 +105,10 @@ class Snapshot:
         return next(registration for registration in self.registrations if registration.id == registration_id)
 
     def amount(self, purchase: Purchase, name: str) -> int:
-        return sum(registration.amount(name) for registration in self.of(purchase))
+        return sum(registration.amount(name) for registration in self.registrations_of(purchase))
 
     def recipient(self, invoice: Json) -> Person:
-        return self.world.named(invoice["buyer"]["name"])
+        return self.world.find_person(invoice["buyer"]["name"])
 
     def invoiced(self, purchase: Purchase) -> dict[str, int]:
         """Return the total of invoices less credit notes, by the first name of their recipient."""
@@ -164,15 +164,15 @@ async def read_snapshot(
         listed = (await read(f"{path}/registrations?consistency=strong"))["items"]
         _require_readable(listed, "contact")
         snapshot.registrations += [
-            Registration(data, event, world.named(data["contact"]["name"])) for data in listed
+            Registration(data, event, world.find_person(data["contact"]["name"])) for data in listed
         ]
         if any("slot" in seat for data in listed for seat in data["seats"]):
             snapshot.slots[event] = (await read(f"{path}/slots"))["items"]
-        if listed and world.cards:
+        if listed and world.card_payers:
             await _read_online_payments(read, snapshot, event)
         if listed and world.bank.incoming:
             for question in (await read(f"{path}/payment-questions"))["items"]:
-                snapshot.questions.setdefault(question["id"], question | {"event": event})
+                snapshot.unmatched_transfers.setdefault(question["id"], question | {"event": event})
         if any(data.get("payment", {}).get("paid_minor") for data in listed):
             refunds = (await read(f"{path}/transfer-refunds"))["items"]
             snapshot.bank_refunds += [refund | {"event": event} for refund in refunds]
@@ -182,9 +182,11 @@ async def read_snapshot(
             documents = (await read(f"/v1/registrations/{registration.id}/invoices"))["items"]
             _require_readable(documents, "buyer")
             snapshot.invoices |= {document["number"]: document for document in documents}
-    if world.cards:
+    if world.card_payers:
         sums = (await read("/v1/waiting-refunds"))["sums"]
-        snapshot.online["waiting"] = sum(total["amount_minor"] + total["disputed_minor"] for total in sums)
+        snapshot.online_totals["waiting"] = sum(
+            total["amount_minor"] + total["disputed_minor"] for total in sums
+        )
     await _read_journal(read, snapshot)
     return snapshot
 
@@ -201,7 +203,7 @@ async def _read_online_payments(
     read: Callable[[str], Awaitable[Json]], snapshot: Snapshot, event: Event
 ) -> None:
     for sums in (await read(f"/v1/events/{event.id}/payment-books"))["items"]:
-        snapshot.online.update(paid=sums["paid_minor"], refunded=sums["refunded_minor"])
+        snapshot.online_totals.update(paid=sums["paid_minor"], refunded=sums["refunded_minor"])
     for payment in (await read(f"/v1/events/{event.id}/online-payment-problems"))["items"]:
         for refund in payment["refunds"]:
             if refund["owed"]:

@@ -18,7 +18,7 @@ from tests.support.money_stories.player import Player
 T = TypeVar("T")
 
 
-class Impossible(Exception):
+class StepNotPossible(Exception):
     """Raised to skip a step that cannot run now. Steps make all their choices before changing anything."""
 
 
@@ -46,11 +46,11 @@ class Chooser:
         else:
             choice = next(self._source, None)
         if choice not in labelled:
-            raise Impossible
+            raise StepNotPossible
         self.choices.append(choice)
         return labelled[choice]
 
-    def chance(self, n: int) -> bool:
+    def one_in(self, n: int) -> bool:
         """Return True with a probability of 1/n."""
         return self([True, *[False] * (n - 1)])
 
@@ -58,7 +58,7 @@ class Chooser:
 Action = Callable[[Player, Chooser], Awaitable[Iterable[Violation] | None]]
 
 
-def require(condition: object) -> None:
+def skip_unless(condition: object) -> None:
     """Skip the current step unless the condition holds."""
     if not condition:
-        raise Impossible
+        raise StepNotPossible

@@ -32,7 +32,7 @@ from tests.support.money_stories.player import (
     Setup,
 )
 from tests.support.money_stories.snapshot import UnreadableError
-from tests.support.money_stories.steps import Action, Chooser, Impossible, Step
+from tests.support.money_stories.steps import Action, Chooser, Step, StepNotPossible
 from tests.support.money_stories.transport import Transport
 
 WEIGHTS: dict[Action, float] = {
@@ -225,7 +225,7 @@ async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = N
     """Play the story of a seed, or these steps with its setup. Steps that are impossible are left out."""
     story = Story(seed, setup_of(seed))
     player = Player(transport, story.setup, seed)
-    story.lines = player.lines
+    story.lines = player.narration
     try:
         await player.set_up()
         if steps is None:
@@ -284,7 +284,7 @@ async def _play_step(player: Player, story: Story, action: Action, choose: Choos
     player.responses.clear()
     try:
         violations: Iterable[Violation] = await action(player, choose) or ()
-    except Impossible:
+    except StepNotPossible:
         return
     except Exception:
         story.steps.append(Step(action.__name__, tuple(choose.choices)))
@@ -292,7 +292,7 @@ async def _play_step(player: Player, story: Story, action: Action, choose: Choos
     story.steps.append(Step(action.__name__, tuple(choose.choices)))
     story.responses.update({(action.__name__, result): count for result, count in player.responses.items()})
     if player.snapshot is before:  # otherwise the step has ended by observing
-        await player.observe()
+        await player.refresh_snapshot()
     story.violations = [*violations, *await _check(player)]
 
 
@@ -302,9 +302,9 @@ async def _check(player: Player) -> list[Violation]:
         violations = [violation async for violation in laws.closed_months_are_unchanged(player)]
         violations += [violation for law in laws.STANDING_LAWS for violation in law(player)]
         is_final = any(violation.law in IRREPARABLE for violation in violations)
-        if is_final or not await player.transport.resumes(LATE_WORK_S if violations else 0):
+        if is_final or not await player.transport.has_new_activity(LATE_WORK_S if violations else 0):
             break
-        await player.observe()
+        await player.refresh_snapshot()
     player.sightings.clear()
-    player.introduced = set()
+    player.transfer_parties = set()
     return violations

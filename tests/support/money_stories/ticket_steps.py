@@ -1,8 +1,8 @@
 """Steps of the random payment scenarios that order, cancel, transfer and rebook tickets, and use passes.
 
 Each step sends requests through `player` (as the organizer if the person is None), makes its random choices
-with `choose`, and may return invariant violations. `require` skips a step that is impossible in the current
-state. In the API, a `seat` is a ticket or an add-on, and a `card` is a multi-visit pass.
+with `choose`, and may return invariant violations. `skip_unless` skips a step that is impossible in the
+current state. In the API, a `seat` is a ticket or an add-on, and a `card` is a multi-visit pass.
 """
 
 import json
@@ -16,10 +16,10 @@ from tests.support.money_stories.player import (
     TICKETS,
     Actor,
     Player,
-    seat_key,
+    ticket_key,
 )
 from tests.support.money_stories.snapshot import Json, Registration
-from tests.support.money_stories.steps import Chooser, require
+from tests.support.money_stories.steps import Chooser, skip_unless
 from tests.support.money_stories.world import STRANGER_IBAN, Person, euros
 
 PURCHASES_MAX = 3
@@ -29,11 +29,11 @@ BASKETS = ("std", "std", "std, std", "std, std", "std+meal", "vip", "kid, std+me
 
 async def order(player: Player, choose: Chooser):
     """Register for one event, book several dates of a series, or buy a pass."""
-    require(len(player.world.purchases) < PURCHASES_MAX)
-    require(not any(entry.tickets for entry in player.snapshot.registrations) or choose.chance(10))
+    skip_unless(len(player.world.purchases) < PURCHASES_MAX)
+    skip_unless(not any(entry.tickets for entry in player.snapshot.registrations) or choose.one_in(10))
     kind, name = player.setup.kind, choose(player.world.unused_names()[:1])
     if kind == "pass":
-        events, basket = player.events[-1:], player.pass_category
+        events, basket = player.events[-1:], player.pass_ticket_type
     else:
         count = choose([1, 1, 1, 2, 2]) if kind == "series" else len(player.events)
         events, basket = player.events[:count], choose(BASKETS)
@@ -41,12 +41,12 @@ async def order(player: Player, choose: Chooser):
     by_transfer = kind != "series" or len(events) == 1 or bool(player.setup.venue)
     methods += ["at_door"] * (kind != "pass") + ["transfer"] * by_transfer
     method = choose(methods)
-    with_invoice, with_code = choose.chance(3), kind in ("event", "series") and choose.chance(6)
+    with_invoice, with_code = choose.one_in(3), kind in ("event", "series") and choose.one_in(6)
     entry_time = {} if kind == "pass" else player.entry_time(choose)
 
     buyer = player.world.add_person(name)
     buyer.purchase.invoice_requested = with_invoice
-    seats = [seat | entry_time for seat in _seats_of(basket)]
+    seats = [seat | entry_time for seat in _parse_basket(basket)]
     dates: list[Json] = [{"event": event.id, "seats": seats} for event in events]
     if with_code:
         dates[0]["access_code"] = DISCOUNT_CODE
@@ -58,23 +58,23 @@ async def order(player: Player, choose: Chooser):
     extras = ", with an invoice" * with_invoice + ", with a code" * with_code
     player.narrate(f"{buyer} orders {basket} at {' and '.join(map(str, events))}, to pay {method}{extras}.")
     if len(dates) > 1:
-        await player.act(buyer, "/v1/bookings", body | {"dates": dates})
+        await player.attempt(buyer, "/v1/bookings", body | {"dates": dates})
     else:
-        await player.act(buyer, f"/v1/events/{dates[0].pop('event')}/registrations", body | dates[0])
+        await player.attempt(buyer, f"/v1/events/{dates[0].pop('event')}/registrations", body | dates[0])
 
 
 async def move_in(player: Player, choose: Chooser):
     """Import an order that was paid in another ticketing system."""
-    require(player.setup.kind != "pass")
+    skip_unless(player.setup.kind != "pass")
     basket = choose(BASKETS)
     buyer = player.world.add_person(player.world.unused_names()[0])
     buyer.purchase.paid_elsewhere = tuple(re.findall(r"\w+", basket))
-    row = json.dumps({"contact": buyer.contact, "seats": _seats_of(basket)}).encode()
+    row = json.dumps({"contact": buyer.contact, "seats": _parse_basket(basket)}).encode()
     player.narrate(f"{buyer} is imported with {basket}, paid elsewhere.")
-    await player.act(None, f"/v1/events/{player.events[0].id}/imports?arrangement=paid_elsewhere", row)
+    await player.attempt(None, f"/v1/events/{player.events[0].id}/imports?arrangement=paid_elsewhere", row)
 
 
-def _seats_of(basket: str) -> list[Json]:
+def _parse_basket(basket: str) -> list[Json]:
     tickets = (ticket.split("+") for ticket in basket.split(", "))
     return [{"category": key, "addons": addons} for key, *addons in tickets]
 
@@ -83,7 +83,7 @@ def _choose_actor_with_tickets(
     player: Player, choose: Chooser, *, of_cancelled_events: bool = False
 ) -> Actor:
     """Choose a registration with tickets, and who acts on it: usually its holder, sometimes the organizer."""
-    actors = player.organizer() if choose.chance(3) else player.holders()
+    actors = player.organizer_actors() if choose.one_in(3) else player.holder_actors()
     return choose(
         actor
         for actor in actors
@@ -96,32 +96,32 @@ def _choose_item(choose: Chooser, seats: list[Json]) -> Json:
 
 
 async def add_meal(player: Player, choose: Chooser):
-    require(player.setup.kind != "pass")
+    skip_unless(player.setup.kind != "pass")
     actor = _choose_actor_with_tickets(player, choose)
     ticket = _choose_item(choose, actor.registration.tickets)
     player.narrate(f"{actor} adds a meal to a {ticket['category']} ticket.")
-    await player.act(actor.person, f"{actor.path}/addons", {"seat": ticket["number"], "category": "meal"})
+    await player.attempt(actor.person, f"{actor.path}/addons", {"seat": ticket["number"], "category": "meal"})
 
 
 async def add_ticket(player: Player, choose: Chooser):
-    require(player.setup.kind != "pass")
-    actor = choose(actor for actor in player.organizer() if actor.registration.tickets)
+    skip_unless(player.setup.kind != "pass")
+    actor = choose(actor for actor in player.organizer_actors() if actor.registration.tickets)
     body = {"category": "kid"} | player.entry_time(choose)
     player.narrate(f"{actor} adds a kid ticket.")
-    await player.act(None, f"{actor.path}/seats", body)
+    await player.attempt(None, f"{actor.path}/seats", body)
 
 
 async def change_ticket(player: Player, choose: Chooser):
-    require(player.setup.kind != "pass")
+    skip_unless(player.setup.kind != "pass")
     actor = _choose_actor_with_tickets(player, choose)
     ticket = _choose_item(choose, actor.registration.tickets)
     category = choose(key for key in TICKETS if key != ticket["category"])
     refunded_before = _refunded_or_owed(player, actor)
     player.narrate(f"{actor} changes a {ticket['category']} ticket to {category}.")
-    await player.act(actor.person, f"{actor.path}/move", {"seat": ticket["number"], "category": category})
+    await player.attempt(actor.person, f"{actor.path}/move", {"seat": ticket["number"], "category": category})
     if actor.person is None or actor.registration.amount("due"):
         return None
-    seats = (await player.observe()).registration(actor.registration.id).seats
+    seats = (await player.refresh_snapshot()).registration(actor.registration.id).active_items
     prices = {seat["number"]: seat["price"]["amount_minor"] for seat in seats}
     difference = max(0, ticket["price"]["amount_minor"] - prices.get(ticket["number"], PRICES[category]))
     promised = difference * REFUND_PERCENT[player.setup.terms] // 100
@@ -140,16 +140,16 @@ def _refunded_or_owed(player: Player, actor: Actor) -> int:
 
 async def cancel(player: Player, choose: Chooser):
     actor = _choose_actor_with_tickets(player, choose)
-    if len(actor.registration.seats) > 1 and not choose.chance(4):
-        seat = _choose_item(choose, actor.registration.seats)
+    if len(actor.registration.active_items) > 1 and not choose.one_in(4):
+        seat = _choose_item(choose, actor.registration.active_items)
         player.narrate(f"{actor} cancels a {seat['category']}.")
-        await player.act(actor.person, f"{actor.path}/cancel", {"seat": seat["number"]})
-    elif player.setup.kind == "course" or (player.setup.kind == "series" and choose.chance(4)):
+        await player.attempt(actor.person, f"{actor.path}/cancel", {"seat": seat["number"]})
+    elif player.setup.kind == "course" or (player.setup.kind == "series" and choose.one_in(4)):
         player.narrate(f"{actor} cancels all dates.")
-        await player.act(actor.person, f"{actor.path}/dates/cancel")
+        await player.attempt(actor.person, f"{actor.path}/dates/cancel")
     else:
         player.narrate(f"{actor} cancels.")
-        await player.act(actor.person, f"{actor.path}/cancel", {})
+        await player.attempt(actor.person, f"{actor.path}/cancel", {})
 
 
 async def cancel_parking(player: Player, choose: Chooser):
@@ -157,20 +157,25 @@ async def cancel_parking(player: Player, choose: Chooser):
     actor, seat = choose(
         (
             (actor, seat)
-            for actor in player.holders()
-            for seat in actor.registration.seats
+            for actor in player.holder_actors()
+            for seat in actor.registration.active_items
             if seat["category"] == "parking" and actor.purchase.parking_payer
         ),
         lambda option: option[0],
     )
     payer = actor.purchase.parking_payer
-    require(not player.world.refunded_to(payer) and not actor.purchase.handed_back_minor)
-    require(all(registration.amount("due") == 0 for registration in player.snapshot.of(actor.purchase)))
+    skip_unless(not player.world.refunded_to(payer) and not actor.purchase.manual_refunds_minor)
+    skip_unless(
+        all(
+            registration.amount("due") == 0
+            for registration in player.snapshot.registrations_of(actor.purchase)
+        )
+    )
     others = [person for person in actor.purchase.people if person is not payer]
     before = player.world.refunded_to(*others)
     player.narrate(f"{actor} cancels the parking space.")
-    await player.act(actor.person, f"{actor.path}/cancel", {"seat": seat["number"]})
-    await player.observe()
+    await player.attempt(actor.person, f"{actor.path}/cancel", {"seat": seat["number"]})
+    await player.refresh_snapshot()
     if (refunded := player.world.refunded_to(*others) - before) > 0:
         detail = f"{payer} paid for it, and others get {euros(refunded)}"
         return [Violation(Law.PAYERS, "an add-on is refunded to somebody else", detail)]
@@ -180,18 +185,20 @@ async def cancel_parking(player: Player, choose: Chooser):
 async def cancel_event(player: Player, choose: Chooser):
     booked = {registration.event for registration in player.snapshot.registrations if registration.tickets}
     event = choose(event for event in player.occurrences if event in booked and not event.cancelled)
-    refund_all = choose.chance(3)
+    refund_all = choose.one_in(3)
     player.narrate(f"The organizer cancels {event}{', and refunds everybody' * refund_all}.")
-    event.cancelled = (await player.act(None, f"/v1/events/{event.id}/cancel")).ok
+    event.cancelled = (await player.attempt(None, f"/v1/events/{event.id}/cancel")).ok
     if event.cancelled and refund_all:
-        await player.act(None, f"/v1/events/{event.id}/actions", {"action": "return_money", "at_once": True})
+        await player.attempt(
+            None, f"/v1/events/{event.id}/actions", {"action": "return_money", "at_once": True}
+        )
 
 
 async def transfer(player: Player, choose: Chooser):
     """Transfer all tickets to a new holder, or one ticket either directly or through an offer."""
-    actor = _choose_actor_with_tickets(player, choose, of_cancelled_events=choose.chance(8))
+    actor = _choose_actor_with_tickets(player, choose, of_cancelled_events=choose.one_in(8))
     # Holders may not transfer a pass, so try that only rarely.
-    require(actor.person is None or "card" not in actor.registration.data or choose.chance(5))
+    skip_unless(actor.person is None or "card" not in actor.registration.data or choose.one_in(5))
     transfer_kind = choose(["all tickets", "one seat", "an offer"])
     ticket = _choose_item(choose, actor.registration.tickets) if transfer_kind != "all tickets" else None
     name = choose(player.world.unused_names())
@@ -199,27 +206,27 @@ async def transfer(player: Player, choose: Chooser):
     before = money_position(player.snapshot, purchase)
     seats = [
         seat
-        for seat in registration.seats
+        for seat in registration.active_items
         if ticket and ticket["number"] in (seat["number"], seat.get("addon_to"))
     ]
-    was_paid = bool(seats) and all(seat_key(registration, seat) in player.paid_seats for seat in seats)
+    was_paid = bool(seats) and all(ticket_key(registration, seat) in player.paid_tickets for seat in seats)
 
     new_holder = player.world.add_person(name, purchase)
-    player.introduced = {registration.holder, new_holder}
+    player.transfer_parties = {registration.holder, new_holder}
     what = f"a {ticket['category']} ticket ({transfer_kind})" if ticket else transfer_kind
     player.narrate(f"{actor} passes {what} on to {new_holder}.")
     body = {"contact": new_holder.contact}
     links_before = set(registration.holder.links)
     if transfer_kind != "an offer":
-        response = await player.act(
+        response = await player.attempt(
             actor.person, f"{actor.path}/transfer", body | ({"seat": ticket["number"]} if ticket else {})
         )
-    elif (offer := await player.act(actor.person, f"{actor.path}/offers", {"seat": ticket["number"]})).ok:
-        await player.act(new_holder, f"/v1/offers/{offer.json['offer']}/accept", body)
+    elif (offer := await player.attempt(actor.person, f"{actor.path}/offers", {"seat": ticket["number"]})).ok:
+        await player.attempt(new_holder, f"/v1/offers/{offer.json['offer']}/accept", body)
 
     if registration.payable:
-        player.world.asked[registration.holder] = registration.data
-    snapshot = await player.observe()
+        player.world.unpaid_at_transfer[registration.holder] = registration.data
+    snapshot = await player.refresh_snapshot()
     violations = list(position_is_unchanged("passing on", before, money_position(snapshot, purchase)))
     is_charged = any(row["registration"] == registration.id for row in snapshot.journal)
     if transfer_kind == "all tickets" and response.ok and is_charged:
@@ -230,14 +237,16 @@ async def transfer(player: Player, choose: Chooser):
         if not working_links - links_before:
             violations.append(Violation(Law.NEUTRAL, "the buyer gets no link to their order", ""))
     if was_paid and (
-        due := sum(entry.payable for entry in snapshot.of(purchase) if entry.holder is new_holder)
+        due := sum(
+            entry.payable for entry in snapshot.registrations_of(purchase) if entry.holder is new_holder
+        )
     ):
         violations.append(Violation(Law.NEUTRAL, "a paid ticket takes a debt along", f"{euros(due)} is due"))
     return violations
 
 
 async def rebook(player: Player, choose: Chooser):
-    require(player.setup.kind != "event")
+    skip_unless(player.setup.kind != "event")
     actor = _choose_actor_with_tickets(player, choose, of_cancelled_events=True)
     offers = await player.request(actor.person, "GET", f"{actor.path}/other-dates")
     offered = [item["event"] for item in offers.json["items"]] if offers.ok else []
@@ -246,50 +255,52 @@ async def rebook(player: Player, choose: Chooser):
     if actor.registration.event.cancelled:  # its money was refundable, and pays for a ticket again
         before = {name: before[name] for name in ("the refunds", "the amount paid")}
     player.narrate(f"{actor} takes {target} instead.")
-    await player.act(actor.person, f"{actor.path}/other-dates", {"event": target.id})
-    return position_is_unchanged("rebooking", before, money_position(await player.observe(), actor.purchase))
+    await player.attempt(actor.person, f"{actor.path}/other-dates", {"event": target.id})
+    return position_is_unchanged(
+        "rebooking", before, money_position(await player.refresh_snapshot(), actor.purchase)
+    )
 
 
 def _pass_holder(player: Player, choose: Chooser) -> Actor:
     return choose(
         actor
-        for actor in player.holders()
+        for actor in player.holder_actors()
         if actor.registration.tickets and "card" in actor.registration.data
     )
 
 
 async def book_visit(player: Player, choose: Chooser):
     actor = _pass_holder(player, choose)
-    require(actor.registration.data["status"] == "confirmed" and actor.registration.data["card"]["left"])
+    skip_unless(actor.registration.data["status"] == "confirmed" and actor.registration.data["card"]["left"])
     event = choose(event for event in player.occurrences if not event.cancelled)
     body = {"event": event.id} | player.entry_time(choose)
     player.narrate(f"{actor} books a visit at {event}.")
-    await player.act(actor.person, f"{actor.path}/visits", body)
+    await player.attempt(actor.person, f"{actor.path}/visits", body)
 
 
 async def withdraw(player: Player, choose: Chooser):
     actor = _pass_holder(player, choose)
     player.narrate(f"{actor} withdraws from the contract.")
-    await player.act(actor.person, f"{actor.path}/withdraw", {})
+    await player.attempt(actor.person, f"{actor.path}/withdraw", {})
 
 
 async def change_address(player: Player, choose: Chooser):
-    actor = choose(actor for actor in player.holders() if actor.registration.tickets)
+    actor = choose(actor for actor in player.holder_actors() if actor.registration.tickets)
     person, address = actor.person, _next_address(actor.person)
     player.narrate(f"{actor} changes their e-mail address.")
-    if not (await player.act(person, f"{actor.path}/address", {"email": address})).ok:
+    if not (await player.attempt(person, f"{actor.path}/address", {"email": address})).ok:
         return
     await player.settle()
     mails = "".join(sighting.text for sighting in player.sightings if sighting.address == address)
     proof = re.search(r"/a/([\w.~-]+\w)", mails)
-    if proof and (await player.act(person, f"/v1/addresses/{proof[1]}/confirm")).ok:
+    if proof and (await player.attempt(person, f"/v1/addresses/{proof[1]}/confirm")).ok:
         person.addresses.append(address)
 
 
 def _with_first_address(player: Player) -> list[Actor]:
     return [
         actor
-        for actor in player.holders()
+        for actor in player.holder_actors()
         if actor.registration.tickets
         and len(actor.person.addresses) == 1
         and player.snapshot.registration(actor.registration.id).holder is actor.person
@@ -307,7 +318,7 @@ async def correct_former_address(player: Player, choose: Chooser):
     person = choose(former.person for former in player.former_holders if len(former.person.addresses) == 1)
     orders = [
         (registration, former["order"])
-        for registration in player.snapshot.of(person.purchase)
+        for registration in player.snapshot.registrations_of(person.purchase)
         for former in (await player.read(f"/v1/registrations/{registration.id}")).get("former_holders", ())
         if former["name"] == person.name
     ]
@@ -318,16 +329,16 @@ async def stranger_cancels(player: Player, choose: Chooser):
     """Let the owner of a mistyped address cancel and claim the refund, then correct the address."""
     actor = choose(_with_first_address(player))
     person, registration, world = actor.person, actor.registration, player.world
-    require(world.paid_by_bank(person) == world.paid_by(*person.purchase.people))
-    require(
+    skip_unless(world.paid_by_bank(person) == world.paid_by(*person.purchase.people))
+    skip_unless(
         registration.amount("paid") and not registration.amount("due") and not registration.event.cancelled
     )
     player.narrate(
         f"A stranger with {person}'s link cancels at {registration.event}, and enters their account."
     )
-    await player.act(person, f"{actor.path}/cancel", {})
+    await player.attempt(person, f"{actor.path}/cancel", {})
     account = {"account_holder": person.name, "iban": STRANGER_IBAN}
-    await player.act(person, f"{actor.path}/refund-account", account, "PUT")
+    await player.attempt(person, f"{actor.path}/refund-account", account, "PUT")
     await player.settle()
     return await _correct_address(player, person, registration)
 
@@ -340,14 +351,14 @@ async def _correct_address(
     body = {"contact": {"email": address}}
     if former_order:
         body = {"former_holder": {"order": former_order, "email": address}}
-    if not (await player.act(None, f"/v1/registrations/{registration.id}", body, "PATCH")).ok:
+    if not (await player.attempt(None, f"/v1/registrations/{registration.id}", body, "PATCH")).ok:
         return None
     player.sightings.clear()  # mails sent before the correction are no violation
-    world.mistyped.add(person.addresses[-1])
+    world.mistyped_addresses.add(person.addresses[-1])
     person.addresses.append(address)
     await player.settle()
     await player.open_links()
-    working = {actor.ref for actor in (*player.holders(), *player.former_holders)} & set(links)
+    working = {actor.ref for actor in (*player.holder_actors(), *player.former_holders)} & set(links)
     detail = f"{len(working)} of {len(links)}"
     return [Violation(Law.PRIVACY, "a stranger's link survives the correction", detail)] if working else None
 

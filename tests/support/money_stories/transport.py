@@ -48,7 +48,7 @@ class Transport(Protocol):
     async def settle(self) -> None:
         """Return when jobs, workers and mails are idle, including work that waits for a quiet period."""
 
-    async def resumes(self, within_s: float) -> bool:
+    async def has_new_activity(self, within_s: float) -> bool:
         """Return whether the platform has worked since `settle` returned, or begins to within this time."""
 
     async def new_mails(self) -> list[tuple[str, bytes]]:

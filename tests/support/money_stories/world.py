@@ -51,7 +51,7 @@ class Purchase:
 
     people: list[Person] = field(default_factory=list)
     invoice_requested: bool = False
-    handed_back_minor: int = 0
+    manual_refunds_minor: int = 0
     parking_payer: Person | None = None
     paid_elsewhere: tuple[str, ...] = ()
 
@@ -173,13 +173,13 @@ class World:
     bank: Bank = field(default_factory=Bank)
     refund_files: list[RefundFile] = field(default_factory=list)
     cash: list[CashPayment] = field(default_factory=list)
-    cards: dict[str, Person] = field(default_factory=dict)
+    card_payers: dict[str, Person] = field(default_factory=dict)
     open_pages: dict[str, Person] = field(default_factory=dict)
     compensations: list[tuple[Person, int]] = field(default_factory=list)
-    mistyped: set[str] = field(default_factory=set)
+    mistyped_addresses: set[str] = field(default_factory=set)
     buyers: dict[str, Person] = field(default_factory=dict)
-    paid_for: dict[str, str] = field(default_factory=dict)
-    asked: dict[Person, dict] = field(default_factory=dict)
+    registration_by_reference: dict[str, str] = field(default_factory=dict)
+    unpaid_at_transfer: dict[Person, dict] = field(default_factory=dict)
     disputes: dict[str, int] = field(default_factory=dict)
     """The number of refunds that each disputed checkout had when its dispute was opened."""
 
@@ -199,7 +199,7 @@ class World:
         purchase.people.append(person)
         return person
 
-    def named(self, text: str) -> Person:
+    def find_person(self, text: str) -> Person:
         """Return the person with this name, company or e-mail address."""
         (person,) = (person for person in self.people if person.surname.lower() in text.lower())
         return person
@@ -208,13 +208,15 @@ class World:
         return next((person for person in self.people if account in person.accounts), None)
 
     def card_payments(self, *people: Person) -> Iterator[Payment]:
-        return (self.provider.payments[session] for session, payer in self.cards.items() if payer in people)
+        return (
+            self.provider.payments[session] for session, payer in self.card_payers.items() if payer in people
+        )
 
     def card_payer(self, payment_id: str) -> Person:
         """Return the person who made the online payment with this Veltrix id."""
         payers = {
             self.provider.payment_id(self.provider.payments[session]): payer
-            for session, payer in self.cards.items()
+            for session, payer in self.card_payers.items()
         }
         return payers[payment_id]
 
@@ -246,7 +248,7 @@ class World:
         return self.refunded_to_card(*people) + by_bank + compensated
 
     def refunded_for(self, purchase: Purchase) -> int:
-        return self.refunded_to(*purchase.people) + purchase.handed_back_minor
+        return self.refunded_to(*purchase.people) + purchase.manual_refunds_minor
 
     def kept_for(self, purchase: Purchase) -> int:
         """Return what the organizer really has, before chargebacks."""

@@ -38,7 +38,7 @@ class CommandResult:
     """The result of a command. `changes` counts its writes, including one at which it was killed."""
 
     code: int
-    said: str
+    output: str
     changes: int
 
 
@@ -46,11 +46,11 @@ class _Countdown:
     """A counter of changes that ends the process before change number `die_at`, or never if that is 0."""
 
     def __init__(self, die_at: int) -> None:
-        self.at, self.count = die_at, 0
+        self.die_at, self.count = die_at, 0
 
     def change(self) -> None:
         self.count += 1
-        if self.count == self.at:
+        if self.count == self.die_at:
             os._exit(137)
 
     def watch(self, event: str, arguments: tuple[Any, ...]) -> None:

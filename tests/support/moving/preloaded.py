@@ -10,7 +10,7 @@ for module in (
     *("rich.progress", "veltrix.app.process", "veltrix.cli.common.failures", "veltrix.cli.common.output"),
     *(
         "veltrix.ops.backup",
-        "veltrix.ops.restoring.put_back",
+        "veltrix.ops.restoring.backup_copy",
         "veltrix.ops.restoring.restore",
     ),
     "veltrix.ops.restoring.ports",

@@ -48,10 +48,10 @@ from veltrix.notification.planning_horizon import PlanningHorizon
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.notification.stores import NotificationStores
 from veltrix.notification.webhook_sender import WebhookEndpoints
-from veltrix.ports.feed import Published
+from veltrix.ports.feed import FactBatch
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
-from veltrix.ports.notification.channel import Attempt, Mail, MailTransport, Post
+from veltrix.ports.notification.channel import Attempt, Mail, MailTransport, WebhookPost
 from veltrix.ports.notification.notices import Notice, Notices, NoticeStatus
 from veltrix.processing.batch import Entry, decide_batch
 
@@ -140,7 +140,7 @@ async def no_throttle() -> None:
 class NoPoster:
     """A webhook client that fails the test if it is used."""
 
-    async def post(self, post: Post) -> Attempt:
+    async def post(self, post: WebhookPost) -> Attempt:
         raise AssertionError(post.url)
 
     async def close(self) -> None:
@@ -188,7 +188,9 @@ class NotificationHarness:
         breakers, budgets = None, None
         if stores is not None:
             budgets = MailBudgets(stores, self.clock, changes.get("budget", UNLIMITED))
-            breakers = CircuitBreakers(stores.deliveries, stores.action_executor, self.clock, mail_hold=hold)
+            breakers = CircuitBreakers(
+                stores.deliveries, stores.action_executor, self.clock, hold_unknown_mails=hold
+            )
         stores = stores or stores_of(self.notices)
         endpoints = WebhookEndpoints(stores.notification_settings, stores.secret_key)
         channels = all_channels(
@@ -250,9 +252,9 @@ class NotificationHarness:
         published = self.facts if facts is None else facts
         await self.feed.publish(0, published, self.state.next_offset)
 
-    def hint(self, facts: Sequence[NumberedFact]) -> Published:
+    def hint(self, facts: Sequence[NumberedFact]) -> FactBatch:
         """Build the message that a feed subscriber would receive."""
-        return Published(0, facts, self.state.next_offset)
+        return FactBatch(0, facts, self.state.next_offset)
 
     async def event(self, spec: EventSpec | None = None) -> str:
         """Create and open an event; returns its id."""

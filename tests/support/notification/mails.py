@@ -30,12 +30,14 @@ from veltrix.ports.notification.previews import Draft
 
 EVENT = "evt_0000000000000000" + "0" * 16
 REGISTRATION = "reg_" + "ab" * 16
-SEATS = (
+SAMPLE_TICKETS = (
     Ticket(number=17, category="std", price_minor=4900, currency="EUR"),
     Ticket(number=18, category="stu", price_minor=1950, currency="EUR"),
 )
 GUEST_TICKET = replace(
-    SEATS[1], holder=2, box=EncryptedPayload("key_guest", "cmd_" + "2" * 32, form_version=1, sealed=b"")
+    SAMPLE_TICKETS[1],
+    holder=2,
+    box=EncryptedPayload("key_guest", "cmd_" + "2" * 32, form_version=1, sealed=b""),
 )
 HELD, CONFIRMED, WAITLISTED = (
     RegistrationStatus.HELD,
@@ -71,7 +73,7 @@ def registration(status: RegistrationStatus = CONFIRMED, **changes: Any) -> Regi
         status=status,
         person="a" * 32,
         box=EncryptedPayload("key_contact", "cmd_" + "1" * 32, form_version=1, sealed=b""),
-        seats=SEATS,
+        seats=SAMPLE_TICKETS,
         decided_ms=NOW_MS,
         changed_ms=NOW_MS,
         hold_deadline_ms=NOW_MS + 900_000 if status is HELD else None,
@@ -95,7 +97,7 @@ def notice_data(
     if about is None:
         about = registration(STATUS_BY_KIND.get(kind, CONFIRMED))
         if single:
-            about = replace(about, seats=(SEATS[0], GUEST_TICKET))
+            about = replace(about, seats=(SAMPLE_TICKETS[0], GUEST_TICKET))
     box = GUEST_TICKET.box if single else about.box
     assert box is not None
     of = of or event(holds=HOLDS if about.status is HELD else None)
@@ -130,7 +132,7 @@ class ParsedMail:
 
     @property
     def visible_text(self) -> str:
-        return " ".join(" ".join(self._read().seen).split())
+        return " ".join(" ".join(self._read().text_parts).split())
 
     def _read(self) -> _Reader:
         reader = _Reader()
@@ -151,14 +153,14 @@ class ParsedMail:
 class _Reader(HTMLParser):
     def __init__(self) -> None:
         super().__init__()
-        self.seen: list[str] = []
+        self.text_parts: list[str] = []
         self.links: list[str] = []
         self.images: list[str] = []
-        self._hidden = 0
+        self._hidden_depth = 0
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
         if tag in ("style", "title"):
-            self._hidden += 1
+            self._hidden_depth += 1
         if tag == "img":
             self.images.append(dict(attrs)["src"] or "")
         if tag == "a":
@@ -166,11 +168,11 @@ class _Reader(HTMLParser):
 
     def handle_endtag(self, tag: str) -> None:
         if tag in ("style", "title"):
-            self._hidden -= 1
+            self._hidden_depth -= 1
 
     def handle_data(self, data: str) -> None:
-        if not self._hidden:
-            self.seen.append(data)
+        if not self._hidden_depth:
+            self.text_parts.append(data)
 
 
 def render_notice(data: NoticeData, renderer: Renderer | None = None) -> ParsedMail:

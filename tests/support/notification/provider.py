@@ -8,7 +8,7 @@ from typing import Any
 from tests.support.notification.harness import NoPoster, NotificationHarness, event_spec
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices
 from veltrix.adapters.memory.notification_settings import MemoryNotificationSettings
-from veltrix.adapters.smtp.answers import SmtpReply, refusal
+from veltrix.adapters.smtp.answers import SmtpReply, classify_refusal
 from veltrix.domain.events.event import PoolSpec
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.channel import Attempt, Mail
@@ -29,12 +29,12 @@ class Provider(MemoryMailbox):
         self.processes = [self.harness.new_process(stores, **changes) for _ in range(processes)]
         self.accepted_ms: list[int] = []
         self.event = ""
-        self._people = self._turn = 0
+        self._registered_count = self._dispatch_count = 0
 
     async def send(self, mail: Mail) -> Attempt:
         self.harness.clock.ms += 1
         if reply := self.reply(int(mail.recipient[1:].partition("@")[0])):
-            return refusal(self.step, SmtpReply(int(reply[:3]), reply[4:].encode()), mail)
+            return classify_refusal(self.step, SmtpReply(int(reply[:3]), reply[4:].encode()), mail)
         self.accepted_ms.append(self.harness.clock.ms)
         return await super().send(mail)
 
@@ -43,8 +43,8 @@ class Provider(MemoryMailbox):
 
     async def register(self, count: int) -> None:
         for _ in range(count):
-            await self.harness.register(self.event, f"P{self._people}")
-            self._people += 1
+            await self.harness.register(self.event, f"P{self._registered_count}")
+            self._registered_count += 1
         await self.harness.publish()
         await self.processes[0].plan()
         await self.wait(1, step_s=0)
@@ -53,8 +53,8 @@ class Provider(MemoryMailbox):
         """Advance the clock in steps, dispatching from the next process after each step."""
         for _ in range(steps):
             self.harness.clock.ms += 1000 * step_s
-            self._turn += 1
-            await self.processes[self._turn % len(self.processes)].dispatch()
+            self._dispatch_count += 1
+            await self.processes[self._dispatch_count % len(self.processes)].dispatch()
 
     async def statuses(self) -> dict[str, int]:
         return {status.value: count for status, count in (await self.notices.counts()).items() if count}

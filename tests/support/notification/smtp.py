@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 
-ACCEPTED = Attempt(Sent.ACCEPTED, code=250)
+ACCEPTED = Attempt(SendOutcome.ACCEPTED, code=250)
 
 
 def plain_mail(content: bytes = b"Subject: x\r\n\r\nbody\r\n", recipient: str = "ada@example.org") -> Mail:

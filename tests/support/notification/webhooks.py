@@ -16,23 +16,23 @@ from veltrix.domain.events.event import PoolSpec
 from veltrix.domain.facts import FactKind
 from veltrix.encoding.encryption import encrypt_secret
 from veltrix.notification.stores import NotificationStores
-from veltrix.ports.notification.channel import Attempt, Post, Sent
+from veltrix.ports.notification.channel import Attempt, SendOutcome, WebhookPost
 from veltrix.ports.notification.notices import Delivery, NoticeFilter
 from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
 
 KEY = b"s" * 32
-DOWN = Attempt(Sent.NOT_SENT, "connection refused")
-OK = Attempt(Sent.ACCEPTED, code=200)
+DOWN = Attempt(SendOutcome.NOT_SENT, "connection refused")
+OK = Attempt(SendOutcome.ACCEPTED, code=200)
 
 
 @dataclass
 class ScriptedPoster:
     """A webhook client that records each request and returns the result of `answer`."""
 
-    answer: Callable[[Post], Any]
-    posts: list[Post] = field(default_factory=list)
+    answer: Callable[[WebhookPost], Any]
+    posts: list[WebhookPost] = field(default_factory=list)
 
-    async def post(self, post: Post) -> Attempt:
+    async def post(self, post: WebhookPost) -> Attempt:
         self.posts.append(post)
         result = self.answer(post)
         return result if isinstance(result, Attempt) else await result
@@ -55,7 +55,7 @@ class WebhookHarness:
 
     @classmethod
     async def build(
-        cls, answer: Callable[[Post], Any], *endpoints: Endpoint, **changes: Any
+        cls, answer: Callable[[WebhookPost], Any], *endpoints: Endpoint, **changes: Any
     ) -> WebhookHarness:
         """Create a harness with an open event and the given endpoints."""
         store, notification_settings = MemoryNotices(), MemoryNotificationSettings()

@@ -26,7 +26,7 @@ class Chat:
         await send({"type": "http.response.start", "status": self.status})
         await send({"type": "http.response.body"})
 
-    def about(self, words):
+    def statuses_mentioning(self, words):
         """Return the prefix, `Problem` or `Resolved`, of each received paragraph that contains `words`."""
         parts = (part for message in self.messages for part in message.split("\n\n"))
         return [part.partition(":")[0] for part in parts if words in part]

@@ -48,7 +48,10 @@ class PanelQuery:
 def queries(rate_interval_s: int) -> Iterator[PanelQuery]:
     """Yield every query of every panel that is shipped, its variables filled in as for "All"."""
     reasons = {
-        (board.uid, panel.heading): panel.empty for board in BOARDS for panel in board.panels() if panel.empty
+        (board.uid, panel.heading): panel.no_data_reason
+        for board in BOARDS
+        for panel in board.panels()
+        if panel.no_data_reason
     }
     for path in DASHBOARD_FILES:
         for panel in json.loads(path.read_text(encoding="utf-8"))["panels"]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from tests.support.platform import POLL_S, person
+from tests.support.platform import POLL_S, order_body
 
 PAID = {
     "pools": [{"key": "main", "capacity": 200}],
@@ -27,5 +27,5 @@ async def run_bulk_job(platform, job):
 
 async def register_people(platform, event, *names):
     """Register each person, and return the ids by name."""
-    responses = [(await platform.register(event, person(name))).json() for name in names]
+    responses = [(await platform.register(event, order_body(name))).json() for name in names]
     return {name: response["registration"]["id"] for name, response in zip(names, responses, strict=True)}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from tests.support.platform import person
+from tests.support.platform import order_body
 
 CSV = {"content-type": "text/csv"}
 
@@ -17,7 +17,7 @@ class EventPaymentsClient:
     platform: Any
     event: str
 
-    async def send(self, *rows: str, query: str = "") -> dict[str, Any]:
+    async def import_statement(self, *rows: str, query: str = "") -> dict[str, Any]:
         """Import a German bank statement whose rows are given as "purpose;amount", and return the report."""
         text = "Buchungstag;Verwendungszweck;Betrag;Währung\n" + "".join(
             f"04.01.2031;{row};EUR\n" for row in rows
@@ -27,9 +27,9 @@ class EventPaymentsClient:
         assert response.status_code == 200, response.text
         return response.json()
 
-    async def registered(self, name: str) -> dict[str, Any]:
+    async def create_held_order(self, name: str) -> dict[str, Any]:
         """Create a registration that is held until paid. Its e-mail address does not contain the name."""
-        body = person("guest", payment="transfer")
+        body = order_body("guest", payment="transfer")
         body["contact"] = {"name": name, "email": f"{len(name)}@example.org"}
         return (await self.platform.register(self.event, body)).json()["registration"]
 
@@ -63,7 +63,7 @@ class StatementImporter:
     platform: Any
     event: str = ""
 
-    async def send(self, file: str | bytes, query: str = "") -> dict[str, Any]:
+    async def import_statement(self, file: str | bytes, query: str = "") -> dict[str, Any]:
         path = f"/v1/events/{self.event}/payments" if self.event else "/v1/bank-statements"
         response = await self.platform.organizer.post(path + query, content=file, headers=CSV)
         assert response.status_code == 200, response.text
@@ -71,7 +71,7 @@ class StatementImporter:
 
     async def results(self, *rows: str) -> list[str]:
         """Import the rows. Return why each was left unmatched, or else its result."""
-        payments = (await self.send(statement(*rows)))["payments"]
+        payments = (await self.import_statement(statement(*rows)))["payments"]
         return [payment.get("reason", payment["result"]) for payment in payments]
 
     async def questions(self) -> list[dict[str, Any]]:

@@ -20,7 +20,7 @@ class RefundFileClient:
         self.event = event
         self.path = f"/v1/events/{event}"
 
-    async def paid(self, name, iban="", amount=2500):
+    async def create_paid_order(self, name, iban="", amount=2500):
         """Create a paid registration: through a bank statement if `iban` is given, otherwise manually."""
         registration = await order_by_transfer(self.platform, self.event, name)
         if iban:
@@ -83,7 +83,7 @@ class RefundFileClient:
             for amount, iban in re.findall(r'Ccy="EUR">([\d.]+)<.*?<IBAN>(\w+)<', response.text)
         ]
 
-    async def owed(self):
+    async def pending_refunds(self):
         """Return name, amount, IBAN and refund file of each pending refund."""
         items = (await self.platform.organizer.get(f"{self.path}/transfer-refunds")).json()["items"]
         return [
@@ -91,11 +91,11 @@ class RefundFileClient:
             for refund in items
         ]
 
-    async def make(self):
+    async def create_file(self):
         """Create a refund file."""
         return (await self.platform.organizer.post(f"{self.path}/refund-files")).json()
 
-    async def due(self, registration):
+    async def amount_due(self, registration):
         """Return the amount due."""
         body = (await self.platform.organizer.get(f"/v1/registrations/{registration['id']}")).json()
         return body["registration"]["payment"]["due_minor"]

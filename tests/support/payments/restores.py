@@ -19,7 +19,7 @@ from tests.support.console.browsing import signed_in
 from tests.support.money_stories.in_process import BASE_URL, SeededEntropy, VirtualClock
 from tests.support.money_stories.snapshot import Books
 from tests.support.payments.refunds import cancel_as_attendee
-from tests.support.payments.shop import TERMS, create_held_order, start_online_payment
+from tests.support.payments.shop import ONLINE_PAYMENT, create_held_order, start_online_payment
 from tests.support.platform import Platform, fast_settings, new_idempotency_key
 from veltrix.adapters.memory import MemoryCoordinator, MemoryFeed, MemoryLog, MemoryMembers
 from veltrix.adapters.payment_providers.mollie import Mollie
@@ -28,7 +28,7 @@ from veltrix.domain.limits import NEWEST_RULES
 from veltrix.observability.tracing import OFF
 from veltrix.ops.restoring.pauses import pause_events
 from veltrix.ops.restoring.repair import RestoreReport, Stores, no_published_facts, run_steps
-from veltrix.ops.restoring.session import session_on
+from veltrix.ops.restoring.session import start_restore_session
 from veltrix.ops.restoring.steps import STEPS
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.registration import ConsolePorts
@@ -40,7 +40,10 @@ RECORD_STORES = ("documents", "journal_store")
 """The stores that lose data when a cluster's PostgreSQL is restored. The ledger is rebuilt from the log."""
 SETTLED_S = 45
 """Simulated seconds that `settle` allows for background work."""
-EVENT = TERMS | {"pools": [{"key": "main", "capacity": 20}], "refund_steps": [{"hours": 24, "percent": 80}]}
+EVENT = ONLINE_PAYMENT | {
+    "pools": [{"key": "main", "capacity": 20}],
+    "refund_steps": [{"hours": 24, "percent": 80}],
+}
 _PROVIDERS = {
     "stripe": (stripe.StripeDouble, Stripe, stripe.KEY),
     "mollie": (mollie.MollieDouble, Mollie, mollie.KEY),
@@ -167,21 +170,24 @@ class RestoredShop:
             self._snapshot_stores(ALL_STORES) | {name: (backup or {})[name] for name in parts if backup}
         )
         platform, report, self.double.notices = self.platform, RestoreReport(), []
-        coordinator, earlier_requests = MemoryCoordinator(platform._cluster), len(self.double.asked)
+        coordinator, earlier_requests = (
+            MemoryCoordinator(platform._cluster),
+            len(self.double.received_requests),
+        )
         stores = platform.log, platform.ledger, platform.notices, platform.vault, coordinator, MemoryFeed()
         steps = [*STEPS, partial(pause_events, all_sales=False)] if pauses else STEPS
         await run_steps(
             Stores(*stores, no_published_facts, self.clock), self._session, report, lambda *_: None, steps
         )
         # A restore may read from the provider, but must not change anything there.
-        assert all(request.method == "GET" for request in self.double.asked[earlier_requests:])
+        assert all(request.method == "GET" for request in self.double.received_requests[earlier_requests:])
         return report
 
     def _session(self, log, queries, vault, replies, progress):
         """Create the session for the restore steps, on the current platform's stores and the fake
         provider.
         """
-        base = self.platform.service.base
+        base = self.platform.service.foundation
         externals = Externals(
             ports=replace(base.ports, replies=replies),
             signer=base.signer,
@@ -193,7 +199,7 @@ class RestoredShop:
             console=None,
             people=None,
         )
-        return session_on(externals, fast_settings(), progress, self._rules_version)
+        return start_restore_session(externals, fast_settings(), progress, self._rules_version)
 
     def _snapshot_stores(self, parts):
         """Return a deep copy of each named store's attributes.

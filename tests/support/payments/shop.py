@@ -6,11 +6,11 @@ An order is "held" while it awaits payment. Its "link" is the secret token with 
 import asyncio
 from contextlib import asynccontextmanager
 
-from tests.support.platform import POLL_S, new_idempotency_key, person, running_platform
+from tests.support.platform import POLL_S, new_idempotency_key, order_body, running_platform
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
-TERMS = {"payment": {"online": {"minutes": 30}}}
+ONLINE_PAYMENT = {"payment": {"online": {"minutes": 30}}}
 
 
 @asynccontextmanager
@@ -23,12 +23,12 @@ async def online_shop(partitions=1, rules_version=NEWEST_RULES, **changes):
         await platform.wait_for_rules_adoption()
         account = {"provider": "stripe", "secret": "rk_live_1"}
         assert (await platform.organizer.put("/v1/payment-account", json=account)).status_code == 200
-        yield platform, provider, await platform.open_event(**(TERMS | changes))
+        yield platform, provider, await platform.open_event(**(ONLINE_PAYMENT | changes))
 
 
 async def create_held_order(platform, event, name="Ada", seats=1, category="std"):
     """Create an unpaid registration, and return its id and link."""
-    body = (await platform.register(event, person(name, seats, category))).json()
+    body = (await platform.register(event, order_body(name, seats, category))).json()
     registration = body["registration"]
     assert (registration["status"], registration["payment"]["method"]) == ("held", "online")
     return registration["id"], body["link"]
@@ -44,7 +44,7 @@ async def start_online_payment(platform, link):
     return response.json()
 
 
-async def status(platform, registration):
+async def fetch_status(platform, registration):
     response = await platform.organizer.get(f"/v1/registrations/{registration}")
     return response.json()["registration"]["status"]
 
@@ -60,7 +60,7 @@ async def eventually(poll):
 async def wait_for_status(platform, registration, wanted):
 
     async def has_status():
-        return await status(platform, registration) == wanted
+        return await fetch_status(platform, registration) == wanted
 
     await eventually(has_status)
 

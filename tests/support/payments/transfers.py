@@ -3,14 +3,14 @@
 The default test ticket costs 2500 cents.
 """
 
-from tests.support.platform import new_idempotency_key, person
+from tests.support.platform import new_idempotency_key, order_body
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor, BeginRefund, Envelope
 from veltrix.domain.identifiers import command_id, partition_of
 
 OWN_IBAN = "DE44500105175407324931"
 """The organizer's bank account."""
-TERMS = {
+TRANSFER_PAYMENT = {
     "payment": {
         "at_door": True,
         "transfer": {"account_holder": "Acme", "iban": OWN_IBAN, "days": 10},
@@ -20,7 +20,7 @@ TERMS = {
 
 async def order_by_transfer(platform, event, name, seats=1):
     """Create a registration that is held until its bank transfer arrives."""
-    registration = (await platform.register(event, person(name, seats, payment="transfer"))).json()[
+    registration = (await platform.register(event, order_body(name, seats, payment="transfer"))).json()[
         "registration"
     ]
     assert (registration["status"], registration["payment"]["due_minor"]) == ("held", 2500 * seats)
@@ -44,7 +44,7 @@ async def begin_bank_refund(platform, registration_id, amount_minor):
         "",
     )
     # Append the command directly to the log, and wait up to 30 seconds for its decision.
-    result = await platform.service.base.submitter.gateway.append_and_wait(
+    result = await platform.service.foundation.submitter.gateway.append_and_wait(
         envelope, partition_of(registration.event), 30, ""
     )
     assert result.decision.refusal is None, result.decision.detail

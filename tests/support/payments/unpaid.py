@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import httpx
 
-from tests.support.platform import EVENT, FAST_SETTINGS, new_idempotency_key, person
+from tests.support.platform import EVENT, FAST_SETTINGS, new_idempotency_key, order_body
 
 ACCOUNT = {"account_holder": "Club", "iban": "DE89370400440532013000", "days": 14}
 FREE = {"key": "free", "title": "Free", "price": {"amount_minor": 0, "currency": "EUR"}}
-SALE = {
+UNPAID_LIMIT_EVENT = {
     "pools": [{"key": "main", "capacity": 200}],
     "categories": [*EVENT["categories"], FREE],
     "seats_per_registration": 4,
@@ -29,7 +29,9 @@ async def post(platform, path, body, address=DEFAULT_CLIENT_IP, **headers):
 
 
 async def order(platform, event, name, address=DEFAULT_CLIENT_IP, seats=4, **fields):
-    return await post(platform, f"/v1/events/{event}/registrations", person(name, seats, **fields), address)
+    return await post(
+        platform, f"/v1/events/{event}/registrations", order_body(name, seats, **fields), address
+    )
 
 
 def result(response):

@@ -15,4 +15,4 @@ def patroni_of(version="4.1.5", members=3, **settings):
     for number in range(1, members + 1):
         value = {"conn_url": f"postgres://pg-{number}:5432/postgres", "version": version}
         entries[f"/service/veltrix/members/pg-{number}"] = json.dumps(value).encode()
-    return Inspection((), "", (), least_lease_s=1, patroni=entries)
+    return Inspection((), "", (), min_lease_ttl_s=1, patroni=entries)

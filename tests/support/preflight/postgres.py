@@ -27,7 +27,7 @@ VALID_PRIMARY = Server(
         "tcp_keepalives_idle": "3",
         "wal_sender_timeout": "5000",
     },
-    role=Role("veltrix_audit", superuser=False, powers=(), owns=False),
+    role=Role("veltrix_audit", superuser=False, privileges=(), owns_schemas=False),
     standbys=("pg-2", "pg-3"),
 )
 STANDBY = replace(VALID_PRIMARY, address="pg-2:5432", primary=False, standbys=())

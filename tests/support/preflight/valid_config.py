@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
-from veltrix.config import Loaded, load
+from veltrix.config import LoadedConfig, load
 from veltrix.ops.preflight import Finding
 
 VALID_ENVIRONMENT = {
@@ -30,7 +30,7 @@ VALID_ENVIRONMENT = {
 }
 
 
-def load_valid_config(file: Path | None = None, **variables: str | None) -> Loaded:
+def load_valid_config(file: Path | None = None, **variables: str | None) -> LoadedConfig:
     """Load the valid configuration with overrides, named without `VELTRIX_`. None removes a variable."""
     changed = {f"VELTRIX_{name.upper()}": value for name, value in variables.items()}
     environ = {name: value for name, value in (VALID_ENVIRONMENT | changed).items() if value is not None}

@@ -57,7 +57,7 @@ class RecordingMetrics(NullMetrics):
                 self.updated.clear()
                 await self.updated.wait()
 
-    def of(self, name: str) -> list[tuple[Any, ...]]:
+    def calls_to(self, name: str) -> list[tuple[Any, ...]]:
         """Return the arguments of each recorded call with this name."""
         return [call[1:] for call in self.seen if call[0] == name]
 
@@ -167,7 +167,7 @@ class ProcessingHarness:
 
     partitions: int = 1
     clock: ManualClock = field(default_factory=ManualClock)
-    signals: RecordingMetrics = field(default_factory=RecordingMetrics)
+    metrics: RecordingMetrics = field(default_factory=RecordingMetrics)
     partition: Partition = field(default_factory=Partition)
     cluster: MemoryCluster = field(default_factory=MemoryCluster)
 
@@ -178,8 +178,8 @@ class ProcessingHarness:
         self.replies = MemoryReplies()
         self.vault = MemoryVault()
         self.coordinator = MemoryCoordinator(self.cluster)
-        self.answers: list[Reply] = []
-        self.replies.listen(self.answers.extend)
+        self.received_replies: list[Reply] = []
+        self.replies.listen(self.received_replies.extend)
 
     def service(self, coordinator: MemoryCoordinator | None = None, **changes: Any) -> ProcessingService:
         """Build a processing service that does not upgrade the partitions' rules version."""
@@ -191,7 +191,7 @@ class ProcessingHarness:
             "vault": self.vault,
             "coordinator": coordinator or self.coordinator,
             "clock": self.clock,
-            "metrics": self.signals,
+            "metrics": self.metrics,
             "rules_version": 1,
             **changes,
         }
@@ -201,11 +201,11 @@ class ProcessingHarness:
         """Build a processor with a grant, not yet running; its relay does not run by itself."""
         grant = await self.coordinator.acquire(resource)
         relay = self.relay(grant)
-        return Processor(0, grant, self.log, self.ledger, self.replies, relay, self.clock, self.signals)
+        return Processor(0, grant, self.log, self.ledger, self.replies, relay, self.clock, self.metrics)
 
     def relay(self, grant: Any) -> Relay:
         """Build a relay under a grant, not yet running."""
-        return Relay(0, grant, self.ledger, self.feed, self.vault, self.clock, self.signals)
+        return Relay(0, grant, self.ledger, self.feed, self.vault, self.clock, self.metrics)
 
     def ticker(self, rules_version: int = 1) -> Ticker:
         """Build an unstarted ticker that upgrades partitions to at most `rules_version`."""
@@ -215,7 +215,7 @@ class ProcessingHarness:
             self.vault,
             self.coordinator,
             self.clock,
-            self.signals,
+            self.metrics,
             rules_version=rules_version,
         )
 
@@ -232,23 +232,23 @@ class ProcessingHarness:
         """Append the test partition's commands from index `start`, and return the last offset."""
         return await self.append(*(envelope for envelope, _ in self.partition.log[start:]))
 
-    async def decided(self, upto: int, partition: int = 0) -> None:
+    async def wait_until_decided(self, upto: int, partition: int = 0) -> None:
         """Return once the record at that offset is decided."""
-        await self.signals.until(lambda: self.ledger.current_offset(partition) > upto)
+        await self.metrics.until(lambda: self.ledger.current_offset(partition) > upto)
 
     async def poll_until_decided(self, upto: int, partition: int = 0) -> None:
         """Poll the ledger until the offset is decided, for owners that may die before reporting it."""
         async with asyncio.timeout(WAIT_TIMEOUT_S):
             while await self.next_offset(partition) <= upto:
-                self.signals.updated.clear()
+                self.metrics.updated.clear()
                 with suppress(TimeoutError):
                     async with asyncio.timeout(0.05):
-                        await self.signals.updated.wait()
+                        await self.metrics.updated.wait()
 
     async def run_until_decided(self, processor: Processor, upto: int) -> None:
         """Run a processor until offset `upto` is decided."""
         running = asyncio.create_task(processor.run())
-        waiting = asyncio.create_task(self.decided(upto))
+        waiting = asyncio.create_task(self.wait_until_decided(upto))
         await asyncio.wait({running, waiting}, return_when=asyncio.FIRST_COMPLETED)
         processor.stopping = True
         waiting.cancel()

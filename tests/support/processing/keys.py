@@ -23,7 +23,11 @@ async def swept_keys(
 
 def vault_audit(platform: Platform) -> VaultAudit:
     return VaultAudit(
-        platform.ledger, platform.ledger, platform.vault, platform.documents, platform.service.base.signer
+        platform.ledger,
+        platform.ledger,
+        platform.vault,
+        platform.documents,
+        platform.service.foundation.signer,
     )
 
 
@@ -40,6 +44,6 @@ async def wait_for_relay(platform: Platform, event: str) -> None:
     The relay works in order, so this requests the destruction of a spare key and waits for that.
     """
     [(spare, _)] = await platform.vault.reserve(1)
-    entry = await platform.service.base.event_cache.latest(event)
+    entry = await platform.service.foundation.event_cache.latest(event)
     await platform.service.features.invoices.keys.destroy(entry, spare)
     await until(lambda: spare not in platform.vault._keys)

@@ -3,7 +3,7 @@ registration's history lists mails.
 """
 
 from veltrix.domain.notices import addressees
-from veltrix.ports.notification.notices import Notice, Planned
+from veltrix.ports.notification.notices import Notice, PlannedNotices
 
 
 async def record_mail_notices(platform):
@@ -26,4 +26,6 @@ async def record_mail_notices(platform):
         for fact in facts
         for addressee in addressees(fact.fact)[:1]
     ]
-    await platform.notices.record(0, await platform.notices.position(0), facts[-1].seq, Planned(notices))
+    await platform.notices.record(
+        0, await platform.notices.position(0), facts[-1].seq, PlannedNotices(notices)
+    )

@@ -1,6 +1,6 @@
 """A sample event with form questions and a dinner add-on, for testing reports."""
 
-from tests.support.platform import person
+from tests.support.platform import order_body
 
 FORM = {
     "questions": [
@@ -47,4 +47,4 @@ def order_with_diet(name, diet, *, dinner=False, allergies=None, **answers):
     """Build the request body for one ticket with dietary answers."""
     ticket_answers = {"diet": diet} | ({"allergies": allergies} if allergies else {})
     seat = {"category": "std", "answers": ticket_answers} | ({"addons": ["dinner"]} if dinner else {})
-    return person(name) | {"seats": [seat], "answers": answers}
+    return order_body(name) | {"seats": [seat], "answers": answers}

@@ -23,7 +23,6 @@ from veltrix.domain.events.event import (
     EventSpec,
     Form,
     Holds,
-    OfSeries,
     PassTerms,
     PaymentTerms,
     PoolSpec,
@@ -31,6 +30,7 @@ from veltrix.domain.events.event import (
     Question,
     QuestionKind,
     QuestionScope,
+    SeriesMembership,
     TaxPart,
     Text,
     UnpaidLimit,
@@ -39,7 +39,11 @@ from veltrix.domain.events.event import (
 
 Changes = dict[str, Any]
 TITLE, LONG = text("Title"), "x" * (limits.TEXT_MAX_CHARS + 1)
-SERIES, PASS, CODE = OfSeries("series-1"), PassTerms(visits=5, months=12, ticket="std"), AccessCode("hash")
+SERIES, PASS, CODE = (
+    SeriesMembership("series-1"),
+    PassTerms(visits=5, months=12, ticket="std"),
+    AccessCode("hash"),
+)
 DAY = Day("day-1", "2027-05-01T10:00", "2027-05-01T18:00")
 POOLS = (PoolSpec("main", capacity=10), PoolSpec("side", capacity=10))
 

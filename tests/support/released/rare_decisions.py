@@ -62,7 +62,10 @@ class Sale:
     """An open event with prices and every payment method."""
 
     def __init__(self, partition: Partition, capacity: int = 100, **changes: Any) -> None:
-        usual = {"slug": f"event-{partition.asked}", "categories": (STD, VIP, MEAL, make_ticket_type("free"))}
+        usual = {
+            "slug": f"event-{partition.envelope_count}",
+            "categories": (STD, VIP, MEAL, make_ticket_type("free")),
+        }
         usual["payment"] = PaymentTerms(at_door=True, transfer=TRANSFER, online=OnlinePayment())
         self.partition = partition
         self.event = partition.create(event_spec(capacity, **usual | changes))
@@ -76,7 +79,7 @@ class Sale:
     def order(self, *categories: str, actor: Actor = Actor.REGISTRANT, **fields: Any) -> str:
         fields.setdefault("payment", PaymentMethod.TRANSFER)
         body = commands.Register(
-            f"person-{self.partition.asked}", ENCRYPTED_PAYLOAD, categories or ("std",), 1, **fields
+            f"person-{self.partition.envelope_count}", ENCRYPTED_PAYLOAD, categories or ("std",), 1, **fields
         )
         return self.submit(body, actor=actor).decision.subject
 
@@ -100,7 +103,7 @@ class Sale:
     def transfer(self, order: str, seat: int | None = None) -> str:
         """Return the new holder's registration."""
         judgement = self.submit(
-            commands.Transfer(order, f"person-{self.partition.asked}", ENCRYPTED_PAYLOAD, seat)
+            commands.Transfer(order, f"person-{self.partition.envelope_count}", ENCRYPTED_PAYLOAD, seat)
         )
         return order if seat is None else judgement.facts[1].registration.id
 

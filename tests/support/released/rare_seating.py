@@ -72,7 +72,7 @@ def invalid_plans(partition: Partition) -> None:
 
 def full_house(partition: Partition) -> None:
     """Fill the hall in several ways, because branch coverage does not capture how seats are scored."""
-    seats = [*parse_hall(HALL).spots, "unknown"]
+    seats = [*parse_hall(HALL).seats, "unknown"]
     for seed in range(4):
         random, sale = Random(seed), _theatre(partition)
         for _ in range(16):
@@ -157,7 +157,9 @@ def day_tickets(partition: Partition) -> None:
     sale.submit(commands.Move(order, sale.ticket_number(order), "vip"))
     partition.now_ms = DAYS[0].starts_ms("Europe/Berlin")
     for key in (UNSET, "day-1", "lunch"):
-        sale.submit(commands.CheckIn(sale.ticket_number(order), 1, f"scan-{partition.asked}", list_key=key))
+        sale.submit(
+            commands.CheckIn(sale.ticket_number(order), 1, f"scan-{partition.envelope_count}", list_key=key)
+        )
 
 
 SCENARIOS = (invalid_plans, full_house, changed_spots, invalid_slots, changed_slots, day_tickets)

@@ -24,7 +24,7 @@ from tests.support.domain.partition import (
     dummy_payload,
     event_spec,
     make_ticket_type,
-    under_rules,
+    partition_with_rules,
     with_capacity,
 )
 from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
@@ -152,7 +152,7 @@ def _log_of(source: str, partition: Partition) -> Log:
 
 def random_walk(rules_version: int, seed: int) -> Log:
     """Return random commands for two small events, as the domain's state machine draws them."""
-    random, partition = Random(f"{rules_version}/{seed}"), under_rules(rules_version)
+    random, partition = Random(f"{rules_version}/{seed}"), partition_with_rules(rules_version)
     events = [partition.create(any_spec(random, slug, rules_version)) for slug in ("first", "second")]
     generator = CommandGenerator(partition, events)
     for _ in range(WALK_STEPS):
@@ -205,9 +205,9 @@ def rare_logs(rules_version: int) -> Iterator[Log]:
     for scenario, first_version in RARE_SCENARIOS.items():
         if rules_version < first_version:
             continue
-        scenario(partition := under_rules(rules_version))
+        scenario(partition := partition_with_rules(rules_version))
         yield with_adoption(_log_of(scenario.__name__.replace("_", " "), partition), rules_version)
-    rare_decisions.accounts_of_rules_10(partition := under_rules(10), rules_version)
+    rare_decisions.accounts_of_rules_10(partition := partition_with_rules(10), rules_version)
     yield with_adoption(_log_of("accounts of rules 10", partition), 10)
     malformed = Partition().envelope(commands.Cancel("x" * (limits.COMMAND_TEXT_MAX_CHARS + 1)))
     repeated = Log("repeated malformed command", 0, ((NOW_MS, encode_command(malformed)),) * 2)
@@ -223,7 +223,7 @@ def _large_draw() -> Log:
 
 
 def _long_waitlist(rules_version: int) -> Log:
-    partition, parties = under_rules(rules_version), limits.PROMOTIONS_PER_DECISION + 2
+    partition, parties = partition_with_rules(rules_version), limits.PROMOTIONS_PER_DECISION + 2
     spec = event_spec(1, waitlist=Waitlist(parties, WaitlistMode.STRICT, promote_after_close=False))
     event = partition.create(spec)
     for _ in range(parties + 1):
@@ -235,7 +235,7 @@ def _long_waitlist(rules_version: int) -> Log:
 
 
 def _crowded_registration(rules_version: int) -> Log:
-    partition = under_rules(rules_version)
+    partition = partition_with_rules(rules_version)
     event = partition.create(event_spec(100, categories=(make_ticket_type("std", price_minor=10_000),)))
     registration = partition.registered(event, person="payer")
     bodies: list[commands.Command] = [
@@ -248,7 +248,7 @@ def _crowded_registration(rules_version: int) -> Log:
             for number in range(limits.PAYMENTS_MAX + 1)
         ),
         *[commands.IssueInvoice(registration, "INV", "en", dummy_payload("cmd_invoice"))]
-        * (limits.INVOICES_ASKED_MAX + 1),
+        * (limits.REQUESTED_INVOICES_MAX + 1),
         *[commands.AddTicket(registration, "std")] * limits.SEATS_PER_REGISTRATION_MAX,
     ]
     for body in bodies:
@@ -371,7 +371,7 @@ def _command_about(registration: str, envelope: Envelope, random: Random) -> com
 def _with_one_value_changed(value: bytes, random: Random) -> bytes:
     """Return a command's bytes with one number, flag, text or list of its body changed."""
     command = msgspec.json.decode(value)
-    locations = list(_places(command["body"]))
+    locations = list(_value_locations(command["body"]))
     if not locations:
         return value
     container, key = random.choice(locations)
@@ -387,10 +387,10 @@ def _with_one_value_changed(value: bytes, random: Random) -> bytes:
     return msgspec.json.encode(command)
 
 
-def _places(container: Any) -> Iterator[tuple[Any, Any]]:
+def _value_locations(container: Any) -> Iterator[tuple[Any, Any]]:
     """Yield the container and the key of every value in decoded JSON, except objects and nulls."""
     for key, value in container.items() if isinstance(container, dict) else enumerate(container):
         if not isinstance(value, dict | None):
             yield container, key
         if isinstance(value, dict | list):
-            yield from _places(value)
+            yield from _value_locations(value)

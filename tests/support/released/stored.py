@@ -387,7 +387,9 @@ CORRECTED = [
 """The intended changes to recorded responses, in the order of the API's topics."""
 
 
-def unexplained(before: Responses, today: Responses, expected: Sequence[ExpectedChange] = ()) -> str:
+def unexplained_differences(
+    before: Responses, today: Responses, expected: Sequence[ExpectedChange] = ()
+) -> str:
     """Return the differences that neither `CORRECTED` nor `expected` explains, one per line."""
     lines = [
         str(difference)

@@ -36,8 +36,8 @@ from tests.support.filling.provider import Provider
 from tests.support.filling.served import (
     FULL_SCOPES,
     URL,
+    AdjustableClock,
     ClientFactory,
-    MovedClock,
     config_of,
     moved_clock,
     new_key,
@@ -61,7 +61,7 @@ from tests.support.released.stored import DATABASES, fetch_responses
 from tests.support.shared_engines import Engines, hosting
 from veltrix.adapters.kafka import KafkaLog
 from veltrix.adapters.sqlite.uploaded_files import FILES
-from veltrix.app.engines import Kind, kafka_settings
+from veltrix.app.engines import ServiceKind, kafka_settings
 from veltrix.domain import limits
 from veltrix.lab.cluster.tools import Tools
 
@@ -69,7 +69,7 @@ PARTITIONS = 12
 ORGANIZERS = ("acme", "beta", MERCHANT, CLUB, MICROSOFT_CUSTOMER)
 ADVANCE_SALE_MS = 32 * limits.DAY_MS
 """How long ago the first invoices were written: in an earlier month, whatever the day."""
-SERVICES = (Kind.PROCESSING, Kind.TICKER, Kind.NOTIFICATION, Kind.REGISTRATION)
+SERVICES = (ServiceKind.PROCESSING, ServiceKind.TICKER, ServiceKind.NOTIFICATION, ServiceKind.REGISTRATION)
 
 
 def write_lines(path: Path, lines: Iterable[Any]) -> None:
@@ -79,7 +79,7 @@ def write_lines(path: Path, lines: Iterable[Any]) -> None:
 
 
 async def populate(
-    platform: RemotePlatform, services: ExternalServices, provider: Provider, clock: MovedClock
+    platform: RemotePlatform, services: ExternalServices, provider: Provider, clock: AdjustableClock
 ) -> list[str]:
     """Populate a platform whose clock is `ADVANCE_SALE_MS` behind, and choose the requests to record.
 
@@ -100,12 +100,12 @@ async def populate(
         await merchant.sell()
         await merchant.leave_refund_requested()
     for payout in provider.payouts:
-        platform.example(MERCHANT, payout=payout.id)
+        platform.record_example(MERCHANT, payout=payout.id)
     for organizer in ORGANIZERS:
         platform.examples += [example async for example in listed_examples(platform, organizer)]
         await count_tasks(platform, organizer)
     operations = get_operations(await platform.api("", "GET", "/openapi.json"))
-    platform.questions += questions_for(operations, platform.examples)
+    platform.recorded_requests += questions_for(operations, platform.examples)
     return list(operations)
 
 
@@ -122,7 +122,7 @@ async def write_responses(
     folder: Path, deployment: str, platform: RemotePlatform, connect: ClientFactory, operations: list[str]
 ) -> None:
     """Record all responses. Fail unless every operation has a successful one."""
-    responses = await fetch_responses(connect, platform.users, platform.questions)
+    responses = await fetch_responses(connect, platform.users, platform.recorded_requests)
     missing = unanswered(operations, responses)
     assert not missing, f"no successful answer; add data or an example in tests/support/filling: {missing}"
     for request, response in responses.items():
@@ -187,7 +187,7 @@ async def write_cluster(folder: Path, directory: Path, engines: Engines) -> None
             operations = await populate(platform, services, provider, clock)
         write_context(folder, "cluster", platform, provider, clock.now_ms())
         await write_stores(folder, cluster)
-        async with run_in_cluster(config, Kind.REGISTRATION) as connect:
+        async with run_in_cluster(config, ServiceKind.REGISTRATION) as connect:
             await write_responses(folder, "cluster", platform, connect, operations)
 
 
@@ -222,7 +222,12 @@ async def write_log(folder: Path, cluster: Cluster) -> None:
 def dump_database(cluster: Cluster, database: str) -> bytes:
     server = cluster.server
     command = [
-        *(str(Tools.here().postgres("pg_dump")), "--inserts", "--rows-per-insert=1000", "--no-comments"),
+        *(
+            str(Tools.from_environment().postgres("pg_dump")),
+            "--inserts",
+            "--rows-per-insert=1000",
+            "--no-comments",
+        ),
         *("--host", server.host, "--port", str(server.port), "--username", server.superuser, database),
     ]
     text = subprocess.run(command, check=True, capture_output=True).stdout

@@ -24,8 +24,8 @@ from tests.support.filling.provider import Provider
 from tests.support.filling.served import (
     FULL_SCOPES,
     URL,
+    AdjustableClock,
     ClientFactory,
-    MovedClock,
     config_of,
     moved_clock,
     new_key,
@@ -45,7 +45,7 @@ from tests.support.shared_engines import Engines, hosting
 from tests.support.site.wallet_settings import wallet_files
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sqlite import DocumentsFile
-from veltrix.app.engines import Kind
+from veltrix.app.engines import ServiceKind
 from veltrix.app.problems.announced import AnnouncedFile
 from veltrix.domain import limits
 from veltrix.planning.store import save_calibration
@@ -94,7 +94,7 @@ async def _served_until_alert(directory: Path, settings: str) -> AsyncIterator[C
 
 
 async def _play(
-    directory: Path, settings: str, provider: Provider, mail_server: MailServer, clock: MovedClock
+    directory: Path, settings: str, provider: Provider, mail_server: MailServer, clock: AdjustableClock
 ) -> RemotePlatform:
     """Run the incident in `directory`, and return the platform client with its users and requests."""
     config = config_of(directory, settings.replace('channel = "smtp"', 'channel = "spool"'))
@@ -102,7 +102,7 @@ async def _play(
     clock.set(clock.now_ms() - HISTORY_MS - 600_000)  # the commands below have the real time, and come later
     async with served(config) as connect:
         incident = Incident(RemotePlatform(connect, URL, "", clock.later, dict, keys), provider, clock)
-        await incident.days_earlier()
+        await incident.create_history()
     async with served(config) as connect:
         incident.platform.reconnect(connect)
         await incident.before_backup()
@@ -124,7 +124,7 @@ async def _play(
         await count_tasks(platform, MERCHANT)
         operations = get_operations(await platform.api("", "GET", "/openapi.json"))
     del operations["/v1/events/{event}/plan"]  # a calibration holds only for its version
-    platform.questions += questions_for(operations, platform.examples)
+    platform.recorded_requests += questions_for(operations, platform.examples)
     return platform
 
 
@@ -146,7 +146,7 @@ async def write_incident(folder: Path, directory: Path, engines: Engines) -> Non
                 code, *output = await cluster.veltrix("move", "--data", str(directory / "moved"))
                 assert code == 0, output
                 await write.write_stores(folder, cluster)
-                async with run_in_cluster(cluster.config, Kind.REGISTRATION) as connect:
+                async with run_in_cluster(cluster.config, ServiceKind.REGISTRATION) as connect:
                     await write.write_responses(folder, "cluster", platform, connect, [])
             finally:
                 await cluster.drop()

@@ -1,6 +1,6 @@
 """Helpers for bookings, which order tickets for several dates at once."""
 
-from tests.support.payments.shop import TERMS
+from tests.support.payments.shop import ONLINE_PAYMENT
 from tests.support.platform import EVENT, new_idempotency_key
 
 FREE = {"categories": [{"key": "std", "title": "Course", "price": {"amount_minor": 0, "currency": "EUR"}}]}
@@ -16,7 +16,7 @@ async def open_dates(platform, capacities, slug="date", **changes):
     ]
 
 
-def booking(events, name="Ada", **fields):
+def booking_body(events, name="Ada", **fields):
     """Build the request body for one ticket on each date."""
     contact = {"name": name, "email": f"{name.lower()}@example.org"}
     return {
@@ -34,4 +34,6 @@ async def book(platform, body, key=""):
 
 async def paid_dates(platform, capacities, **changes):
     """Open an event that is paid online for each capacity."""
-    return await open_dates(platform, capacities, **(TERMS | {"categories": EVENT["categories"]} | changes))
+    return await open_dates(
+        platform, capacities, **(ONLINE_PAYMENT | {"categories": EVENT["categories"]} | changes)
+    )

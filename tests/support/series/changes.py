@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from tests.support.console.browsing import mails
-from tests.support.series.series import dates, wait_for_series
+from tests.support.series.series import fetch_dates, wait_for_series
 
 
 async def change_later_dates(platform, series, index, **changes):
     """Change the date at `index`, apply the change to all later dates, and return the preview."""
-    event = (await dates(platform, series))[index]["event"]
+    event = (await fetch_dates(platform, series))[index]["event"]
     changed = await platform.organizer.patch(f"/v1/events/{event}", json=changes)
     assert changed.status_code == 200, changed.text
     path = f"/v1/series/{series}/changes"

@@ -5,7 +5,7 @@ from html import unescape
 
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series
-from tests.support.series.series import dates as dates_of
+from tests.support.series.series import fetch_dates as dates_of
 
 ADA = {"name": "Ada", "email": "ada@example.org", "payment": "at_door"}
 

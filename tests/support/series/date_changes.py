@@ -6,7 +6,7 @@ A "link" is the secret token with which the holder accesses the registration.
 
 from __future__ import annotations
 
-from tests.support.series.series import create_weekly_series, dates
+from tests.support.series.series import create_weekly_series, fetch_dates
 from veltrix.domain.notices import addressees
 
 FORM = {"content-type": "application/x-www-form-urlencoded"}
@@ -19,7 +19,7 @@ async def create_rebookable_series(platform, **changes):
         starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", **(FREE | changes)
     )
     series = await create_weekly_series(platform, event=event, changeable_until=24)
-    return series, [date["event"] for date in await dates(platform, series)]
+    return series, [date["event"] for date in await fetch_dates(platform, series)]
 
 
 async def submit_date_change(platform, link, event):
@@ -28,7 +28,7 @@ async def submit_date_change(platform, link, event):
     return await platform.public.post(f"/r/{link}/date", content=f"key={key}&date={event}", headers=FORM)
 
 
-async def registration(platform, link):
+async def fetch_registration(platform, link):
     """Fetch a registration through its holder's link."""
     return (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
 

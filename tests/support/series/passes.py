@@ -1,6 +1,6 @@
 """Helpers for passes, which grant several visits to dates of a series. The API calls them cards."""
 
-from tests.support.platform import new_idempotency_key, person
+from tests.support.platform import new_idempotency_key, order_body
 from tests.support.series.series import create_weekly_series
 
 AT_DOOR = {"payment": {"at_door": True}, "pools": [{"key": "main", "capacity": 1}], "waitlist": None}
@@ -24,7 +24,7 @@ async def create_pass_sale(platform, changeable_until=None, **changes):
 async def buy_pass(platform, sale, name="Ada", **answers):
     """Order and pay for a pass, and return its link."""
     (offer,) = (await platform.organizer.get(f"/v1/events/{sale}")).json()["categories"]
-    body = person(name, category=offer["key"], answers=answers)
+    body = order_body(name, category=offer["key"], answers=answers)
     order = (await platform.register(sale, body)).json()
     registration = order["registration"]
     payment = {"amount_minor": 3000, "source": "by_hand"}

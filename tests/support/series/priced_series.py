@@ -2,16 +2,16 @@
 before the start.
 """
 
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import person
-from tests.support.series.date_changes import create_rebookable_series, registration
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import order_body
+from tests.support.series.date_changes import create_rebookable_series, fetch_registration
 
 
 def ticket_type(key, price_minor, pools=("main",), **fields):
     return {"key": key, "pools": pools, "price": {"amount_minor": price_minor, "currency": "EUR"}} | fields
 
 
-PRICED = TERMS | {
+PRICED = TRANSFER_PAYMENT | {
     "pools": [{"key": "main", "capacity": 50}],
     "categories": [ticket_type("std", 4000)],
     "returning": True,
@@ -39,8 +39,8 @@ async def change_event(platform, event, **changes):
 
 
 async def paid_order(platform, event, *ticket, **fields):
-    """Create and pay an order for `person(*ticket, **fields)`, and return its link."""
-    created = accepted(await platform.register(event, person(*ticket, **fields)))
+    """Create and pay an order for `order_body(*ticket, **fields)`, and return its link."""
+    created = accepted(await platform.register(event, order_body(*ticket, **fields)))
     if total_minor := sum(seat["price"]["amount_minor"] for seat in created["registration"]["seats"]):
         accepted(await as_staff(platform, created["link"], "payments", amount_minor=total_minor))
     return created["link"]
@@ -48,5 +48,5 @@ async def paid_order(platform, event, *ticket, **fields):
 
 async def as_staff(platform, link, action, **body):
     """Post an action as the organizer, for the order with this buyer's link."""
-    order = await registration(platform, link)
+    order = await fetch_registration(platform, link)
     return await platform.organizer.post(f"/v1/registrations/{order['id']}/{action}", json=body)

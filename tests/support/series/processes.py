@@ -36,7 +36,7 @@ class Process:
 
     def __init__(self, simulation):
         self._simulation, platform = simulation, simulation.platform
-        self._process = simulation.loop.begin("registration")
+        self._process = simulation.loop.start_process("registration")
         self.writes_left = None
         ports = platform.externals.ports
         ports = replace(
@@ -69,7 +69,7 @@ class Process:
 
     def kill(self):
         self.killed.set_result(None)
-        self._simulation.loop.post(
+        self._simulation.loop.schedule_at(
             self._simulation.loop.outside, 0, self._simulation.loop.crash, self._process
         )
 

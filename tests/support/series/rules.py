@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from veltrix.schemas.recurrence import DAYS, expand_recurrence, parse_rule, validate_recurrence
+from veltrix.schemas.recurrence import WEEKDAY_CODES, expand_recurrence, parse_rule, validate_recurrence
 
 ZONE = "Europe/Berlin"
 NOW = datetime.fromisoformat("2030-12-31T12:00")
@@ -22,21 +22,28 @@ def random_rule(rng, first):
         return ",".join(map(str, rng.sample(list(values), rng.choice([1, 1, 2, 3]))))
 
     weekdays = rng.choice(
-        [random_subset(DAYS), random_subset(DAYS), "MO,TU,WE,TH,FR", "SU,SA", ",".join(DAYS)]
+        [
+            random_subset(WEEKDAY_CODES),
+            random_subset(WEEKDAY_CODES),
+            "MO,TU,WE,TH,FR",
+            "SU,SA",
+            ",".join(WEEKDAY_CODES),
+        ]
     )
     positions, month_days = (1, 2, 3, 4, 5, -1, -2, -3), (1, 2, 15, 18, 29, 30, 31, -1)
     in_month = rng.choice(
         [
             "",
             f";BYDAY={weekdays}",
-            f";BYDAY={random_subset(f'{position}{day}' for position in positions for day in DAYS[:2])}",
+            ";BYDAY="
+            + random_subset(f"{position}{day}" for position in positions for day in WEEKDAY_CODES[:2]),
             f";BYDAY={weekdays};BYSETPOS={rng.choice(positions)}",
             f";BYMONTHDAY={random_subset(month_days)}",
             f";BYMONTHDAY={random_subset(month_days)};BYDAY={weekdays}",
             f";BYMONTHDAY={rng.choice(['28,29', '28,29,30'])};BYSETPOS=-1",
         ]
     )
-    weekly = f"WEEKLY;BYDAY={weekdays};WKST={rng.choice(DAYS)}"
+    weekly = f"WEEKLY;BYDAY={weekdays};WKST={rng.choice(WEEKDAY_CODES)}"
     daily = rng.choice(["DAILY", f"DAILY;BYDAY={weekdays}", "WEEKLY", "YEARLY"])
     yearly = f"YEARLY;BYMONTH={random_subset((1, 3, 7, 12))}{in_month}"
     kind = rng.choice([daily, weekly, f"MONTHLY{in_month}", f"MONTHLY{in_month}", yearly])

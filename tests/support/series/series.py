@@ -38,7 +38,7 @@ async def wait_for_series(platform, series):
             await asyncio.sleep(POLL_S)
 
 
-async def dates(platform, series, **query):
+async def fetch_dates(platform, series, **query):
     response = await platform.organizer.get(f"/v1/series/{series}/dates", params=query)
     assert response.status_code == 200, response.text
     return response.json()["items"]

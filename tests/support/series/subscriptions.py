@@ -2,7 +2,7 @@
 
 from tests.support.series.courses import ADA
 from tests.support.series.priced_dates import PRICED, TIMES
-from tests.support.series.series import create_weekly_series, dates
+from tests.support.series.series import create_weekly_series, fetch_dates
 from tests.support.site.outline import Outline
 
 STANDARD = {"key": "std", "title": "Class", "pools": ["main"], "price": {"amount_minor": 2000}}
@@ -32,7 +32,7 @@ async def three_dates(platform, **changes):
     await platform.wait_for_rules_adoption()
     event = await platform.open_event(**TIMES | PRICED | changes)
     series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=3")
-    return f"/e/acme/{series}/dates", [date["event"] for date in await dates(platform, series)]
+    return f"/e/acme/{series}/dates", [date["event"] for date in await fetch_dates(platform, series)]
 
 
 async def details_page(platform, path, selection):

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from random import Random
 from typing import Any
 
-from veltrix.lab.simulator.chance import Chance
+from veltrix.lab.simulator.chance import RandomStreams
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.faults import UnreliableMailbox
 from veltrix.lab.simulator.loop import SimulatedLoop
@@ -14,7 +14,7 @@ from veltrix.lab.simulator.loop import SimulatedLoop
 
 def empty_cluster(seed: int = 1, partitions: int = 2) -> Cluster:
     """Create a simulated cluster without hosts."""
-    cluster = Cluster(SimulatedLoop(Random(seed)), Chance(seed), partitions)
+    cluster = Cluster(SimulatedLoop(Random(seed)), RandomStreams(seed), partitions)
     cluster.channel = UnreliableMailbox(cluster, Random(seed))
     return cluster
 
@@ -23,7 +23,7 @@ def run_on_cluster(cluster: Cluster, main: Callable[[], Awaitable[Any]]) -> Any:
     """Run `main` as a simulated process, and then dispose of the loop."""
 
     async def run_in_process() -> Any:
-        process = cluster.loop.begin("tester")
+        process = cluster.loop.start_process("tester")
         return await cluster.loop.spawn(process, main())  # type: ignore[arg-type]  # an async function's coroutine
 
     try:

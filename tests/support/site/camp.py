@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.support.platform import Platform, person
+from tests.support.platform import Platform, order_body
 
 PDF = b"""%PDF-1.7
 % signed by a parent
@@ -38,7 +38,7 @@ def child(name: str = "Mia", email: str | None = None, **answers: Any) -> dict[s
 
 def family(*seats: dict[str, Any], parent: str = "Ada", **fields: Any) -> dict[str, Any]:
     """Build the request body with which a parent orders these tickets."""
-    return person(parent, **fields) | {"seats": list(seats)}
+    return order_body(parent, **fields) | {"seats": list(seats)}
 
 
 async def upload(platform: Platform, event: str, content: bytes = PDF, name: str = "form.pdf") -> str:

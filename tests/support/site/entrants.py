@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from tests.support.clock import wall_clock
-from tests.support.platform import POLL_S, Platform, new_idempotency_key, person
+from tests.support.platform import POLL_S, Platform, new_idempotency_key, order_body
 
 HOUR_MS = 3_600_000
 
@@ -29,7 +29,7 @@ async def mail_code(platform: Platform, registration_id: str) -> str:
 
 async def create_unverified_entry(platform: Platform, event: str, name: str) -> tuple[str, str]:
     """Enter a person, and return the entry page's path and the mailed confirmation code."""
-    entry = (await platform.register(event, person(name))).json()
+    entry = (await platform.register(event, order_body(name))).json()
     return f"/r/{entry['link']}", await mail_code(platform, entry["registration"]["id"])
 
 
@@ -51,7 +51,7 @@ async def pass_time(platform: Platform, event: str, until: str) -> None:
         f"/v1/events/{event}", json={"description": new_idempotency_key()}
     )
     assert response.is_success, response.text
-    cache = platform.service.base.event_cache
+    cache = platform.service.foundation.event_cache
     async with asyncio.timeout(60):
         while not getattr((await cache.find(event)).event.draw, until, None):  # noqa: ASYNC110 - polls
             await asyncio.sleep(POLL_S)

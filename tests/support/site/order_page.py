@@ -15,22 +15,22 @@ _PHRASES = {
 }
 
 
-def words_on(page):
+def main_text(page):
     """Return the text of a page's main part."""
     main = re.search(r"<main.*</main>", page, re.DOTALL)
     return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", main[0] if main else page)).split())
 
 
-async def read(platform, path):
+async def fetch_page_text(platform, path):
     """Return the text of the page or dialog at this address."""
     response = await platform.public.get(path, follow_redirects=True)
     assert response.status_code == 200, response.text
-    return words_on(response.text)
+    return main_text(response.text)
 
 
-def sums(page):
+def amounts_by_kind(page):
     """Return the page's amounts, summed by kind and formatted with cents."""
-    text, amounts = words_on(page), {}
+    text, amounts = main_text(page), {}
     for kind, phrase in _PHRASES.items():
         matches = ["".join(match).replace(",", "") for match in re.findall(phrase, text)]
         if matches:
@@ -41,6 +41,6 @@ def sums(page):
 async def cancellation_amounts(platform, path):
     """Return the amounts shown for the first option of the cancellation dialog."""
     page = (await platform.public.get(f"{path}/cancel")).text
-    text = words_on(page.split('<div class="option">')[1])
+    text = main_text(page.split('<div class="option">')[1])
     fee = re.search(rf"The cancellation fee is {_AMOUNT}", text)
-    return sums(text) | ({"Fee": f"€{float(fee[1]):.2f}"} if fee else {})
+    return amounts_by_kind(text) | ({"Fee": f"€{float(fee[1]):.2f}"} if fee else {})

@@ -35,7 +35,7 @@ async def fetch_html(platform: Platform, path: str) -> str:
     return html.unescape((await platform.public.get(path)).text).replace("\u00a0", " ")
 
 
-async def details(platform: Platform, event: str, query: str = "") -> str:
+async def fetch_details_step(platform: Platform, event: str, query: str = "") -> str:
     """Open the event page, and return the checkout's details step for the selection in `query`."""
     await platform.public.get(f"/e/{event}")
     return await fetch_html(platform, f"/e/{event}?step=details&{query}")
@@ -43,7 +43,7 @@ async def details(platform: Platform, event: str, query: str = "") -> str:
 
 async def blank_form(platform: Platform, event: str) -> dict[str, str]:
     """Return the form's hidden fields without ticket count and total, as release 0.7.0 sent them."""
-    hidden = Outline(await details(platform, event)).hidden
+    hidden = Outline(await fetch_details_step(platform, event)).hidden
     return {name: text for name, text in hidden.items() if name not in ("total", "seats")}
 
 
@@ -62,7 +62,7 @@ def availability_notes(page: str) -> list[str]:
     return re.findall(r'class="left quiet small"[^>]*>(.*?)<', page)
 
 
-def total(page: str) -> str:
+def displayed_total(page: str) -> str:
     """Return the total price that a checkout page shows."""
     return str(re.findall(r'id="total"[^>]*>(.*?)<', page)[0])
 

@@ -10,15 +10,15 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from tests.support.conformance.notice_examples import LEASE_MS, notice, plan, result
+from tests.support.conformance.notice_examples import LEASE_MS, attempt_result, enqueue_notices, notice
 from tests.support.draws import open_draw
 from tests.support.invitations import ADA, InvitingOrganizer
 from tests.support.invoices.business import SELLER
 from tests.support.payments.questions import EventPaymentsClient
 from tests.support.payments.refund_files import IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS
-from tests.support.payments.unpaid import SALE, order
-from tests.support.platform import new_idempotency_key, person
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.payments.unpaid import UNPAID_LIMIT_EVENT, order
+from tests.support.platform import new_idempotency_key, order_body
 from tests.support.restores import simulate_restore as take_precautions
 from tests.support.restores import simulate_restore_and_pause
 from tests.support.seats import THEATRE
@@ -29,17 +29,17 @@ from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.commands import CancelDay
 from veltrix.jobs.runner import Job
-from veltrix.notification.retry import put_back
+from veltrix.notification.retry import requeue_result
 from veltrix.ports.documents import Document
 from veltrix.ports.notification.accounts import AccountFault
-from veltrix.ports.notification.channel import Attempt, Sent
+from veltrix.ports.notification.channel import Attempt, SendOutcome
 from veltrix.ports.notification.notices import (
     EMAIL,
     OVER_BUDGET,
     WRITTEN_TO_FILE,
     Notice,
     NoticeStatus,
-    Planned,
+    PlannedNotices,
     Result,
     account_target,
 )
@@ -53,7 +53,7 @@ def starting_in(shop, **delta):
 
 
 async def register(shop, event, name="Ada"):
-    return (await shop.platform.register(event, person(name))).json()["registration"]["id"]
+    return (await shop.platform.register(event, order_body(name))).json()["registration"]["id"]
 
 
 async def _send(shop, method, path, body=None):
@@ -83,7 +83,7 @@ async def _record_mail_result(shop, channel, status, detail=""):
         key_id="",
         created_ms=0,
     )
-    await notices.record(0, 0, 1, Planned([notice]))
+    await notices.record(0, 0, 1, PlannedNotices([notice]))
     (claimed,) = await notices.claim(await notices.now_ms(), 1, 1000)
     await notices.finish([Result(notice.id, claimed.fence, status, detail, at_ms=0, outcome=status.value)])
     return registration.id
@@ -137,7 +137,7 @@ async def returned_mails(shop):
 
 async def returned_invitations(shop):
     async def refuse(_mail):
-        return Attempt(Sent.REFUSED, "550 5.1.1 No such user")
+        return Attempt(SendOutcome.REFUSED, "550 5.1.1 No such user")
 
     organizer = InvitingOrganizer(shop.platform, shop.event)
     organizer.mailbox.send = refuse
@@ -145,17 +145,17 @@ async def returned_invitations(shop):
     await organizer.invite(ADA)
     await organizer.notification.stop()
     yield
-    await _send(shop, "DELETE", f"{organizer.base}/invitations/1")
+    await _send(shop, "DELETE", f"{organizer.event_path}/invitations/1")
 
 
 async def mail_deferred(shop):
     notices, now_ms = shop.platform.notices, shop.platform.clock.now_ms()
-    await plan(notices, replace(notice(1), organizer="acme"))
+    await enqueue_notices(notices, replace(notice(1), organizer="acme"))
     (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
-    await notices.finish([put_back(claim, "RCPT: 450", now_ms, 0)])
+    await notices.finish([requeue_result(claim, "RCPT: 450", now_ms, 0)])
     yield
     (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
-    await notices.finish([result(claim, NoticeStatus.ACCEPTED)])
+    await notices.finish([attempt_result(claim, NoticeStatus.ACCEPTED)])
 
 
 async def exhaust_sending_limit(shop, **sending_limits):
@@ -164,16 +164,16 @@ async def exhaust_sending_limit(shop, **sending_limits):
     await _send(shop, "PUT", "/v1/mail-account", account | {"sending_limits": sending_limits})
     notices, now_ms = shop.platform.notices, shop.platform.clock.now_ms()
     assert await notices.change_mail_usage(account_target("acme"), [(now_ms, 10)], 0)
-    await plan(notices, replace(notice(1), organizer="acme", own_account=True))
+    await enqueue_notices(notices, replace(notice(1), organizer="acme", own_account=True))
     (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
-    await notices.finish([put_back(claim, OVER_BUDGET, now_ms, 0)])
+    await notices.finish([requeue_result(claim, OVER_BUDGET, now_ms, 0)])
 
 
 async def mail_over_limit(shop):
     await exhaust_sending_limit(shop, per_day=10)
     yield
     (claim,) = await shop.platform.notices.claim(shop.platform.clock.now_ms(), 1, LEASE_MS)
-    await shop.platform.notices.finish([result(claim, NoticeStatus.ACCEPTED)])
+    await shop.platform.notices.finish([attempt_result(claim, NoticeStatus.ACCEPTED)])
 
 
 async def inbox_failing(shop):
@@ -218,7 +218,7 @@ async def applications(shop):
 
 async def suspicious(shop):
     """Place several unpaid orders from aliases of one e-mail address."""
-    event = await shop.platform.open_event(**SALE | {"unpaid_limit": None})
+    event = await shop.platform.open_event(**UNPAID_LIMIT_EVENT | {"unpaid_limit": None})
     held = [await order(shop.platform, event, f"g+{number}") for number in range(4)]
     yield
     for response in held:
@@ -229,7 +229,7 @@ async def turned_away(shop):
     """Order from one IP address until the limit on unpaid tickets refuses orders."""
     _configure(shop, mail_leaves=False)
     await advance_to_task_review()
-    event = await shop.platform.open_event(**SALE)
+    event = await shop.platform.open_event(**UNPAID_LIMIT_EVENT)
     for number in range(30):
         await order(shop.platform, event, f"G{number}")
     yield
@@ -338,9 +338,9 @@ async def stop_refunds(shop):
 
 async def transfers_overdue(shop):
     payments = EventPaymentsClient(
-        shop.platform, await shop.platform.open_event(**TERMS, transfer_grace_days=7)
+        shop.platform, await shop.platform.open_event(**TRANSFER_PAYMENT, transfer_grace_days=7)
     )
-    held = await payments.registered("Ada Berg")
+    held = await payments.create_held_order("Ada Berg")
     await advance_to_task_review(11 * 24 * 60)
     yield
     await shop.post(f"/v1/registrations/{held['id']}/release")
@@ -349,19 +349,19 @@ async def transfers_overdue(shop):
 async def shortfalls(shop):
     """Underpay a reservation. It must not be listed as overdue, or a bulk release would cancel it."""
     payments = EventPaymentsClient(
-        shop.platform, await shop.platform.open_event(**TERMS, transfer_grace_days=7)
+        shop.platform, await shop.platform.open_event(**TRANSFER_PAYMENT, transfer_grace_days=7)
     )
-    reference = (await payments.registered("Ada Berg"))["payment"]["reference"]
-    await payments.send(f"{reference};24,00")
+    reference = (await payments.create_held_order("Ada Berg"))["payment"]["reference"]
+    await payments.import_statement(f"{reference};24,00")
     await payments.answer(*await payments.questions())
     await advance_to_task_review(11 * 24 * 60)
     yield
     assert await tasks_of_kind(shop, "transfers_overdue") == []
-    await payments.send(f"{reference};1,00")
+    await payments.import_statement(f"{reference};1,00")
 
 
 async def refunds_elsewhere(shop):
-    body, path = person("Ada", arrangement="paid_elsewhere"), f"/v1/events/{shop.event}/registrations"
+    body, path = order_body("Ada", arrangement="paid_elsewhere"), f"/v1/events/{shop.event}/registrations"
     order = (await shop.platform.organizer.post(path, json=body)).json()["registration"]["id"]
     await shop.post(f"/v1/registrations/{order}/cancel")
     yield
@@ -377,9 +377,9 @@ async def missing_slots(shop):
 async def cancelled_day_tickets(shop):
     """Cancel a day without its follow-up job, to mimic tickets that rules version 12 sold for such days."""
     event = await shop.platform.open_event(**DAY_TICKETS)
-    await shop.platform.register(event, person("Ada") | {"seats": [{"category": "fri"}]})
-    sold = await shop.platform.register(event, person("Bo") | {"seats": [{"category": "sat"}]})
-    base = shop.platform.service.base
+    await shop.platform.register(event, order_body("Ada") | {"seats": [{"category": "fri"}]})
+    sold = await shop.platform.register(event, order_body("Bo") | {"seats": [{"category": "sat"}]})
+    base = shop.platform.service.foundation
     await base.system_commands.submit_one(await base.event_cache.find(event), CancelDay("day-2", refund=True))
     yield
     await shop.post(f"/v1/registrations/{sold.json()['registration']['id']}/cancel")
@@ -406,24 +406,26 @@ async def unsellable_seats(shop):
 
 
 async def transfers_due(shop):
-    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS))
-    held = await shop.platform.ledger.registration((await payments.registered("Ada Berg"))["id"])
+    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TRANSFER_PAYMENT))
+    held = await shop.platform.ledger.registration((await payments.create_held_order("Ada Berg"))["id"])
     await advance_to_task_review((held.hold_deadline_ms - shop.clock.now_ms()) / 60_000 - 23 * 60)
     yield
-    await payments.send("Rent;1,00")
+    await payments.import_statement("Rent;1,00")
 
 
 async def no_reference(shop):
-    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS))
-    await payments.registered("Ada Berg")
-    await payments.send("Ticket Ada Berg;25,00")
+    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TRANSFER_PAYMENT))
+    await payments.create_held_order("Ada Berg")
+    await payments.import_statement("Ticket Ada Berg;25,00")
     yield
     await payments.answer((await payments.questions())[0], "dismiss")
 
 
 async def unclear_payments(shop):
-    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS))
-    await payments.send(f"{(await payments.registered('Ada Berg'))['payment']['reference']};90,00")
+    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TRANSFER_PAYMENT))
+    await payments.import_statement(
+        f"{(await payments.create_held_order('Ada Berg'))['payment']['reference']};90,00"
+    )
     yield
     await payments.answer((await payments.questions())[0], "dismiss")
 
@@ -471,7 +473,7 @@ async def refused_price(shop):
 
 
 async def transfers_ended(shop):
-    transfer = TERMS["payment"]["transfer"] | {"ends_days": 5}
+    transfer = TRANSFER_PAYMENT["payment"]["transfer"] | {"ends_days": 5}
     event = await shop.platform.open_event(payment={"transfer": transfer}, **starting_in(shop, days=1))
     yield
     await _send(shop, "PATCH", f"/v1/events/{event}", {"payment": {"at_door": True}})
@@ -517,7 +519,7 @@ async def paused_sales(shop):
 
 
 async def paused_draw(shop):
-    draw, base = await open_draw(shop.platform), shop.platform.service.base
+    draw, base = await open_draw(shop.platform), shop.platform.service.foundation
     await take_precautions(shop.platform)
     event = (await base.ports.queries.event(draw.event)).event
     await base.stores.restores.pause(event, Pause.DRAW, await base.stores.restores.last())
@@ -526,11 +528,11 @@ async def paused_draw(shop):
 
 
 async def statements_due(shop):
-    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS))
+    payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TRANSFER_PAYMENT))
     await shop.settle()
     await take_precautions(shop.platform)
     yield
-    await payments.send("Rent;1,00")
+    await payments.import_statement("Rent;1,00")
 
 
 async def invoices_lost(shop):
@@ -541,8 +543,8 @@ async def invoices_lost(shop):
 
 
 async def unconfirmed_refunds(shop):
-    refund_client = RefundFileClient(shop.platform, await shop.platform.open_event(**TERMS))
-    await refund_client.refund(await refund_client.paid("Ada", IBAN))
+    refund_client = RefundFileClient(shop.platform, await shop.platform.open_event(**TRANSFER_PAYMENT))
+    await refund_client.refund(await refund_client.create_paid_order("Ada", IBAN))
     await shop.settle()
     await take_precautions(shop.platform)
     yield

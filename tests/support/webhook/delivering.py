@@ -20,7 +20,7 @@ from veltrix.encoding.encryption import NONCE_BYTES, encrypt_secret
 from veltrix.notification.service import NotificationService
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notices import OPEN, WEBHOOK, AttemptRow, Delivery, NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
 
@@ -96,11 +96,11 @@ class DeliveryHarness:
     async def count_unknown(self) -> int:
         """Count the attempts whose outcome is unknown."""
         rows = [row for delivery in await self.webhooks() for row in await self.attempts(delivery)]
-        return sum(row.outcome == Sent.UNKNOWN for row in rows)
+        return sum(row.outcome == SendOutcome.UNKNOWN for row in rows)
 
-    async def until_finished(self, count: int, *, also: Sequence[NoticeStatus] = ()) -> list[Delivery]:
+    async def until_finished(self, count: int, *, also_final: Sequence[NoticeStatus] = ()) -> list[Delivery]:
         """Advance time until at least `count` webhooks exist and all are finished."""
-        final_statuses = set(NoticeStatus) - OPEN | set(also)
+        final_statuses = set(NoticeStatus) - OPEN | set(also_final)
 
         async def done() -> bool:
             deliveries = await self.webhooks()

@@ -93,7 +93,7 @@ class Receiver:
     url: str = ""
     ids: list[str] = field(default_factory=list)
     requests: list[tuple[dict[str, str], bytes]] = field(default_factory=list)
-    forged: int = 0
+    invalid_signatures: int = 0
     made_up_time: bool = False
     peers: set[object] = field(default_factory=set)
     streamed_bytes: int = 0
@@ -106,7 +106,7 @@ class Receiver:
         self.peers.add(request.transport.get_extra_info("peername"))
         headers = {name.lower(): value for name, value in request.headers.items()}
         self.requests.append((headers, body))
-        self.forged += not self.verified(headers, body)
+        self.invalid_signatures += not self.verified(headers, body)
         self.ids.append(headers["webhook-id"])
         self.request_arrived.set()
         return await self.behaviour(request)

@@ -28,15 +28,15 @@ class FlakyHandler:
         self.failure = failure
         self.takes = takes
         self.attempts: Counter[str] = Counter()
-        self.taken: Counter[str] = Counter()
+        self.processed: Counter[str] = Counter()
 
     async def __call__(self, request):
         webhook_id = request.headers["webhook-id"]
         self.attempts[webhook_id] += 1
         if self.attempts[webhook_id] > 2:
-            self.taken[webhook_id] += 1
+            self.processed[webhook_id] += 1
             return await behaviours.accept(request)
-        self.taken[webhook_id] += self.takes
+        self.processed[webhook_id] += self.takes
         return await self.failure(request)
 
 
@@ -56,7 +56,7 @@ async def assert_delivered(harness, receiver, flaky, fact_count):
     assert [(delivery.notice.partition, delivery.notice.seq) for delivery in deliveries] == [
         (0, n + 1) for n in range(fact_count)
     ]
-    assert receiver.forged == 0
+    assert receiver.invalid_signatures == 0
     assert set(flaky.taken) == {delivery.notice.id for delivery in deliveries}
     duplicates = sum(count - 1 for count in flaky.taken.values())
     assert duplicates <= await harness.count_unknown()

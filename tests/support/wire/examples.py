@@ -66,7 +66,9 @@ EVENT = "evt_01a3185c50000003fd9b4a6b28a68dee"
 REGISTRATION = "reg_01a3185c507b0003d9339139e17a7ddf"
 ANN = "a1" * 16
 BOB = "b0" * 16
-BOX = EncryptedPayload("key_" + "0a" * 16, COMMAND, form_version=2, sealed=bytes(range(250, 256)) * 4)
+ENCRYPTED_PAYLOAD = EncryptedPayload(
+    "key_" + "0a" * 16, COMMAND, form_version=2, sealed=bytes(range(250, 256)) * 4
+)
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
 SPEC = EventSpec(
@@ -134,7 +136,7 @@ BODIES: dict[str, Command] = {
     "cancel_event": commands.CancelEvent(),
     "end_event": commands.EndEvent(),
     "register": commands.Register(
-        ANN, BOX, ("std", "dinner"), form_version=2, access_code="c0" * 16, source=Source.PUBLIC
+        ANN, ENCRYPTED_PAYLOAD, ("std", "dinner"), form_version=2, access_code="c0" * 16, source=Source.PUBLIC
     ),
     "confirm_hold": commands.ConfirmHold(REGISTRATION, "invoice 17/2027"),
     "extend_hold": commands.ExtendHold(REGISTRATION, ttl_s=600),
@@ -142,14 +144,14 @@ BODIES: dict[str, Command] = {
     "expire_hold": commands.ExpireHold(REGISTRATION, hold_number=2),
     "cancel": commands.Cancel(REGISTRATION, seat=7),
     "move": commands.Move(REGISTRATION, seat=7, category="dinner"),
-    "transfer": commands.Transfer(REGISTRATION, BOB, BOX, seat=7),
-    "change_answers": commands.ChangeAnswers(REGISTRATION, ANN, BOX, form_version=2),
+    "transfer": commands.Transfer(REGISTRATION, BOB, ENCRYPTED_PAYLOAD, seat=7),
+    "change_answers": commands.ChangeAnswers(REGISTRATION, ANN, ENCRYPTED_PAYLOAD, form_version=2),
     "check_in": commands.CheckIn(seat=7, holder=2, scan_id="scan-1", scanned_at_ms=TIMESTAMP_MS, undo=False),
     "erase_person": commands.ErasePerson(ANN),
     "continue_promotions": commands.ContinuePromotions(),
     "adopt_rules": commands.AdoptRules(1),
     "remind": commands.Remind(),
-    "remove_attendee": commands.RemoveAttendee(REGISTRATION, ANN, BOX),
+    "remove_attendee": commands.RemoveAttendee(REGISTRATION, ANN, ENCRYPTED_PAYLOAD),
     "attribute_key": commands.AttributeKey(BOB, "key_" + "0c" * 16, REGISTRATION),
     "choose_addon": commands.ChooseAddOn(REGISTRATION, seat=7, category="workshop"),
     "record_payment": commands.RecordPayment(
@@ -161,7 +163,7 @@ BODIES: dict[str, Command] = {
     "open_payment": commands.OpenPayment(REGISTRATION, "pay_" + "0e" * 16),
     "close_payment": commands.ClosePayment(REGISTRATION, "pay_" + "0e" * 16),
     "approve": commands.Approve(REGISTRATION),
-    "decline": commands.Decline(REGISTRATION, ANN, BOX),
+    "decline": commands.Decline(REGISTRATION, ANN, ENCRYPTED_PAYLOAD),
     "verify_entry": commands.VerifyEntry(REGISTRATION, ANN, "3b" * 16),
     "close_draw": commands.CloseDraw(),
     "fix_round": commands.FixRound(35_732_211),
@@ -172,7 +174,7 @@ BODIES: dict[str, Command] = {
     "add_ticket": commands.AddTicket(REGISTRATION, "dinner"),
     "delete_event": commands.DeleteEvent(),
     "return_money": commands.ReturnMoney(REGISTRATION),
-    "issue_invoice": commands.IssueInvoice(REGISTRATION, "HC27-", "en", BOX),
+    "issue_invoice": commands.IssueInvoice(REGISTRATION, "HC27-", "en", ENCRYPTED_PAYLOAD),
     "end_practice": commands.EndTestMode(REGISTRATION),
     "use_card": commands.UsePass(REGISTRATION, "vis_" + "0f" * 16, EVENT, starts_ms=1_800_000_000_000),
     "return_visit": commands.ReturnVisit(REGISTRATION, "vis_" + "0f" * 16),
@@ -255,7 +257,7 @@ def envelope(kind: str) -> Envelope:
 
 ENVELOPES = {kind: envelope(kind) for kind in KINDS}
 
-SEATS = (
+TICKETS = (
     Ticket(number=7, category="std", price_minor=12_000, currency="CHF"),
     Ticket(number=8, category="dinner", price_minor=19_500, currency="CHF"),
 )
@@ -315,16 +317,16 @@ def registration(kind: FactKind) -> Registration:
     """Return a registration as it stands after a fact of this kind."""
     status = STATUSES.get(kind, RegistrationStatus.CONFIRMED)
     held = status is RegistrationStatus.HELD
-    tickets = () if status is RegistrationStatus.REFUSED else SEATS
+    tickets = () if status is RegistrationStatus.REFUSED else TICKETS
     if kind is FactKind.REGISTRATION_SEAT_CANCELLED:
-        tickets = (replace(SEATS[0], active=False), SEATS[1])
+        tickets = (replace(TICKETS[0], active=False), TICKETS[1])
     if kind is FactKind.SEAT_CHECKED_IN:
-        tickets = (replace(SEATS[0], checked_in_ms=TIMESTAMP_MS), SEATS[1])
+        tickets = (replace(TICKETS[0], checked_in_ms=TIMESTAMP_MS), TICKETS[1])
     if kind is FactKind.REGISTRATION_TRANSFERRED:
-        tickets = (replace(SEATS[0], holder=2, box=BOX), SEATS[1])
+        tickets = (replace(TICKETS[0], holder=2, box=ENCRYPTED_PAYLOAD), TICKETS[1])
     if kind in ADDONS:
         tickets = (
-            *SEATS,
+            *TICKETS,
             Ticket(
                 number=9,
                 category="workshop",
@@ -339,7 +341,7 @@ def registration(kind: FactKind) -> Registration:
         arrival=(1 << 48) | 1042,
         status=status,
         person=ANN,
-        box=BOX,
+        box=ENCRYPTED_PAYLOAD,
         seats=tickets,
         decided_ms=TIMESTAMP_MS,
         changed_ms=TIMESTAMP_MS,

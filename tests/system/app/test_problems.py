@@ -31,10 +31,10 @@ from veltrix.adapters.sqlite.litestream.state import Status
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.problems.storage import FAILED_BACKUP, LATEST_BACKUP
 from veltrix.app.serving import serve
-from veltrix.cli.common.options import configured
+from veltrix.cli.common.options import load_config
 from veltrix.cli.top.problems import problems
 from veltrix.cli.top.scraping import fetch
-from veltrix.config import Loaded
+from veltrix.config import LoadedConfig
 from veltrix.domain import limits
 from veltrix.observability.problems import ProblemKind
 from veltrix.ops.audit import AuditReport
@@ -62,7 +62,7 @@ SHORT_LIMITS = {
 class Machine:
     """The running server's configuration and URL, and the fakes that it talks to."""
 
-    loaded: Loaded
+    loaded: LoadedConfig
     chat: Chat
     smtp: MailServer
     stripe: FaultyStripe
@@ -131,7 +131,7 @@ async def machine(tmp_path, monkeypatch):
             platform.settings = {f"VELTRIX_{name}": str(value) for name, value in settings.items()}
             for name, value in platform.environment().items():
                 monkeypatch.setenv(name, value)
-            machine, started = Machine(configured(None), chat, smtp, stripe, monkeypatch), []
+            machine, started = Machine(load_config(None), chat, smtp, stripe, monkeypatch), []
             task = asyncio.create_task(serve(machine.config, ready=started.append))
             await until(lambda: started or (task.done() and task.result()), "the start")
             machine.url = started[0].local_url
@@ -265,13 +265,13 @@ def test_every_kind_has_a_cause():
 async def test_problem_and_resolution_are_reported_once_on_every_channel(machine, cause):
     kind, words = CAUSES[cause]
     async with cause(machine):
-        await until(lambda: machine.chat.about(words), "the alert")
+        await until(lambda: machine.chat.statuses_mentioning(words), "the alert")
         assert await machine.reports(kind, words) == (1, 1, 1)
         await machine.wait_for_alert_checks()
-    await until(lambda: "Resolved" in machine.chat.about(words), "the end")
+    await until(lambda: "Resolved" in machine.chat.statuses_mentioning(words), "the end")
     assert await machine.reports(kind, words) == (0, 0, 0)
     await machine.wait_for_alert_checks()
-    assert machine.chat.about(words) == ["Problem", "Resolved"]
+    assert machine.chat.statuses_mentioning(words) == ["Problem", "Resolved"]
 
 
 async def test_a_working_shop_causes_no_alert(machine):

@@ -44,16 +44,16 @@ class ServeProcess:
                 return self.log[-1]
         raise AssertionError(f"ended without {message!r}: {self.log}")
 
-    def stop(self, number=signal.SIGTERM):
+    def stop(self, signal_number=signal.SIGTERM):
         """Send a signal, and return the exit code and standard output."""
-        self.process.send_signal(number)
+        self.process.send_signal(signal_number)
         out, errors = self.process.communicate(timeout=TIMEOUT_S)
         self.log += [json.loads(line) for line in errors.splitlines()]
         return self.process.returncode, out
 
 
 @pytest.fixture
-def serving(tmp_path):
+def start_server(tmp_path):
     """Yield a function that starts servers, and kill any that remain after the test."""
     started = []
 
@@ -70,8 +70,8 @@ def serving(tmp_path):
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 @pytest.mark.alike  # only the first case runs without --full
-def test_serve_without_a_terminal_prints_only_json_logs(serving, number):
-    platform = serving()
+def test_serve_without_a_terminal_prints_only_json_logs(start_server, number):
+    platform = start_server()
     with urllib.request.urlopen(f"{platform.url}/livez", timeout=TIMEOUT_S) as response:
         assert response.status == 200
     link = platform.wait_for_log("sign_in_link")["url"]
@@ -82,8 +82,8 @@ def test_serve_without_a_terminal_prints_only_json_logs(serving, number):
     assert {"time", "level", "service", "message"} <= platform.log[0].keys()
 
 
-def test_metrics_are_served_as_prometheus_text_and_openmetrics(serving):
-    platform = serving()
+def test_metrics_are_served_as_prometheus_text_and_openmetrics(start_server):
+    platform = start_server()
     with urllib.request.urlopen(f"{platform.url}/metrics", timeout=TIMEOUT_S) as response:
         assert response.headers["content-type"].startswith("text/plain")
         assert b"veltrix_terms_held 1.0\n" in response.read()
@@ -94,8 +94,8 @@ def test_metrics_are_served_as_prometheus_text_and_openmetrics(serving):
         assert response.headers["content-type"].startswith("application/openmetrics-text")
 
 
-def test_metrics_show_usage_and_limit_of_every_bounded_resource(serving):
-    platform = serving(VELTRIX_TRACING_ENDPOINT="http://127.0.0.1:9")
+def test_metrics_show_usage_and_limit_of_every_bounded_resource(start_server):
+    platform = start_server(VELTRIX_TRACING_ENDPOINT="http://127.0.0.1:9")
     with urllib.request.urlopen(f"{platform.url}/metrics", timeout=TIMEOUT_S) as response:
         page = response.read().decode()
     registration = {
@@ -111,8 +111,8 @@ def test_metrics_show_usage_and_limit_of_every_bounded_resource(serving):
         assert set(re.findall(rf'{metric}{{bound="(\w+)"}}', page)) == expected_bounds
 
 
-def test_low_open_file_limit_is_logged_with_a_remedy(serving):
-    platform = serving(
+def test_low_open_file_limit_is_logged_with_a_remedy(start_server):
+    platform = start_server(
         VELTRIX_HTTP_PROCESSES="0",
         VELTRIX_HTTP_HELD_REQUESTS_MAX="1000000",
         VELTRIX_HTTP_STREAMS_MAX="1000000",
@@ -168,8 +168,8 @@ def test_port_in_use_exits_with_code_3_and_a_remedy(tmp_path):
     assert "Traceback" not in result.stderr
 
 
-def test_data_directory_in_use_exits_with_code_3_even_on_the_same_port(tmp_path, serving):
-    platform = serving("--data", str(tmp_path / "data"))
+def test_data_directory_in_use_exits_with_code_3_even_on_the_same_port(tmp_path, start_server):
+    platform = start_server("--data", str(tmp_path / "data"))
     for port in ("0", platform.url.rpartition(":")[2]):
         result = veltrix(tmp_path, "serve", "--port", port, "--data", str(tmp_path / "data"))
         assert result.returncode == 3
@@ -186,8 +186,8 @@ def test_file_as_data_directory_exits_with_code_3(tmp_path):
         assert "Traceback" not in result.stderr
 
 
-def test_key_create_and_audit_work_while_the_platform_runs(run_in_process, serving):
-    platform = serving()
+def test_key_create_and_audit_work_while_the_platform_runs(run_in_process, start_server):
+    platform = start_server()
     created = json.loads(run_in_process("key", "create", "--organizer", "acme", "--json").stdout)
     request = urllib.request.Request(
         f"{platform.url}/v1/events", headers={"authorization": f"Bearer {created['key']}"}

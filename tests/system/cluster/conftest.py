@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster.console import Console
+from tests.support.cluster.console import ClusterCli
 from tests.support.cluster.running import Cluster
 from tests.support.engines import PostgresServer, unavailable
 from veltrix.lab.cluster.tools import EngineMissing, Tools
@@ -31,7 +31,7 @@ async def cluster(
 
 
 @pytest.fixture
-def console(engine_tools: Tools) -> Iterator[Console]:
+def console(engine_tools: Tools) -> Iterator[ClusterCli]:
     """A runner of `veltrix cluster` commands in a temporary directory, whose cluster is removed
     afterwards.
     """
@@ -41,7 +41,7 @@ def console(engine_tools: Tools) -> Iterator[Console]:
         engine_tools.postgres_programs()
     except EngineMissing as missing:
         unavailable(missing)
-    runner = Console(Path(tempfile.mkdtemp(prefix="veltrix-test-cluster-", dir="/var/tmp")))
+    runner = ClusterCli(Path(tempfile.mkdtemp(prefix="veltrix-test-cluster-", dir="/var/tmp")))
     yield runner
     runner.run("down", "--remove")
     shutil.rmtree(runner.directory, ignore_errors=True)

@@ -36,14 +36,16 @@ async def test_successor_does_not_repeat_an_alert_but_reports_its_resolution(clu
         first, processing = await cluster.start("registration", "processing", **settings)
         await wait_for_alert_checks()
         (second,) = await cluster.start("registration", **settings)
-        event = await open_event(first.watch, await cluster.key())
+        event = await open_event(first.base_url, await cluster.key())
         await processing.end()
         for number, process in enumerate((second, first)):
-            await register(process.watch, event, [number], wait_s=0)
-        await until(lambda: chat.about(ALERT_KEYWORD), "the alert")
+            await register(process.base_url, event, [number], wait_s=0)
+        await until(lambda: chat.statuses_mentioning(ALERT_KEYWORD), "the alert")
         await wait_for_alert_checks()
         assert await first.end() == 0
         await wait_for_alert_checks()
-        assert chat.about(ALERT_KEYWORD) == ["Problem"]
+        assert chat.statuses_mentioning(ALERT_KEYWORD) == ["Problem"]
         await cluster.start("processing")
-        await until(lambda: chat.about(ALERT_KEYWORD) == ["Problem", "Resolved"], "the resolution")
+        await until(
+            lambda: chat.statuses_mentioning(ALERT_KEYWORD) == ["Problem", "Resolved"], "the resolution"
+        )

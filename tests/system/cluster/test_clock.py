@@ -30,7 +30,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
 async def read_readiness(process: Process) -> str:
     async with httpx.AsyncClient(trust_env=False, timeout=20) as client:
-        return (await client.get(f"{process.watch}/readyz")).text
+        return (await client.get(f"{process.base_url}/readyz")).text
 
 
 async def test_wrong_clocks_are_reported_and_holds_expire_on_time(cluster: Cluster, tmp_path: Path) -> None:
@@ -47,15 +47,15 @@ async def test_wrong_clocks_are_reported_and_holds_expire_on_time(cluster: Clust
                 await asyncio.sleep(0.1)  # another process can only be polled
     key = await cluster.key()
     event = await open_event(
-        registration.watch, key, pools=[{"key": "main", "capacity": 1}], holds={"ttl_s": 10}
+        registration.base_url, key, pools=[{"key": "main", "capacity": 1}], holds={"ttl_s": 10}
     )
     for number in (1, 2):
-        [response] = await register(registration.watch, event, [number])
+        [response] = await register(registration.base_url, event, [number])
         assert response.status_code == 201, response.text
     headers = {"authorization": f"Bearer {key}"}
     async with (
         asyncio.timeout(START_TIMEOUT_S),
-        httpx.AsyncClient(base_url=registration.watch, headers=headers, trust_env=False) as client,
+        httpx.AsyncClient(base_url=registration.base_url, headers=headers, trust_env=False) as client,
     ):
         statuses: list[str] = []
         while statuses[:1] != ["expired"]:

@@ -38,14 +38,14 @@ async def test_successor_finishes_an_interrupted_draw_according_to_its_proof(clu
             cluster.start("processing", **crash_settings),
         )
         key = await cluster.key()
-        event = await open_event(registration.watch, key, **EVENT_CHANGES)
-        entrants = Entrants(registration.watch, key, event, cluster.directory / "spool")
+        event = await open_event(registration.base_url, key, **EVENT_CHANGES)
+        entrants = Entrants(registration.base_url, key, event, cluster.directory / "spool")
         await entrants.enter()
         closed = await entrants.close()
         await registration.end(signal.SIGKILL)
 
         (registration,) = await cluster.start("registration", **drand.settings)
-        entrants.url, drand.late_ms = registration.watch, 0
+        entrants.url, drand.late_ms = registration.base_url, 0
         assert await asyncio.wait_for(owner.process.wait(), START_TIMEOUT_S) == -signal.SIGKILL
         async with cluster.connect() as ledger:
             undecided = await ledger.fetch("SELECT id FROM ledger.registrations WHERE status = 'entered'")

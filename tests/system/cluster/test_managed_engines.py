@@ -12,7 +12,7 @@ from tests.support.conformance.on_postgres import execute, settings_of
 from tests.support.conformance.own_postgres import own_postgres, pgbouncer
 from tests.support.moving.prepared import Cluster, temporary_cluster
 from veltrix.adapters.kafka import prepare_topics
-from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES, client
+from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES, client_config
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.adapters.postgres import Postgres
 from veltrix.adapters.postgres.roles import ROLES
@@ -103,7 +103,7 @@ async def create_managed_topics(settings, log_retention_ms):
         kafka.AclBinding(*resource, "User:*", "*", kafka.AclOperation[name], kafka.AclPermissionType.ALLOW)
         for name in ("READ", "WRITE", "DESCRIBE_CONFIGS")
     ]
-    acl_client = kafka.AdminClient(client(settings))
+    acl_client = kafka.AdminClient(client_config(settings))
     await asyncio.gather(*map(asyncio.wrap_future, acl_client.create_acls(acls).values()))
 
 

@@ -27,7 +27,7 @@ async def post(client, process, path, body=None):
     """Repeat a request while its partition changes owners."""
     headers = {"idempotency-key": str(uuid.uuid4())}
     while True:
-        response = await client.post(process.watch + path, json=body, headers=headers)
+        response = await client.post(process.base_url + path, json=body, headers=headers)
         if response.status_code not in (202, 503) or "upgrade_in_progress" in response.text:
             return response.json()
         await asyncio.sleep(0.1)
@@ -37,7 +37,7 @@ async def create_paid_orders(client, process, key):
     """Return batches of paid orders of cancelled events, each with one order per partition."""
     by_partition, numbers = {}, count()
     while len(by_partition) < PARTITIONS:
-        event = await open_event(process.watch, key, f"event-{next(numbers)}", payment={"at_door": True})
+        event = await open_event(process.base_url, key, f"event-{next(numbers)}", payment={"at_door": True})
         orders = []
         for _ in range(ORDERS_PER_EVENT):
             result = await post(client, process, f"/v1/events/{event}/registrations", person(next(numbers)))

@@ -19,7 +19,7 @@ import pytest
 
 from tests.payment_doubles import stripe
 from tests.support.cluster import backups
-from tests.support.cluster.selling import Selling, run_veltrix
+from tests.support.cluster.selling import ClusterShop, run_veltrix
 from tests.support.engines import unavailable
 from tests.support.observability.prometheus_server import Prometheus
 from tests.support.observability.troubles import (
@@ -78,45 +78,45 @@ def key(cluster):
 
 
 @pytest.fixture
-async def selling(cluster, double, key):
+async def cluster_shop(cluster, double, key):
     """A shop on the cluster, connected to the fake Stripe. The audit must pass after the test."""
-    urls = [f"http://{node.endpoint('http')}" for node in cluster.plan.of(Kind.REGISTRATION)]
+    urls = [f"http://{node.endpoint('http')}" for node in cluster.plan.nodes_of(Kind.REGISTRATION)]
     double.endpoint = f"{urls[0]}/payment-notices/stripe/acme"
     async with httpx2.AsyncClient(trust_env=False) as client:
-        sale = Selling(cluster, double, Shop(client, urls, key, TIMEOUT_S))
+        sale = ClusterShop(cluster, double, Shop(client, urls, key, TIMEOUT_S))
         await sale.shop.connect_stripe(stripe.KEY, double.signing_secret)
         yield sale
     _, audit = await sale.veltrix("audit")
     assert audit["verdict"] == "PASS", audit
 
 
-async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
+async def test_a_restore_accounts_for_money_in_flight(cluster_shop, tmp_path):
     """At backup time a checkout is open, an online refund is pending, and a bank refund is owed.
 
     Their buyers are "open", "pending" and "bank", and all three complete before the restore. Also after the
     backup, "partly" gets a partial refund, "leaving" cancels, and "lost" buys a ticket. This test must run
     first, so that no other test's payments are open.
     """
-    cluster, shop, double = selling.cluster, selling.shop, selling.double
+    cluster, shop, double = cluster_shop.cluster, cluster_shop.shop, cluster_shop.double
     event = await shop.open_event(capacity=100)
     links, payments = {}, {}
 
     async def buy(name):
         (links[name],) = await shop.order([event], f"{name}@example.org", invoice={})
-        payments[name] = await selling.pay([links[name]])
+        payments[name] = await cluster_shop.pay([links[name]])
 
     async def cancel(name):
         await shop.call("POST", f"/v1/registrations/{links[name]}/cancel", public=True)
 
     async def wait_for_refund(name, amount_minor):
-        await selling.until(lambda: payments[name].refunded == amount_minor, f"{name} was not refunded")
+        await cluster_shop.until(lambda: payments[name].refunded == amount_minor, f"{name} was not refunded")
 
     for name in ("partly", "leaving", "pending"):
         await buy(name)
     (links["open"],) = await shop.order([event], "open@example.org", invoice={})
-    payments["open"] = await selling.open_checkout([links["open"]])
+    payments["open"] = await cluster_shop.open_checkout([links["open"]])
     (links["bank"],) = await shop.order([event], "bank@example.org", payment="transfer")
-    bank_order_path = f"/v1/registrations/{await selling.id_of(links['bank'])}"
+    bank_order_path = f"/v1/registrations/{await cluster_shop.id_of(links['bank'])}"
     await shop.call(
         "POST", f"{bank_order_path}/payments", {"amount_minor": 2000, "source": "transfer", "reference": "1"}
     )
@@ -132,11 +132,11 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
 
     double.is_down = False
     assert double.pay(payments["open"].id)
-    await shop.until_all("confirmed", [links["open"]])
+    await shop.wait_for_status("confirmed", [links["open"]])
     await buy("lost")
     partial_refund = {"payment": payments["partly"].sent["client_reference_id"], "amount_minor": 300}
     await shop.call(
-        "POST", f"/v1/registrations/{await selling.id_of(links['partly'])}/refunds", partial_refund
+        "POST", f"/v1/registrations/{await cluster_shop.id_of(links['partly'])}/refunds", partial_refund
     )
     await cancel("leaving")
     for name, amount_minor in {"partly": 300, "leaving": 1600, "pending": 1600}.items():
@@ -144,17 +144,17 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
     refund_file = await shop.call("POST", f"/v1/events/{event}/refund-files")
     await shop.call("POST", f"/v1/events/{event}/refund-files/{refund_file['id']}/sent")
     buyer_by_invoice = {
-        number: name for name, link in links.items() for number in await selling.invoices(link)
+        number: name for name, link in links.items() for number in await cluster_shop.invoices(link)
     }
 
     await asyncio.to_thread(backups.restore_backup, cluster, tmp_path)
     double.forget_keys()
-    code, report = await selling.veltrix("restore")
+    code, report = await cluster_shop.veltrix("restore")
     assert (code, report["verdict"], report["audit"]) == (0, "OPEN", "PASS"), report
     assert "lost@example.org" in str(report["open_items"])
-    await selling.on(cluster.restart, *SERVICES)
+    await cluster_shop.apply_to_nodes(cluster.restart, *SERVICES)
 
-    await shop.until_all("confirmed", [links["open"]])
+    await shop.wait_for_status("confirmed", [links["open"]])
     assert (await shop.send_until_decided("POST", f"/v1/events/{event}/refund-files")).status_code == 409
     await shop.call("POST", "/v1/restore/resolve", {"resume_sales": [event]})
     await buy("later")
@@ -179,22 +179,22 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
 
     for name in ("partly", "leaving", "pending"):
         await wait_for_refund(name, 1600)
-    await shop.until(ledger_agrees_with_provider, "ledger and provider did not agree")
+    await shop.poll_until(ledger_agrees_with_provider, "ledger and provider did not agree")
     for name, link in links.items():
-        assert {buyer_by_invoice.get(number, name) for number in await selling.invoices(link)} <= {name}
-    assert await selling.invoices(links["later"])
+        assert {buyer_by_invoice.get(number, name) for number in await cluster_shop.invoices(link)} <= {name}
+    assert await cluster_shop.invoices(links["later"])
 
-    await selling.on(cluster.stop, *SERVICES)
-    code, report = await selling.veltrix("restore")
-    await selling.on(cluster.restart, *SERVICES)
+    await cluster_shop.apply_to_nodes(cluster.stop, *SERVICES)
+    code, report = await cluster_shop.veltrix("restore")
+    await cluster_shop.apply_to_nodes(cluster.restart, *SERVICES)
     assert (code, report["verdict"]) == (0, "PASS"), report
 
 
-async def test_the_first_requests_after_a_start_get_the_current_rules(selling):
+async def test_the_first_requests_after_a_start_get_the_current_rules(cluster_shop):
     """Only the current rules mail a ticket to an attendee who has a separate address."""
-    shop = selling.shop
+    shop = cluster_shop.shop
     event = await shop.open_event(capacity=100, seats_per_registration=2)
-    await selling.on(selling.cluster.restart, Kind.REGISTRATION)
+    await cluster_shop.apply_to_nodes(cluster_shop.cluster.restart, Kind.REGISTRATION)
     friends = [f"friend{number}@example.org" for number in range(12)]
     await asyncio.gather(*(shop.call("GET", f"/v1/events/{event}", public=True) for _ in friends))
 
@@ -205,15 +205,17 @@ async def test_the_first_requests_after_a_start_get_the_current_rules(selling):
         ]
         body = {"contact": {"name": "Buyer", "email": f"of-{friend}"}, "seats": seats, "payment": "online"}
         order = await shop.call("POST", f"/v1/events/{event}/registrations", body, public=True)
-        await selling.pay([order["link"]])
+        await cluster_shop.pay([order["link"]])
 
     await asyncio.gather(*map(buy_with, friends))
-    await selling.until(lambda: all(map(selling.mails_to, friends)), "not all friends got their ticket")
+    await cluster_shop.until(
+        lambda: all(map(cluster_shop.mails_to, friends)), "not all friends got their ticket"
+    )
 
 
-async def test_a_course_sells_all_its_seats_in_a_rush(selling):
+async def test_a_course_sells_all_its_seats_in_a_rush(cluster_shop):
     """24 people book four occurrences with 8 seats at once, and nobody is refused while seats stay free."""
-    shop = selling.shop
+    shop = cluster_shop.shop
     for run in range(4):
         course = await shop.open_series(occurrences=4, capacity=8, only_together=True)
         orders = (
@@ -225,9 +227,9 @@ async def test_a_course_sells_all_its_seats_in_a_rush(selling):
         assert [counts["pools"][0]["free"] for counts in seats] == [0] * 4
 
 
-async def test_a_repeated_rebooking_gets_the_same_result(selling):
+async def test_a_repeated_rebooking_gets_the_same_result(cluster_shop):
     """Both requests of a double click succeed, and together they take one seat."""
-    shop = selling.shop
+    shop = cluster_shop.shop
     events = await shop.open_series(occurrences=3, capacity=100, changeable_until=24)
     for number, gap_s in enumerate((0.0, 0.02, 0.05, 0.1, 0.2, 0.4)):
         (link,) = await shop.order(events[:1], f"twice{number}@example.org", payment="transfer")
@@ -244,60 +246,64 @@ async def test_a_repeated_rebooking_gets_the_same_result(selling):
     assert (await shop.call("GET", f"/v1/events/{events[2]}/seats"))["pools"][0]["free"] == 100 - 6
 
 
-async def test_each_payment_fault_fires_an_alert_within_five_minutes(selling, key, record_property):
+async def test_each_payment_fault_fires_an_alert_within_five_minutes(cluster_shop, key, record_property):
     """Refunds fail, webhooks are refused, the provider is down, and a job waits for processing."""
-    cluster, shop = selling.cluster, selling.shop
+    cluster, shop = cluster_shop.cluster, cluster_shop.shop
     prometheus = Prometheus(Monitoring(cluster).status()[0].url)
     course = await shop.order(
         await shop.open_series(occurrences=4, capacity=100, only_together=True), "stalled@example.org"
     )
-    await selling.pay(course)
-    url = f"http://{cluster.plan.of(Kind.REGISTRATION)[0].endpoint('http')}"
+    await cluster_shop.pay(course)
+    url = f"http://{cluster.plan.nodes_of(Kind.REGISTRATION)[0].endpoint('http')}"
 
     def stall_a_job():
-        cluster.kill(cluster.plan.of(Kind.PROCESSING))
+        cluster.kill(cluster.plan.nodes_of(Kind.PROCESSING))
         path = f"{url}/v1/registrations/{course[0]}/dates/cancel"
         assert httpx2.post(path, timeout=75, trust_env=False).status_code == 503
 
-    with closing(FaultInjectingShop(url, key, selling.double)) as faulty_shop:
+    with closing(FaultInjectingShop(url, key, cluster_shop.double)) as faulty_shop:
         faulty_shop.sell_normally()
         assert not any(map(prometheus.query, ALERTS.values()))
         try:
             record_property(
                 "alerts after s", seconds_until_alerts(prometheus, faulty_shop.provoke_all(stall_a_job))
             )
-            _, top = await selling.veltrix("top", "--interval", "1")
+            _, top = await cluster_shop.veltrix("top", "--interval", "1")
             assert "Stripe does not answer" in str(top["problems"])
             assert "work is stalled" in str(top["problems"])
-            code, doctor = await selling.veltrix("doctor", "--no-canary")
+            code, doctor = await cluster_shop.veltrix("doctor", "--no-canary")
             assert code != 0
             assert "the provider does not answer" in str(doctor)
             assert "stalled work of" in str(doctor)
         finally:
             faulty_shop.recover()
-            await selling.on(cluster.restart, Kind.PROCESSING)
-    await shop.until_all("cancelled", course)
+            await cluster_shop.apply_to_nodes(cluster.restart, Kind.PROCESSING)
+    await shop.wait_for_status("cancelled", course)
 
 
-async def test_work_that_began_in_a_long_outage_is_finished(selling):
+async def test_work_that_began_in_a_long_outage_is_finished(cluster_shop):
     """Each request is sent once while processing is down.
 
     A later retry with its idempotency key returns the result.
     """
-    shop = selling.shop
+    shop = cluster_shop.shop
     course = await shop.open_series(occurrences=4, capacity=100, only_together=True)
     rebookable_dates = await shop.open_series(occurrences=3, capacity=100, changeable_until=24)
     cancelled_links = await shop.order(course, "leaving@example.org", invoice={})
-    refunded_payment = await selling.pay(cancelled_links)
+    refunded_payment = await cluster_shop.pay(cancelled_links)
     bank_transfer_links = await shop.order(course, "transferring@example.org", payment="transfer")
     (rebooked_link,) = await shop.order(rebookable_dates[:1], "moving@example.org", invoice={})
-    await selling.pay([rebooked_link])
+    await cluster_shop.pay([rebooked_link])
     checkout_links = await shop.order(course, "paying@example.org", invoice={})
-    checkout = await selling.open_checkout(checkout_links)
+    checkout = await cluster_shop.open_checkout(checkout_links)
     transfer = {"amount_minor": 8000, "reference": "statement 1"}
     requests = [
         (f"/v1/registrations/{cancelled_links[0]}/dates/cancel", None, True),
-        (f"/v1/registrations/{await selling.id_of(bank_transfer_links[0])}/dates/payments", transfer, False),
+        (
+            f"/v1/registrations/{await cluster_shop.id_of(bank_transfer_links[0])}/dates/payments",
+            transfer,
+            False,
+        ),
         (f"/v1/registrations/{rebooked_link}/other-dates", {"event": rebookable_dates[2]}, True),
     ]
     keys = {path: secrets.token_hex(16) for path, _, _ in requests}
@@ -308,19 +314,19 @@ async def test_work_that_began_in_a_long_outage_is_finished(selling):
         )
         return await asyncio.gather(*sent)
 
-    await selling.on(selling.cluster.kill, Kind.PROCESSING)
-    assert selling.double.pay(checkout.id)
+    await cluster_shop.apply_to_nodes(cluster_shop.cluster.kill, Kind.PROCESSING)
+    assert cluster_shop.double.pay(checkout.id)
     undecided, _ = await asyncio.gather(send_all(), asyncio.sleep(OUTAGE_S))
     assert {response.status_code for response in undecided} <= {202, 503}
-    await selling.on(selling.cluster.restart, Kind.PROCESSING)
+    await cluster_shop.apply_to_nodes(cluster_shop.cluster.restart, Kind.PROCESSING)
 
     async def has_transfer():
         return await shop.paid_minor(bank_transfer_links) == 8000
 
-    await shop.until_all("cancelled", [*cancelled_links, rebooked_link])
-    await shop.until_all("confirmed", checkout_links)
-    await shop.until(has_transfer, "the transfer was not booked")
-    await selling.until(lambda: refunded_payment.refunded == 6400, "the course was not refunded")
+    await shop.wait_for_status("cancelled", [*cancelled_links, rebooked_link])
+    await shop.wait_for_status("confirmed", checkout_links)
+    await shop.poll_until(has_transfer, "the transfer was not booked")
+    await cluster_shop.until(lambda: refunded_payment.refunded == 6400, "the course was not refunded")
     cancelled, recorded, rebooked = await send_all()
     assert all(response.is_success for response in (cancelled, recorded, rebooked))
     assert cancelled.json()["given_up"]

@@ -18,7 +18,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.support.cluster.console import Console
+from tests.support.cluster.console import ClusterCli
 from tests.support.e2e.running import EVENT, key_of, person
 from tests.support.engines import answers_http, unavailable
 from tests.support.observability.prometheus_server import Prometheus, until
@@ -28,7 +28,7 @@ from veltrix.observability import catalogue
 
 RATE_WINDOW_S = 6 * SCRAPE_S
 START_TIMEOUT_S = 420.0  # three nodes per engine start slowly on two cores
-METRIC_GROUPS = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.CLUSTER_GROUPS
+METRIC_GROUPS = frozenset().union(*catalogue.GROUPS_BY_SERVICE.values()) | catalogue.CLUSTER_GROUPS
 # This cluster has no certificate, and the second metric appears only once a notice has to wait.
 ABSENT_METRICS = {
     "veltrix_certificate_not_after_timestamp_seconds",
@@ -41,7 +41,7 @@ def profile(request: pytest.FixtureRequest) -> str:
     return str(request.config.getoption("--cluster-profile"))
 
 
-def create_api_key(console: Console) -> str:
+def create_api_key(console: ClusterCli) -> str:
     scopes = ["--scope", "read", "--scope", "write"]
     options = ["--json", "--config", str(console.directory / "veltrix.toml")]
     command = [sys.executable, "-m", "veltrix", "key", "create", "--organizer", "acme", *scopes, *options]
@@ -84,7 +84,7 @@ def background_load(url: str, key: str) -> Iterator[None]:
         thread.join()
 
 
-def watchers(document: dict[str, Any]) -> dict[str, dict[str, Any]]:
+def monitors_by_name(document: dict[str, Any]) -> dict[str, dict[str, Any]]:
     """Return the monitoring processes in a cluster status document, by name."""
     return {watcher["name"]: watcher for watcher in document["watchers"]}
 
@@ -100,14 +100,14 @@ def wait_for_alert(prometheus: Prometheus, alert: str) -> None:
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 def test_prometheus_answers_dashboard_queries_and_alerts_on_killed_processes(
-    console: Console, engine_tools: Tools, profile: str
+    console: ClusterCli, engine_tools: Tools, profile: str
 ):
     if engine_tools.prometheus() is None:
         unavailable(EngineMissing("Prometheus", "prometheus in PATH"))
     status = console.run_json("up", "--profile", profile, timeout_s=START_TIMEOUT_S)
-    assert set(watchers(status)) == set(MONITORS)
-    assert watchers(status)["prometheus"]["state"] == "ready"
-    prometheus = Prometheus(watchers(status)["prometheus"]["url"])
+    assert set(monitors_by_name(status)) == set(MONITORS)
+    assert monitors_by_name(status)["prometheus"]["state"] == "ready"
+    prometheus = Prometheus(monitors_by_name(status)["prometheus"]["url"])
     services = {
         process["name"]
         for process in status["processes"]
@@ -129,5 +129,5 @@ def test_prometheus_answers_dashboard_queries_and_alerts_on_killed_processes(
         console.run_json("kill", "processing")
         wait_for_alert(prometheus, "VeltrixServiceGone")
     console.run_json("down")
-    assert watchers(console.run_json("status", code=1))["prometheus"]["state"] == "down"
+    assert monitors_by_name(console.run_json("status", code=1))["prometheus"]["state"] == "down"
     assert not answers_http(f"{prometheus.url}/-/ready")

@@ -22,7 +22,7 @@ from veltrix.lab.cluster.network import (
 from veltrix.lab.cluster.plan import Profile, make_plan
 from veltrix.lab.cluster.tools import Tools
 
-needs_hosts = pytest.mark.usefixtures("_hosts_are_possible")
+needs_hosts = pytest.mark.usefixtures("_require_network_namespaces")
 UDP_RECEIVER = """
 import socket
 receiver = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -55,7 +55,7 @@ for _ in range(5):  # the first may be lost while addresses are looked up
 
 
 @pytest.fixture
-def _hosts_are_possible():
+def _require_network_namespaces():
     if reason := unavailable_reason():
         unavailable(f"test hosts: {reason}")
 
@@ -110,7 +110,7 @@ def test_cut_drops_packets_in_its_direction_until_healed(
 @needs_hosts
 def test_delay_slows_both_directions_without_losing_data(tmp_path: Path):
     plan = make_plan(Profile.HA, hosts=2, subnet=free_subnet())
-    cluster = LocalCluster(plan, tmp_path, Tools.here())
+    cluster = LocalCluster(plan, tmp_path, Tools.from_environment())
     cluster.network.up()
     try:
         cluster.delay("host-1", 150)

@@ -16,7 +16,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.support.cluster.console import COMMAND_S, Console
+from tests.support.cluster.console import COMMAND_S, ClusterCli
 from tests.support.e2e.running import EVENT, key_of, person
 from tests.support.observability.collector import collecting
 from tests.support.observability.prometheus_server import until
@@ -67,7 +67,7 @@ def ticker_state(config: str) -> str:
 @pytest.mark.slow
 @pytest.mark.timeout(400)  # on a busy machine brokers and processes start slowly
 def test_tools_trace_a_registration_and_report_killed_processes(
-    console: Console, monkeypatch: pytest.MonkeyPatch
+    console: ClusterCli, monkeypatch: pytest.MonkeyPatch
 ):
     with collecting() as collector:
         monkeypatch.setenv("VELTRIX_TRACING_ENDPOINT", collector.url)

@@ -39,7 +39,7 @@ def new_api_key(config):
     return json.loads(subprocess.check_output(command))["key"]
 
 
-async def order(client, event, name):
+async def submit_order(client, event, name):
     """Order without JavaScript, and return the redirect's path."""
     page = (await client.get(f"/e/{event}?step=details")).raise_for_status()
     form = read_page(page.content, b"").form
@@ -50,7 +50,7 @@ async def order(client, event, name):
     return response.headers["location"]
 
 
-async def ticket_page(client, path):
+async def wait_for_ticket_page(client, path):
     """Reload until the ticket appears, and return its path. Fails at an error page."""
     while True:
         page = await client.get(path, follow_redirects=True)
@@ -68,8 +68,8 @@ async def test_visitors_order_and_wait_while_postgres_is_down(console, engine_to
     assert console.run("up", "--no-watch").returncode == 0
     cluster = LocalCluster.open(console.directory, engine_tools)
     postgres, url = (
-        cluster.plan.named("postgres"),
-        f"http://{cluster.plan.named('registration')[0].endpoint('http')}",
+        cluster.plan.nodes_matching("postgres"),
+        f"http://{cluster.plan.nodes_matching('registration')[0].endpoint('http')}",
     )
     key = new_api_key(console.directory / "veltrix.toml")
     faults = {"dead": (cluster.kill, cluster.start), "frozen": (cluster.pause, cluster.resume)}
@@ -77,16 +77,18 @@ async def test_visitors_order_and_wait_while_postgres_is_down(console, engine_to
         other_event = await open_event(url, key)
         for name, (start_outage, end_outage) in faults.items():
             event = await open_event(url, key, name)
-            earlier_order_path = await ticket_page(client, await order(client, other_event, f"before-{name}"))
+            earlier_order_path = await wait_for_ticket_page(
+                client, await submit_order(client, other_event, f"before-{name}")
+            )
             await asyncio.sleep(5 * limits.PRELOAD_PAUSE_S)  # polling would itself fill the cache
             start_outage(postgres)
             assert f"/e/acme/{name}" in (await client.get("/e/acme")).text
-            waiting_path = await order(client, event, name)
+            waiting_path = await submit_order(client, event, name)
             assert waiting_path.startswith("/d/")
             assert "veltrix-waiting" in (await client.get(earlier_order_path)).headers
             fields = {"key": new_idempotency_key(), "sure": "yes"}
             cancellation = asyncio.create_task(client.post(f"{earlier_order_path}/cancel", data=fields))
             assert (await client.get(waiting_path)).status_code == 200
             end_outage(postgres)
-            await ticket_page(client, waiting_path)
+            await wait_for_ticket_page(client, waiting_path)
             assert (await cancellation).headers["location"].endswith("done=cancel")

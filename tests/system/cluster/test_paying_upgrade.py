@@ -28,8 +28,8 @@ REFUND = PRICE // 2
 BUYERS_AT_ONCE = 3
 SERVICE_KINDS = ("processing", "ticker", "notification", "registration")
 SELLER = {"name": "Society", "street": "1 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
-MANUAL = (Path(__file__).parents[3] / "docs/operators/updating.md").read_text()
-TERMS = {
+UPDATE_GUIDE = (Path(__file__).parents[3] / "docs/operators/updating.md").read_text()
+EVENT_OPTIONS = {
     "pools": [{"key": "main", "capacity": 100_000}],
     "payment": {"online": {}},
     "refund_steps": [{"hours": 24, "percent": 50}],
@@ -42,10 +42,10 @@ class Purchase:
 
     id: str
     link: str
-    seats: list
-    session: str
-    cancelled: int = 0
-    failed: list = field(default_factory=list)
+    ticket_numbers: list
+    checkout_id: str
+    cancelled_tickets: int = 0
+    failed_refunds_minor: list = field(default_factory=list)
 
 
 class Shop:
@@ -115,14 +115,14 @@ class Shop:
     async def cancel(self):
         """Cancel the oldest remaining ticket, whose payment was often recorded by the other release."""
         purchase = self.uncancelled.pop(0)
-        purchase.cancelled += 1
-        ticket_number = purchase.seats[purchase.cancelled - 1]
+        purchase.cancelled_tickets += 1
+        ticket_number = purchase.ticket_numbers[purchase.cancelled_tickets - 1]
         headers = {"idempotency-key": str(uuid.uuid4())}
         await self.request(
             "POST", f"/v1/registrations/{purchase.link}/cancel", {"seat": ticket_number}, headers=headers
         )
 
-    async def trade(self):
+    async def buy_and_cancel_until_closed(self):
         while not self.closed:
             await self.buy()
             await self.cancel()
@@ -135,8 +135,8 @@ class Shop:
         """Make Stripe report a refund as failed. Only the organizer may retry such a refund."""
         await until(self.refunded_purchases, "a refund")
         purchase = self.refunded_purchases()[0]
-        refund = self.stripe.payments[purchase.session].refunds[0]
-        purchase.failed.append(refund.amount)
+        refund = self.stripe.payments[purchase.checkout_id].refunds[0]
+        purchase.failed_refunds_minor.append(refund.amount)
         self.stripe.settle_refund(refund.id, "failed")
         await self.deliver_webhooks()
 
@@ -144,17 +144,18 @@ class Shop:
         return [
             purchase
             for purchase in self.purchases
-            if self.stripe.payments[purchase.session].refunds and not purchase.failed
+            if self.stripe.payments[purchase.checkout_id].refunds and not purchase.failed_refunds_minor
         ]
 
     def wrong_refunds(self):
         refunded = {
-            purchase.id: self.stripe.payments[purchase.session].refunded for purchase in self.purchases
+            purchase.id: self.stripe.payments[purchase.checkout_id].refunded for purchase in self.purchases
         }
         return [
             purchase
             for purchase in self.purchases
-            if refunded[purchase.id] != purchase.cancelled * REFUND - sum(purchase.failed)
+            if refunded[purchase.id]
+            != purchase.cancelled_tickets * REFUND - sum(purchase.failed_refunds_minor)
         ]
 
 
@@ -177,7 +178,7 @@ async def prepare_with_release(cluster, release, old_release_env):
     Releases 0.7.0 and 0.8.0 first need the SQL statement from the update guide.
     """
     if release in ("0.7.0", "0.8.0"):
-        (statement,) = re.findall(r'psql veltrix -c "(.+)"', MANUAL)
+        (statement,) = re.findall(r'psql veltrix -c "(.+)"', UPDATE_GUIDE)
         async with cluster.connect() as database:
             await database.execute(statement)
     code, _, err = await cluster.run(
@@ -222,11 +223,13 @@ async def assert_eventually(expected, read, *args):
 
 async def check_money(shop):
     await until(lambda: not shop.wrong_refunds(), "each refund, once")
-    await assert_eventually(sum(sum(purchase.failed) for purchase in shop.purchases), owed_minor, shop)
+    await assert_eventually(
+        sum(sum(purchase.failed_refunds_minor) for purchase in shop.purchases), owed_minor, shop
+    )
     for purchase in shop.purchases:
-        total_minor = 2 * PRICE - purchase.cancelled * REFUND
+        total_minor = 2 * PRICE - purchase.cancelled_tickets * REFUND
         await assert_eventually(
-            (total_minor, total_minor + sum(purchase.failed)), total_and_paid, shop, purchase
+            (total_minor, total_minor + sum(purchase.failed_refunds_minor)), total_and_paid, shop, purchase
         )
     sums = await journal_sums(shop)
     assert sums["payment"] == 2 * PRICE * len(shop.purchases)
@@ -278,14 +281,14 @@ async def test_people_pay_during_an_upgrade_and_a_rollback(
         )
         async with httpx.AsyncClient(trust_env=False, timeout=30) as client:
             shop = Shop(client, stripe, json.loads(out)["key"])
-            shop.url = processes[-1].watch
+            shop.url = processes[-1].base_url
             account = {"provider": "stripe", "secret": KEY, "notice_secret": stripe.signing_secret}
             await shop.request("PUT", "/v1/payment-account", account)
             await shop.request("PUT", "/v1/invoice-details", SELLER | {"vat_id": "DE123456788"})
-            shop.event = await open_event(shop.url, shop.key, **TERMS)
+            shop.event = await open_event(shop.url, shop.key, **EVENT_OPTIONS)
             async with asyncio.TaskGroup() as buyers:
                 for _ in range(BUYERS_AT_ONCE):
-                    buyers.create_task(shop.trade())
+                    buyers.create_task(shop.buy_and_cancel_until_closed())
                 await shop.wait_for_purchases()
                 await shop.fail_a_refund()
                 for environment in (current_env, old_release_env, current_env):

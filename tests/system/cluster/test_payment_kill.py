@@ -39,30 +39,32 @@ class ClusterBuyer(Buyer):
         super().__init__(self, double, key)
         self.cluster = cluster
         self.settings = {"VELTRIX_PAYMENTS_STRIPE_URL": double.url}
-        self.kind = ""
+        self.kind_to_kill = ""
 
     async def start(self, *kinds) -> None:
         await self.cluster.start(*kinds, **self.settings)
 
-    def alive(self, kind):
+    def running_processes(self, kind):
         """Return the running processes of a kind that have finished starting."""
         return [
             process
             for process in self.cluster.processes
-            if process.kind == kind and process.watch and process.process.returncode is None
+            if process.kind == kind and process.base_url and process.process.returncode is None
         ]
 
     def public(self):
         """Return a client for a running registration process."""
-        return httpx.AsyncClient(base_url=self.alive("registration")[0].watch, trust_env=False, timeout=40)
+        return httpx.AsyncClient(
+            base_url=self.running_processes("registration")[0].base_url, trust_env=False, timeout=40
+        )
 
     def victim(self, provider_request) -> int:
         """Return the pid to kill: the processing process, or the registration process that sent the
         request.
         """
-        if self.kind == "processing":
-            return self.alive("processing")[0].process.pid
-        pids = [process.process.pid for process in self.alive("registration")]
+        if self.kind_to_kill == "processing":
+            return self.running_processes("processing")[0].process.pid
+        pids = [process.process.pid for process in self.running_processes("registration")]
         return next(pid for pid in pids if provider_request.port in _ports(pid))
 
     async def restart_server(self) -> None:
@@ -76,10 +78,10 @@ class ClusterBuyer(Buyer):
             for dead in [
                 process for process in self.cluster.processes if process.process.returncode is not None
             ]:
-                assert (dead.kind, dead.process.returncode) == (self.kind, -signal.SIGKILL), dead.tail
+                assert (dead.kind, dead.process.returncode) == (self.kind_to_kill, -signal.SIGKILL), dead.tail
                 self.cluster.processes.remove(dead)
                 await self.start(dead.kind)
-                self.deaths += 1
+                self.kill_count += 1
 
 
 def _ports(pid) -> set[int]:
@@ -104,12 +106,12 @@ async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
     event = (await buyer.request("POST", "/v1/events", EVENT | {"payment": {"online": {}}}))["id"]
     await buyer.request("POST", f"/v1/events/{event}/open")
     supervising = asyncio.create_task(buyer.supervise())
-    for number, (buyer.kind, request, step) in enumerate(KILL_POINTS, start=1):
+    for number, (buyer.kind_to_kill, request, step) in enumerate(KILL_POINTS, start=1):
         double.notices.clear()
         buyer.kill_server_at(request, step, later_s=0.0)
         payment = await buyer.buy(event, number)
         async with asyncio.timeout(START_TIMEOUT_S):
-            while buyer.deaths < number:
+            while buyer.kill_count < number:
                 assert not supervising.done(), supervising.exception()
                 await asyncio.sleep(0.1)
         checkouts = [

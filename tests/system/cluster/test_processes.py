@@ -23,9 +23,9 @@ def test_started_process_can_be_found_paused_and_stopped(tmp_path: Path):
     stop_all([started], signal.SIGTERM, timeout_s=5.0)  # must also stop a paused process
     assert started.state == ""
     assert registry.find("sleeper") is None
-    assert registry.expected("sleeper")  # still expected to run until it is forgotten
+    assert registry.should_be_running("sleeper")  # still expected to run until it is forgotten
     registry.forget("sleeper")
-    assert not registry.expected("sleeper")
+    assert not registry.should_be_running("sleeper")
 
 
 def test_niceness_applies_to_the_process_and_its_autogroup(tmp_path: Path):
@@ -68,6 +68,6 @@ def test_log_tail_shows_only_output_since_the_last_start(tmp_path: Path):
     registry = Registry(tmp_path)
     for word in ("first", "second"):
         process = registry.start("brief", [sys.executable, "-c", f"print({word!r})"], tmp_path)
-        assert process.wait_gone(30)
+        assert process.wait_for_exit(30)
     assert registry.log_tail("brief") == "second"
     assert registry.log_tail("brief", since=0) == "first\nsecond"

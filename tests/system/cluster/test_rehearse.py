@@ -1,9 +1,9 @@
 """Runs short rehearsals (fault injection under load) on a small cluster, and tests the diagnosis of two Kafka
 outages.
 
-`hold_share` scales a fault's duration, and `result.kept` means that no guarantee was violated. In the JSON of
-`veltrix doctor`, `looks` are the checks and "ill" means failed. `make rehearse` runs all faults at full
-length.
+`fault_duration_factor` scales a fault's duration, and `result.kept` means that no guarantee was violated. In
+the JSON of `veltrix doctor`, `looks` are the checks and "ill" means failed. `make rehearse` runs all faults
+at full length.
 """
 
 from __future__ import annotations
@@ -30,15 +30,17 @@ from veltrix.app.process import run_on_fast_loop
 from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.cluster.plan import Profile
 from veltrix.lab.cluster.tools import EngineMissing, Tools
-from veltrix.lab.rehearsal.faults import BY_NAME
+from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME
 from veltrix.lab.rehearsal.rehearse import Rehearsal, rehearse
-from veltrix.lab.rehearsal.stage import staged
+from veltrix.lab.rehearsal.stage import set_up_stage
 from veltrix.ops.cluster_files.topology import Kind
 
 pytestmark = pytest.mark.slow
 
 FAULTS = ["processing-kill", "processing-pause", "processing-slow", "everything-kill"]
-SHORT_REHEARSAL = Rehearsal(rate_per_s=12.0, events=3, warm_s=3.0, after_s=4.0, hold_share=0.7)
+SHORT_REHEARSAL = Rehearsal(
+    rate_per_s=12.0, events=3, warm_up_s=3.0, cool_down_s=4.0, fault_duration_factor=0.7
+)
 
 
 @pytest.fixture(scope="module")
@@ -58,8 +60,8 @@ def cluster(engine_tools: Tools) -> Iterator[LocalCluster]:
 
 
 async def run_rehearsal(cluster, name, rehearsal):
-    async with staged(cluster) as stage:
-        return await rehearse(stage, BY_NAME[name], rehearsal)
+    async with set_up_stage(cluster) as stage:
+        return await rehearse(stage, FAULTS_BY_NAME[name], rehearsal)
 
 
 @pytest.mark.parametrize("name", FAULTS)
@@ -85,7 +87,7 @@ def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
 @pytest.mark.timeout(600)
 def test_buyers_get_their_tickets_and_refunds(cluster: LocalCluster, name: str):
     """People pay and cancel during a shortened outage, and ledger and provider agree with what they did."""
-    short_outage = replace(SHORT_REHEARSAL, rate_per_s=60.0, hold_share=0.06)
+    short_outage = replace(SHORT_REHEARSAL, rate_per_s=60.0, fault_duration_factor=0.06)
     result = run_on_fast_loop(run_rehearsal(cluster, name, short_outage))
     assert result.kept, (result.examples, result)
     assert result.buyers > 8
@@ -93,7 +95,7 @@ def test_buyers_get_their_tickets_and_refunds(cluster: LocalCluster, name: str):
 
 def read_readiness(cluster: LocalCluster) -> tuple[int, str]:
     """The status of registration's `/readyz`, and the problems that it names."""
-    (node,) = cluster.plan.of(Kind.REGISTRATION)
+    (node,) = cluster.plan.nodes_of(Kind.REGISTRATION)
     response = httpx2.get(f"http://{node.endpoint('http')}/readyz", trust_env=False, timeout=20)
     return response.status_code, " ".join(entry["problem"] for entry in response.json().get("problems", []))
 
@@ -132,7 +134,7 @@ def reported_problems(cluster: LocalCluster) -> tuple[str, str]:
 @pytest.mark.timeout(600)
 def test_hanging_kafka_is_reported_by_every_tool(cluster: LocalCluster):
     """The paused broker accepts connections but never responds. The cluster recovers when it resumes."""
-    brokers, registration = cluster.plan.of(Kind.KAFKA), cluster.plan.of(Kind.REGISTRATION)
+    brokers, registration = cluster.plan.nodes_of(Kind.KAFKA), cluster.plan.nodes_of(Kind.REGISTRATION)
     cluster.pause(brokers)
     wait_for_readiness(cluster, 503, "0 of 1 Kafka brokers answer")
     top, doctor = reported_problems(cluster)
@@ -159,7 +161,7 @@ def test_hanging_kafka_is_reported_by_every_tool(cluster: LocalCluster):
 @pytest.mark.timeout(600)
 def test_deleted_command_topic_is_reported_by_every_tool(cluster: LocalCluster):
     """This test must run last, because it destroys the shared cluster."""
-    logs = {node.name: cluster.registry.log(node.name) for node in cluster.plan.of(Kind.PROCESSING)}
+    logs = {node.name: cluster.registry.log(node.name) for node in cluster.plan.nodes_of(Kind.PROCESSING)}
     before = {name: len(log.read_text().splitlines()) for name, log in logs.items()}
     admin = AdminClient({"bootstrap.servers": cluster.plan.endpoints(Kind.KAFKA)[0]})
     admin.delete_topics(["veltrix.commands"])["veltrix.commands"].result(30)

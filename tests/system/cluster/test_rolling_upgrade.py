@@ -16,7 +16,7 @@ PEOPLE_AT_ONCE = 3
 
 
 @pytest.fixture(params=RELEASES)
-def released(tmp_path, request):
+def old_release_env(tmp_path, request):
     """Environment variables that make `veltrix` run an earlier release."""
     return release_environment(RELEASES[request.param], tmp_path)
 
@@ -62,7 +62,7 @@ class Crowd:
 @pytest.mark.alike  # only the first case runs without --full
 @pytest.mark.timeout(900)
 async def test_people_register_during_an_upgrade(
-    tmp_path, released, kafka_broker, postgres_server, etcd_server
+    tmp_path, old_release_env, kafka_broker, postgres_server, etcd_server
 ):
     """Nobody is lost, registered twice or left without a mail, the audit passes, and PostgreSQL has the
     settings that the release stored in etcd."""
@@ -71,15 +71,19 @@ async def test_people_register_during_an_upgrade(
     )
     superuser = {"VELTRIX_POSTGRES_USER": cluster.superuser}
     # Earlier releases lack this command, and exit with a usage error.
-    assert (await cluster.run("vault", "scrub", "--help", **released))[0] == 2, "expected an earlier release"
-    code, _, err = await cluster.run("cluster", "prepare", **superuser, **released)
+    assert (await cluster.run("vault", "scrub", "--help", **old_release_env))[0] == 2, (
+        "expected an earlier release"
+    )
+    code, _, err = await cluster.run("cluster", "prepare", **superuser, **old_release_env)
     assert code == 0, err
-    assert (await cluster.run("cluster", "settings", "set", "processing.batch_max=77", **released))[0] == 0
+    assert (await cluster.run("cluster", "settings", "set", "processing.batch_max=77", **old_release_env))[
+        0
+    ] == 0
     try:
         old_processes = await cluster.start(
-            "processing", "processing", "ticker", "notification", "registration", **released
+            "processing", "processing", "ticker", "notification", "registration", **old_release_env
         )
-        url = old_processes[-1].watch
+        url = old_processes[-1].base_url
         key = await cluster.key()
         event = await open_event(url, key, pools=[{"key": "main", "capacity": 100_000}])
         crowd = Crowd(event)
@@ -91,12 +95,12 @@ async def test_people_register_during_an_upgrade(
             await cluster.prepare()
             await crowd.wait_for_registrations()
             old_processes += await cluster.start(
-                "ticker", **released
+                "ticker", **old_release_env
             )  # the release still starts on the new schema
             for process in old_processes:
                 (successor,) = await cluster.start(process.kind)
                 if successor.kind == "registration":
-                    crowd.urls.append(successor.watch)
+                    crowd.urls.append(successor.base_url)
                 assert await process.end() == 0
                 await crowd.wait_for_registrations()
             crowd.stop.set()

@@ -55,7 +55,7 @@ async def test_each_service_can_stop_while_the_others_continue(cluster):
     """
     assert (await cluster.prepare())["postgres"] == []  # a second time there is nothing to do
     registration, processing, notification, ticker = await cluster.start(*SERVICE_KINDS)
-    url = registration.watch
+    url = registration.base_url
     for process in (registration, processing, notification, ticker):
         assert (await process.ready())["code"] == 200, process.tail
     key = await cluster.key()
@@ -103,12 +103,12 @@ async def test_notices_are_resent_after_workers_are_killed_before_acknowledgemen
         kinds = ("registration", "processing", "notification", "notification")
         registration, _, *workers = await cluster.start(*kinds)
         key = await cluster.key()
-        event = await open_event(registration.watch, key)
-        organizer.base_url, organizer.headers["authorization"] = registration.watch, f"Bearer {key}"
+        event = await open_event(registration.base_url, key)
+        organizer.base_url, organizer.headers["authorization"] = registration.base_url, f"Bearer {key}"
         body = {"url": receiver.url, "kinds": ["registration.confirmed"]}
         created = await organizer.post("/v1/endpoints", json=body)
         assert created.status_code == 201, created.text
-        responses = await register(registration.watch, event, range(6))
+        responses = await register(registration.base_url, event, range(6))
         assert [response.status_code for response in responses] == [201] * 6
         async with asyncio.timeout(START_TIMEOUT_S):
             await asyncio.gather(server.reached.wait(), receiver.request_arrived.wait())

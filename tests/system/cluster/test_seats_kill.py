@@ -22,7 +22,7 @@ async def test_every_seat_is_sold_once_although_processes_die(cluster):
     """Half of the buyers request the same seats. The ledger must hold the seats that the responses named."""
     registration, processing, _ = await cluster.start("registration", "processing", "ticker")
     event = await open_event(
-        registration.watch, await cluster.key(), hall="= Stalls\n[main]\nA-O: 1-10 _ 11-20"
+        registration.base_url, await cluster.key(), hall="= Stalls\n[main]\nA-O: 1-10 _ 11-20"
     )
     numbers, sold_seats = iter(range(PARTIES)), []
 
@@ -31,7 +31,7 @@ async def test_every_seat_is_sold_once_although_processes_die(cluster):
         headers = {"idempotency-key": f"seats-{number:030d}"}
         while True:
             with suppress(httpx.TransportError):
-                url = f"{registration.watch}/v1/events/{event}/registrations"
+                url = f"{registration.base_url}/v1/events/{event}/registrations"
                 response = await client.post(url, json=body, headers=headers)
                 if response.status_code not in (202, 429, 503):
                     assert response.status_code == 201, response.text

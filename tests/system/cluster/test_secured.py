@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import KafkaError, Producer
 
 from veltrix.adapters.etcd.client import EtcdClient, put
-from veltrix.adapters.kafka.settings import client
+from veltrix.adapters.kafka.settings import client_config
 from veltrix.adapters.postgres.connections import find_primary
 from veltrix.app.engines import etcd_settings, kafka_settings, postgres_settings
 from veltrix.config import load
@@ -29,7 +29,7 @@ async def test_service_has_only_its_own_permissions(console, engine_tools):
     config = load(cluster.directory / "notification-1/veltrix.toml", environ={}).config
 
     errors = []
-    producer = Producer(client(kafka_settings(config, "test")))
+    producer = Producer(client_config(kafka_settings(config, "test")))
     producer.produce("veltrix.commands", b"", on_delivery=lambda error, _: errors.append(error))
     producer.flush(60)
     assert [error.code() for error in errors] == [KafkaError.TOPIC_AUTHORIZATION_FAILED]

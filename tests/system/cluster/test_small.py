@@ -12,7 +12,7 @@ import time
 import psutil
 import pytest
 
-from tests.support.cluster.console import Console
+from tests.support.cluster.console import ClusterCli
 
 ENGINES = ("etcd-1", "kafka-1", "postgres-1")
 
@@ -28,7 +28,7 @@ def is_running(pid: int, before_s: float) -> bool:
 
 @pytest.mark.timeout(300)  # on a busy machine brokers start slowly
 @pytest.mark.slow
-def test_engines_can_be_started_paused_killed_restarted_and_stopped(console: Console):
+def test_engines_can_be_started_paused_killed_restarted_and_stopped(console: ClusterCli):
     up = console.run_json("up", "--engines")
     assert {
         process["name"]: process["state"] for process in up["processes"] if process["name"] in ENGINES
@@ -65,7 +65,7 @@ def test_engines_can_be_started_paused_killed_restarted_and_stopped(console: Con
     assert not [name for name in ENGINES if is_running(pids[name], before_s)]
 
 
-def test_status_without_a_cluster_suggests_cluster_up(console: Console):
+def test_status_without_a_cluster_suggests_cluster_up(console: ClusterCli):
     result = console.run("status")
     assert result.returncode == 3
     assert "there is no cluster" in result.stderr

@@ -42,7 +42,7 @@ END"""
 class Order:
     email: str
     link: str
-    paid_s: float
+    paid_at_s: float
 
 
 class Sale:
@@ -58,7 +58,7 @@ class Sale:
         email = f"buyer{next(self.numbers)}@example.org"
         (link,) = await self.shop.order([self.event], email)
         await self.site.provider.pay(await self.shop.open_checkout(link))
-        await self.shop.until_all("confirmed", [link])
+        await self.shop.wait_for_status("confirmed", [link])
         self.orders.append(Order(email, link, time.monotonic()))
 
     @asynccontextmanager
@@ -83,7 +83,7 @@ class Sale:
         await self.until(lambda: len(self.orders) >= target, "nobody could buy")
 
     async def until(self, condition, failure):
-        await self.shop.until(lambda: asyncio.to_thread(condition), failure)
+        await self.shop.poll_until(lambda: asyncio.to_thread(condition), failure)
 
     async def read(self, order):
         return await self.shop.send_until_decided("GET", f"/v1/registrations/{order.link}", public=True)
@@ -112,7 +112,7 @@ class Sale:
             return order.email not in (await self.read(order)).text
 
         await self.shop.call("POST", f"/v1/events/{self.event}/erasures", {"email": order.email})
-        await self.shop.until(is_unreadable, "the buyer was not erased")
+        await self.shop.poll_until(is_unreadable, "the buyer was not erased")
         self.erased.append(order)
 
 
@@ -153,7 +153,7 @@ async def replace_the_primarys_machine(site, sale):
         await sale.wait_for_orders()
         await asyncio.to_thread(site.machines.boot, "c.internal")
         await site.follow("Replace a machine")
-        await sale.shop.until(new_broker_leads, "the new broker leads no partition")
+        await sale.shop.poll_until(new_broker_leads, "the new broker leads no partition")
     await sale.until(
         lambda: {order.email for order in sale.orders} <= site.mailbox.recipients, "mails are missing"
     )
@@ -187,7 +187,7 @@ async def lose_everything(site, sale):
     await site.follow("Generate the files", "Recover from the loss of everything", "Start the services")
     lost_orders = [order for order in sale.orders if not await sale.is_complete(order)]
     sale.orders = [order for order in sale.orders if order not in lost_orders]
-    return max((destroyed_at_s - order.paid_s for order in lost_orders), default=0)
+    return max((destroyed_at_s - order.paid_at_s for order in lost_orders), default=0)
 
 
 @pytest.fixture

@@ -35,7 +35,7 @@ asyncio.run(Processes(1).run(tasks.wait, content(sys.argv[1].encode()), LIMITS))
 
 
 @pytest.fixture(autouse=True)
-def temporary(tmp_path, monkeypatch):
+def temp_folder(tmp_path, monkeypatch):
     """The folder for temporary files; a test must leave it empty."""
     folder = tmp_path / "temporary"
     folder.mkdir()
@@ -86,10 +86,10 @@ async def test_cancelled_task_leaves_no_process_or_files(tmp_path):
         assert opened.read() == b""  # the task's end of the pipe is closed
 
 
-async def test_task_exits_and_removes_its_files_when_its_parent_is_killed(tmp_path, temporary):
+async def test_task_exits_and_removes_its_files_when_its_parent_is_killed(tmp_path, temp_folder):
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
-    environment = os.environ | {"TMPDIR": str(temporary), "PYTHONPATH": str(ROOT)}
+    environment = os.environ | {"TMPDIR": str(temp_folder), "PYTHONPATH": str(ROOT)}
     parent = await asyncio.create_subprocess_exec(
         sys.executable, "-c", PARENT_SCRIPT, str(pipe), cwd=ROOT, env=environment
     )
@@ -121,10 +121,10 @@ def test_a_warm_worker_is_reused_until_shutdown():
     assert not psutil.pid_exists(asyncio.run(serve()))
 
 
-async def test_idle_worker_exits_and_its_folder_is_removed(temporary):
+async def test_idle_worker_exits_and_its_folder_is_removed(temp_folder):
     worker = await worker_pid(Processes(max_concurrent=1), replace(WARM_LIMITS, warm_s=0.01))
     async with asyncio.timeout(30):
-        while any(temporary.iterdir()):  # noqa: ASYNC110 - another process ends
+        while any(temp_folder.iterdir()):  # noqa: ASYNC110 - another process ends
             await asyncio.sleep(POLL_S)
     assert not psutil.pid_exists(worker)
 

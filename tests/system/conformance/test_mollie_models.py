@@ -9,7 +9,7 @@ from enum import Enum
 import pytest
 
 from tests.support.conformance.provider_harnesses import DoubleHarness
-from tests.support.conformance.provider_tour import tour
+from tests.support.conformance.provider_tour import record_exchanges
 
 OPERATIONS = {
     "POST payments": ("PaymentRequest", "PaymentResponse"),
@@ -60,7 +60,7 @@ async def test_requests_and_responses_fit_mollies_models(fake_mollie):
     from mollie import models
 
     violations, seen_operations = set(), set()
-    for request, response in await tour(fake_mollie):
+    for request, response in await record_exchanges(fake_mollie):
         path = "/".join(
             "id" if number == 1 else segment for number, segment in enumerate(request.path_segments)
         )

@@ -9,9 +9,9 @@ import re
 
 import pytest
 
-from tests.support.conformance.payment_examples import opening
+from tests.support.conformance.payment_examples import checkout_request
 from tests.support.conformance.provider_harnesses import DoubleHarness
-from tests.support.conformance.provider_tour import tour
+from tests.support.conformance.provider_tour import record_exchanges
 from tests.support.engines import free_port, running, unavailable
 from tests.support.payments.account_checks import NOTICE_URL, make_check
 from veltrix.adapters.payment_providers.stripe import VERSION, Stripe
@@ -90,7 +90,7 @@ async def test_stripe_mock_accepts_account_check_and_pagination_requests(stripe_
         "test_webhook": ("no_delivery", ""),
         "test_balance": ("unbalanced", ""),
     }
-    await provider.open(account, opening())
+    await provider.open(account, checkout_request())
     await provider.payouts(account, "po_1")
     await provider.payout(account, "po_1")
     await provider.movements(account, "po_1", "txn_1")
@@ -134,7 +134,7 @@ def schema_violations(value, schema, schemas, path):
 
 async def test_fake_stripe_responses_match_the_openapi_description(stripe_openapi, tmp_path):
     provider = await DoubleHarness.stripe(tmp_path)
-    exchanges = await tour(provider)
+    exchanges = await record_exchanges(provider)
     await provider.close()
     violations, schemas = set(), stripe_openapi["components"]["schemas"]
     for request, response in exchanges:

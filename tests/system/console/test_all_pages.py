@@ -132,7 +132,7 @@ async def _crawl_all(full: bool) -> tuple[Pages, set[str]]:
             for reader, language in _readers_and_languages(full):
                 start_paths = [
                     request.path
-                    for request in platform.questions
+                    for request in platform.recorded_requests
                     if request.who == reader and not _is_api(request.path)
                 ]
                 start_paths += [*_mailed_paths(platform), *ENTRY_PATHS] if not reader else []
@@ -144,7 +144,7 @@ async def _crawl_all(full: bool) -> tuple[Pages, set[str]]:
                     platform.connect(**{"accept-language": language})
                 )
             await _compare_visitors(platform, pages)
-            routes = {endpoint.path for endpoint in router.endpoints if "GET" in endpoint.operations}
+            routes = {endpoint.path for endpoint in router.routes if "GET" in endpoint.operations}
             return pages, {route for route in routes if not _is_api(route)}
 
 
@@ -152,7 +152,7 @@ async def _compare_visitors(platform: RemotePlatform, pages: Pages) -> None:
     """Record cacheable responses that set a cookie, or differ between a member and an anonymous visitor."""
     visitors = [platform.connect(**next(iter(platform.users.values()))), platform.connect(cookie="a=b")]
     paths = {path for crawl in pages.values() for path in crawl.public}
-    request_paths = {request.path for request in platform.questions}
+    request_paths = {request.path for request in platform.recorded_requests}
     comparison = pages["visitors", DEFAULT] = CrawlResult()
     with pytest.MonkeyPatch.context() as patch:
         for name in ("EVENT_PAGE", "CHECKOUT_VIEW", "SERIES_PAGE", "EVENT_LIST"):

@@ -11,7 +11,7 @@ import json
 import pytest
 
 from tests.support.console.in_browser import check_page, served_console
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.texts import texts
 
 LONG_WORD = "Donaudampfschifffahrtsgesellschaftskapitänsmützenabzeichenfest"
@@ -299,7 +299,7 @@ async def test_payment_refund_and_cancellation_work_with_the_keyboard_alone(tab)
     labels = texts("en", "console")
     async with served_console() as (platform, _url, sign_in_link):
         event = await platform.open_event(payment={"at_door": True})
-        await platform.register(event, person("Grace"))
+        await platform.register(event, order_body("Grace"))
         await tab.emulate(width=1280, dark=False, language="en")
         await tab.open(sign_in_link)
         for name in (labels["sign_in"]["button"], "Party On sale", "People", labels["people"]["search"]):
@@ -339,7 +339,7 @@ async def test_live_view_and_overview_update_when_somebody_registers(tab):
         for sold, page in enumerate(("/live", ""), 1):
             await tab.open(f"{url}/console/events/{event}{page}")
             await check_page(tab)
-            await platform.register(event, person(f"Guest{sold}"))
+            await platform.register(event, order_body(f"Guest{sold}"))
             await tab.run(
                 WAIT_UNTIL.replace("DONE", f"document.querySelector('dl strong').textContent === '{sold}'")
             )

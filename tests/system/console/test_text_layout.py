@@ -7,7 +7,7 @@ import pytest
 from tests.support.console.browsing import Browser
 from tests.support.console.in_browser import check_page, served_console
 from tests.support.console.kinds import BLOOD_DRIVE, CAMP, PARENTS_EVENING, THEATRE, TOURS, create_and_open
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.console.creation.event_kinds import EVENT_KINDS
 from veltrix.texts import CONSOLE_LANGUAGES, LANGUAGES
 
@@ -64,7 +64,7 @@ async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
             await create_and_open(platform, member, form)
             for form in (BLOOD_DRIVE, PARENTS_EVENING, THEATRE, TOURS | soon, CAMP)
         ]
-        order = (await platform.register(theatre["id"], person(category="regular"))).json()["link"]
+        order = (await platform.register(theatre["id"], order_body(category="regular"))).json()["link"]
         public_paths = [
             *(f"/e/acme/{event['series']}" for event in (tours, theatre)),
             *(f"/e/{event['id']}" for event in (blood_drive, theatre, camp)),

@@ -15,7 +15,7 @@ from tests.support.deploy.nginx import nginx, replace_all
 from tests.support.deploy.tools import DEPLOY, tools
 from tests.support.e2e.running import until
 from tests.support.engines import free_port, running
-from tests.support.platform import person
+from tests.support.platform import order_body
 from tests.support.serving import served_app
 from veltrix.domain import limits
 from veltrix.texts import texts
@@ -24,7 +24,7 @@ from veltrix.web.rate_limits import forwarded_for
 MIB = 2**20
 
 
-def caddy(directory, port, backend_address):
+def caddy_command(directory, port, backend_address):
     """Write the example Caddy configuration, and return the command that runs it."""
     options = f"admin off\nauto_https off\nstorage file_system {directory}\ndefault_bind 127.0.0.1"
     changes = {
@@ -36,7 +36,7 @@ def caddy(directory, port, backend_address):
     return [str(tools() / "bin" / "caddy"), "run", "--config", str(directory / "Caddyfile")]
 
 
-@pytest.fixture(params=[nginx, caddy])
+@pytest.fixture(params=[nginx, caddy_command])
 def proxy(request, tmp_path):
     """The URL of a running proxy, and the backend port that it forwards to."""
     port, backend_port = free_port(), free_port()
@@ -58,7 +58,7 @@ async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
     (url, backend_port), labels = proxy, texts("en", "console")["door"]
     async with running_console() as (platform, *_):
         event = await platform.open_event()
-        order = (await platform.register(event, person("Ada"))).json()
+        order = (await platform.register(event, order_body("Ada"))).json()
         code = order["registration"]["seats"][0]["ticket"]
         helper_url = (await platform.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
         with browser(tmp_path) as tab:

@@ -165,7 +165,7 @@ async def test_restart_neither_loses_nor_duplicates_an_order(tmp_path):
                 await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
                 await platform.stop_processing()
                 await tab.click("Buy now")
-                await until(lambda: platform.service.base.submitter.gateway.progress[0].undecided == 1)
+                await until(lambda: platform.service.foundation.submitter.gateway.progress[0].undecided == 1)
             await platform.start_processing()
             page, form = await client.get("/r/any"), await client.post(f"/e/{event}", data={"name": "Eve"})
             assert (page.status_code, page.headers["refresh"]) == (502, "5")

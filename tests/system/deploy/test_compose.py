@@ -68,7 +68,7 @@ def test_caddy_accepts_its_file():
 
 def test_prometheus_config_is_valid_and_scrapes_every_veltrix_service(tmp_path):
     try:
-        promtool = Tools.here().promtool()
+        promtool = Tools.from_environment().promtool()
     except EngineMissing as missing:
         unavailable(missing)
     text = (FOLDER / "prometheus.yml").read_text()

@@ -15,11 +15,11 @@ from tests.support.docs import pages
 from tests.support.docs.examples import (
     QUICK_START,
     examples,
-    follow,
-    printed_by,
+    install_curl_replacement,
+    read_outputs,
     run,
-    unexpected,
-    with_stand_in,
+    run_page_examples,
+    undocumented_errors,
 )
 from tests.support.invoices.business import text_of_pdf
 from tests.support.paths import ROOT
@@ -33,18 +33,18 @@ async def test_readme_and_quick_start_examples_work_in_sequence(platform, tmp_pa
     """The README runs with a stand-in for curl. The quick start continues with the same organizer."""
     readme_directory = tmp_path / "readme"
     readme_directory.mkdir()
-    outputs = await run(README, platform, readme_directory, with_stand_in(readme_directory))
-    assert unexpected(README, outputs) == []
-    printed = "".join(printed_by(outputs).values())
+    outputs = await run(README, platform, readme_directory, install_curl_replacement(readme_directory))
+    assert undocumented_errors(README, outputs) == []
+    printed = "".join(read_outputs(outputs).values())
     assert '"confirmed"' in printed
     assert re.search(r"^To: .*ada@example\.org", printed, re.MULTILINE)
     assert "PASS" in printed
-    await follow(pages.DOCS / "api/index.md", platform, tmp_path)
+    await run_page_examples(pages.DOCS / "api/index.md", platform, tmp_path)
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 async def test_api_page_examples_respond_as_documented(page, shared_platform, tmp_path):
-    await follow(page, shared_platform, tmp_path)
+    await run_page_examples(page, shared_platform, tmp_path)
 
 
 @pytest.mark.parametrize("step", [1, -1], ids=["forwards", "backwards"])
@@ -53,13 +53,13 @@ async def test_api_page_examples_work_in_either_page_order(step, shared_platform
     others = [page for page in (*PAGES, MONEY) if page != QUICK_START]
     joined = tmp_path / "all.md"
     joined.write_text("\n".join(map(pages.read, others[::step])), encoding="utf-8")
-    await follow(joined, shared_platform, tmp_path)
+    await run_page_examples(joined, shared_platform, tmp_path)
 
 
 async def test_money_examples_produce_a_test_mode_invoice_for_the_price_after_refund(
     shared_platform, tmp_path
 ):
-    await follow(MONEY, shared_platform, tmp_path)
+    await run_page_examples(MONEY, shared_platform, tmp_path)
     invoice = text_of_pdf((tmp_path / "invoice.pdf").read_bytes())
     assert "Only for practice" in invoice
     assert "€15.00" in invoice

@@ -23,7 +23,7 @@ from tests.support.released.stored import (
     ExpectedChange,
     RequestKey,
     differences,
-    unexplained,
+    unexplained_differences,
 )
 from veltrix import __version__
 
@@ -121,7 +121,7 @@ def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
     assert (
         sum(response.get("pages", []) != [] for response in before.values() if isinstance(response, dict)) > 0
     )
-    assert unexplained(before, after, EXPECTED_UPDATE_CHANGES) == ""
+    assert unexplained_differences(before, after, EXPECTED_UPDATE_CHANGES) == ""
     assert [
         str(change)
         for change in differences(before, rolled_back)

@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from tests.support.docs.examples import follow
-from tests.support.docs.webhooks import PAGE, code
+from tests.support.docs.examples import run_page_examples
+from tests.support.docs.webhooks import PAGE, example_source
 from tests.support.e2e.running import ServerProcess
 
 
@@ -34,7 +34,7 @@ async def platform(tmp_path):
 @pytest.fixture
 async def sample_receiver(tmp_path):
     """The URL and the standard output of the page's sample receiver."""
-    (tmp_path / "receiver.py").write_text(code("receiver.py"), encoding="utf-8")
+    (tmp_path / "receiver.py").write_text(example_source("receiver.py"), encoding="utf-8")
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         port = free.getsockname()[1]
@@ -52,7 +52,7 @@ async def test_webhook_examples_work_and_the_sample_receiver_verifies_both_pings
 ):
     """Webhooks for changes from just before the endpoint was created may arrive too."""
     url, printed = sample_receiver
-    await follow(PAGE, platform, tmp_path, HOOK=url)
+    await run_page_examples(PAGE, platform, tmp_path, HOOK=url)
     verified = b""
     async with asyncio.timeout(30):
         while verified.count(b"veltrix.endpoint.ping.v1") < 2:

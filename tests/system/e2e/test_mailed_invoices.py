@@ -28,7 +28,7 @@ async def mails_to(platform: ServerProcess, address: str, count: int) -> list[em
     return [email.message_from_bytes(file.read_bytes(), policy=email.policy.default) for file in files]
 
 
-def files_of(mail):
+def pdf_attachments(mail):
     """Return a mail's PDF attachments by file name."""
     return {
         part.get_filename(): part.get_content()
@@ -53,7 +53,7 @@ async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared
         response = await http.post(f"/e/{event}?lang=en", data=form)
         assert response.status_code == 303, response.text
         [order_mail] = await mails_to(shared_platform, "billed@example.org", count=1)
-        files = files_of(order_mail)
+        files = pdf_attachments(order_mail)
         assert list(files) == ["PARTY-0001.pdf"]
         pdf_text = text_of_pdf(files["PARTY-0001.pdf"])
         for text in ("Example Engines Ltd", "PO 7781", "Ada", "DE02 1203", "€119.00 before", "Reference"):
@@ -62,7 +62,7 @@ async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared
         [registration] = (await organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         await post_payment(PlatformStub(organizer), registration["id"], 11900)
         _, confirmation_mail = await mails_to(shared_platform, "billed@example.org", count=2)
-        assert files_of(confirmation_mail) == files, "a document never changes"
+        assert pdf_attachments(confirmation_mail) == files, "a document never changes"
         assert confirmation_mail["subject"] == "Your place"
 
 
@@ -81,7 +81,7 @@ async def test_mails_without_an_invoice_do_not_wait(shared_platform: ServerProce
         await mails_to(shared_platform, "person910@", count=1)
         assert not shared_platform.mails("person909@")
         [last] = await mails_to(shared_platform, "person909@", count=1)
-        assert list(files_of(last)) == ["PARTY-0010.pdf"]
+        assert list(pdf_attachments(last)) == ["PARTY-0010.pdf"]
 
 
 async def test_mails_after_an_invoice_correction_attach_cancellation_and_replacement(
@@ -99,14 +99,14 @@ async def test_mails_after_an_invoice_correction_attach_cancellation_and_replace
         buyer = {"name": "Example Engines Ltd", "street": "1 Example Road", "city": "London", "country": "GB"}
         buyer["postal_code"] = "N1 1AA"
         [first] = await mails_to(shared_platform, "person4712@", count=1)
-        assert list(files_of(first)) == ["PARTY-0001.pdf"]
+        assert list(pdf_attachments(first)) == ["PARTY-0001.pdf"]
         for resource, content in (("invoices", {"buyer": buyer}), ("tickets", {})):
             path = f"/v1/registrations/{registration}/{resource}"
             response = await organizer.post(path, json=content, headers={"idempotency-key": key_of(4713)})
             assert response.status_code < 300, response.text
         _, *others = await mails_to(shared_platform, "person4712@", count=3)
         for mail in others:
-            assert list(files_of(mail)) == ["PARTY-0002.pdf", "PARTY-0003.pdf"]
+            assert list(pdf_attachments(mail)) == ["PARTY-0002.pdf", "PARTY-0003.pdf"]
             assert "Your bookkeeping needs both." in " ".join(mail.get_body(("plain",)).get_content().split())
 
 
@@ -155,7 +155,7 @@ async def test_invoice_and_reminder_explain_how_to_pay_at_the_door_or_by_transfe
             )
             ids.append(created.json()["registration"]["id"])
         [order_mail] = await mails_to(shared_platform, "person4716@", count=1)
-        [pdf_text] = [text_of_pdf(pdf) for pdf in files_of(order_mail).values()]
+        [pdf_text] = [text_of_pdf(pdf) for pdf in pdf_attachments(order_mail).values()]
         assert "Please pay €119.00 at the entrance of the event on " in " ".join(pdf_text.split())
         await post_payment(PlatformStub(organizer), ids[0], 11900)
         _, confirmation_mail = await mails_to(shared_platform, "person4716@", count=2)
@@ -175,5 +175,5 @@ async def test_invoice_and_reminder_explain_how_to_pay_at_the_door_or_by_transfe
         response = await organizer.post(f"/v1/events/{event}/messages", json=message)
         assert response.status_code == 201, response.text
         _, reminder_mail = await mails_to(shared_platform, "person4717@", count=2)
-        assert list(files_of(reminder_mail)) == ["PARTY-0002.pdf"]
+        assert list(pdf_attachments(reminder_mail)) == ["PARTY-0002.pdf"]
         assert "Please transfer €119 " in reminder_mail.get_body(("plain",)).get_content()

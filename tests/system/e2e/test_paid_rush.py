@@ -21,7 +21,7 @@ from veltrix.lab.load.client import HttpClient, Target
 PEOPLE = int(os.environ.get("TESTS_BUYERS", "2000"))
 CONNECTIONS = 50
 UNANNOUNCED_WAIT_MAX_S = 20.0
-FORM = {"Content-Type": "application/x-www-form-urlencoded"}
+FORM_HEADERS = {"Content-Type": "application/x-www-form-urlencoded"}
 REFRESH = re.compile(r'http-equiv="refresh" content="(\d+);url=([^"]+)"')
 WAIT_ESTIMATE = re.compile(r"about (\d+) (second|minute)")
 
@@ -33,20 +33,20 @@ class Browsers:
     """
 
     def __init__(self, url):
-        self._turns = asyncio.Semaphore(CONNECTIONS)  # FIFO, so that all buyers advance together
-        self._free = [HttpClient(Target.of(url), timeout_s=120) for _ in range(CONNECTIONS)]
+        self._semaphore = asyncio.Semaphore(CONNECTIONS)  # FIFO, so that all buyers advance together
+        self._idle_clients = [HttpClient(Target.of(url), timeout_s=120) for _ in range(CONNECTIONS)]
 
     async def request(self, method, path, body=None, headers=None):
         """Send a request as soon as a connection is free."""
-        async with self._turns:
-            client = self._free.pop()
+        async with self._semaphore:
+            client = self._idle_clients.pop()
             try:
                 return await client.request(method, path, body, headers)
             finally:
-                self._free.append(client)
+                self._idle_clients.append(client)
 
     async def close(self):
-        for client in self._free:
+        for client in self._idle_clients:
             await client.close()
 
 
@@ -63,7 +63,9 @@ async def buy_ticket(browsers, fake_stripe, event, number):
     """Order, wait for the payment page and pay. Return the actual and the first announced wait in seconds."""
     link, _ = await timed_register(browsers, event, number)
     began_s, estimate_s = time.monotonic(), 0
-    page = await browsers.request("POST", f"/r/{link}/pay?lang=en", b"key=" + key_of(number).encode(), FORM)
+    page = await browsers.request(
+        "POST", f"/r/{link}/pay?lang=en", b"key=" + key_of(number).encode(), FORM_HEADERS
+    )
     shown_s = time.monotonic()
     while True:
         assert page.status == 200, page.body
@@ -145,9 +147,9 @@ async def test_all_buyers_in_a_rush_pay_while_few_requests_hit_the_providers_lim
     sys.stdout.write(
         f"{PEOPLE} paid in {took_s:.0f} s; payment page after {median_wait_s:.0f} s (median), "
         f"{longest_wait_s:.0f} s (longest, {announced_wait_s} s were announced); "
-        f"refused as too many: {fake_stripe.refused_as_too_many}; "
+        f"refused as too many: {fake_stripe.rate_limited_count}; "
         f"CPU of the platform: {cpu.user + cpu.system:.0f} s; "
         f"another event: {before_s * 1000:.0f} ms before, {during_s * 1000:.0f} ms meanwhile\n"
     )
     assert len(paid_checkouts) == len(fake_stripe.payments) == PEOPLE
-    assert fake_stripe.refused_as_too_many < PEOPLE / 10
+    assert fake_stripe.rate_limited_count < PEOPLE / 10

@@ -44,12 +44,12 @@ async def test_a_payment_survives_kill_9_at_each_step(platform: ServerProcess) -
     event = await platform.open_event(await platform.key(), payment={"online": {}})
     for number, kill_point in enumerate(KILL_POINTS, start=1):
         fake_provider.notices.clear()
-        buyer.sent.clear()
+        buyer.delivered_webhooks.clear()
         buyer.kill_server_at(*kill_point)
         payment = await buyer.buy(event, number)
         # The refund may be done before a delayed kill.
-        await buyer.until(f"/v1/events/{event}", lambda _, deaths=number: buyer.deaths >= deaths)
-        assert buyer.deaths == number, kill_point
+        await buyer.until(f"/v1/events/{event}", lambda _, deaths=number: buyer.kill_count >= deaths)
+        assert buyer.kill_count == number, kill_point
         checkouts = [
             checkout
             for checkout in fake_provider.payments.values()
@@ -87,6 +87,6 @@ async def test_mollie_payment_on_localhost_is_confirmed_without_a_webhook(platfo
         async with platform.public() as http:
             await http.get(httpx.URL(checkout.sent["redirectUrl"]).path)
         await buyer.until(path, lambda body: body["registration"]["status"] == "confirmed")
-        assert buyer.deaths == 1
+        assert buyer.kill_count == 1
         assert "webhookUrl" not in checkout.sent
         await platform.stop()

@@ -19,7 +19,7 @@ from tests.support.replica.advice import follow_advice
 EMAIL = "person1@example.org"
 
 
-def _keys(directory: Path) -> set[str]:
+def _vault_key_ids(directory: Path) -> set[str]:
     """Return the ids of the keys in the vault."""
     database = sqlite3.connect(f"file:{directory / 'vault.db'}?mode=ro", uri=True)
     try:
@@ -79,9 +79,9 @@ async def test_restoring_an_older_vault_does_not_undo_an_erasure(platform: Serve
     await platform.start()
     await _erase(platform, key, event)
     assert await platform.stop() == 0
-    (erased_key,) = _keys(backup) - _keys(platform.directory)
+    (erased_key,) = _vault_key_ids(backup) - _vault_key_ids(platform.directory)
     _restore_files(platform, backup)
-    assert erased_key in _keys(platform.directory)
+    assert erased_key in _vault_key_ids(platform.directory)
     await follow_advice(platform)
     await platform.start()
     async with platform.public() as http:
@@ -89,7 +89,7 @@ async def test_restoring_an_older_vault_does_not_undo_an_erasure(platform: Serve
         assert (registration["erased"], registration["contact"]) == (True, None)
         assert "person2@example.org" in (await http.get(f"/v1/registrations/{other_link}")).text
     assert await platform.stop() == 0
-    assert erased_key not in _keys(platform.directory)
+    assert erased_key not in _vault_key_ids(platform.directory)
 
 
 async def test_restoring_an_older_ledger_and_vault_replays_the_erasure_from_the_log(

@@ -48,7 +48,7 @@ def collector() -> Iterator[Collector]:
 
 
 @pytest.fixture
-async def traced(tmp_path: Path, collector: Collector) -> AsyncIterator[TracedPlatform]:
+async def traced_platform(tmp_path: Path, collector: Collector) -> AsyncIterator[TracedPlatform]:
     """A platform that traces everything."""
     running = TracedPlatform(tmp_path / "data", collector.url)
     await running.start()
@@ -97,10 +97,10 @@ SPAN_NAMES = {
 
 
 async def test_registration_produces_one_ordered_span_tree_linked_to_its_batch(
-    traced: TracedPlatform, collector: Collector
+    traced_platform: TracedPlatform, collector: Collector
 ) -> None:
-    event = await traced.open_event(await traced.key())
-    trace_id = await register(traced, 1, event)
+    event = await traced_platform.open_event(await traced_platform.key())
+    trace_id = await register(traced_platform, 1, event)
     spans = await asyncio.to_thread(
         collector.until,
         lambda spans: (
@@ -134,12 +134,16 @@ async def test_registration_produces_one_ordered_span_tree_linked_to_its_batch(
 
 
 async def test_valid_traceparent_is_continued_and_invalid_ones_start_a_new_trace(
-    traced: TracedPlatform, collector: Collector
+    traced_platform: TracedPlatform, collector: Collector
 ) -> None:
-    event = await traced.open_event(await traced.key())
-    assert await register(traced, 1, event, f"00-{CALLER_TRACE_ID}-{CALLER_SPAN_ID}-00") == CALLER_TRACE_ID
+    event = await traced_platform.open_event(await traced_platform.key())
+    assert (
+        await register(traced_platform, 1, event, f"00-{CALLER_TRACE_ID}-{CALLER_SPAN_ID}-00")
+        == CALLER_TRACE_ID
+    )
     new_traces = [
-        await register(traced, number, event, text) for number, text in enumerate(INVALID_TRACEPARENTS, 2)
+        await register(traced_platform, number, event, text)
+        for number, text in enumerate(INVALID_TRACEPARENTS, 2)
     ]
     assert len({*new_traces, CALLER_TRACE_ID}) == len(INVALID_TRACEPARENTS) + 1
     spans = await asyncio.to_thread(

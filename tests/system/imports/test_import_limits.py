@@ -8,9 +8,9 @@ import tempfile
 import psutil
 import pytest
 
-from tests.support.imports.files import send
+from tests.support.imports.files import import_file
 from tests.support.imports.sheets import XLSX, bomb_xlsx, sparse_xlsx
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from veltrix.adapters.isolation import Processes
 
 MIB = 1024**2
@@ -28,10 +28,10 @@ async def test_a_file_that_unpacks_to_too_much_is_refused(build_file, tmp_path, 
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": PEOPLE}])
-        importing = asyncio.create_task(send(platform, event, content, XLSX))
+        importing = asyncio.create_task(import_file(platform, event, content, XLSX))
         registered = 0
         while not importing.done() and registered < PEOPLE:
-            response = await platform.register(event, person(f"P{registered}"))
+            response = await platform.register(event, order_body(f"P{registered}"))
             assert response.status_code == 201
             registered += 1
         _, problem = await importing

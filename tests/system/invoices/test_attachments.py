@@ -45,8 +45,8 @@ async def test_mail_gets_the_pdf_or_a_link_if_rendering_fails():
     async with invoicing_platform() as (platform, event):
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
-        registration = await platform.service.base.ports.queries.registration(registration)
-        cached_event = await platform.service.base.event_cache.find(event)
+        registration = await platform.service.foundation.ports.queries.registration(registration)
+        cached_event = await platform.service.foundation.event_cache.find(event)
         find_args = "ntc_1", cached_event.event, registration, registration.invoices, "en"
         working, failing = (
             await invoice_attachments(platform, Processes(max_concurrent=1)),
@@ -70,8 +70,8 @@ async def test_mail_gets_a_link_when_the_rendering_backlog_is_too_long(monkeypat
     async with invoicing_platform() as (platform, event):
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
-        registration = await platform.service.base.ports.queries.registration(registration)
-        cached_event = await platform.service.base.event_cache.find(event)
+        registration = await platform.service.foundation.ports.queries.registration(registration)
+        cached_event = await platform.service.foundation.event_cache.find(event)
         attachment_source = await invoice_attachments(platform, Processes(max_concurrent=1))
         invoice_args = cached_event.event, registration, registration.invoices, "en"
         assert isinstance(attachment_source.find("ntc_1", *invoice_args), float)
@@ -106,11 +106,11 @@ async def test_mails_still_get_their_pdfs_after_the_process_was_paused(monkeypat
     async with invoicing_platform() as (platform, event):
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
-        registration = await platform.service.base.ports.queries.registration(registration)
-        cached_event = await platform.service.base.event_cache.find(event)
+        registration = await platform.service.foundation.ports.queries.registration(registration)
+        cached_event = await platform.service.foundation.event_cache.find(event)
         invoice_args = cached_event.event, registration, registration.invoices, "en"
         attachment_source = await invoice_attachments(platform, PausedIsolation(monkeypatch))
-        vault, failures = platform.service.base.ports.vault, [Unavailable("the connection timed out")]
+        vault, failures = platform.service.foundation.ports.vault, [Unavailable("the connection timed out")]
 
         async def read_after_a_failure(_, registrations):
             if failures:
@@ -128,8 +128,8 @@ async def test_mails_still_get_their_pdfs_after_the_process_was_paused(monkeypat
 async def test_mail_with_a_multi_date_invoice_shows_the_total_and_not_the_first_date():
     async with online_shop() as (platform, _, _event):
         events, (first, *_) = await book_dates_payable_at_door(platform)
-        registration = await platform.service.base.ports.queries.registration(first)
-        event = (await platform.service.base.event_cache.find(events[0])).event
+        registration = await platform.service.foundation.ports.queries.registration(first)
+        event = (await platform.service.foundation.event_cache.find(events[0])).event
         attachment_source = await invoice_attachments(platform, FailingIsolation())
         mail_attachments = await wait_for_attachments(
             attachment_source, "ntc_1", event, registration, registration.invoices, "en"

@@ -6,8 +6,13 @@ import zipfile
 from PIL import Image
 
 from tests.support.invoices.attachments import invoice_attachments, wait_for_attachments
-from tests.support.invoices.business import books, invoicing_platform, register_buyer, request_invoice
-from tests.support.platform import person
+from tests.support.invoices.business import (
+    export_accounting,
+    invoicing_platform,
+    register_buyer,
+    request_invoice,
+)
+from tests.support.platform import order_body
 from veltrix.adapters.isolation import Processes
 from veltrix.domain import limits
 
@@ -30,10 +35,10 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
     """
     monkeypatch.setattr(limits, "LOGOS_PER_ORGANIZER_MAX", 1)
     async with invoicing_platform() as (platform, event):
-        base, logo = platform.service.base, await set_branding(platform, "#aa0000")
-        registration_id = (await platform.register(event, person() | {"invoice": {}})).json()["registration"][
-            "id"
-        ]
+        base, logo = platform.service.foundation, await set_branding(platform, "#aa0000")
+        registration_id = (await platform.register(event, order_body() | {"invoice": {}})).json()[
+            "registration"
+        ]["id"]
         path = f"/v1/registrations/{registration_id}/invoices/1/pdf"
         original_pdf = (await platform.organizer.get(path)).content
         assert b"/Subtype/Image" in original_pdf
@@ -47,7 +52,9 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
             await base.ports.queries.registration(registration_id),
             await base.event_cache.find(event),
         )
-        with zipfile.ZipFile(io.BytesIO(await books(platform, registration.invoices[0].date[:7]))) as archive:
+        with zipfile.ZipFile(
+            io.BytesIO(await export_accounting(platform, registration.invoices[0].date[:7]))
+        ) as archive:
             assert archive.read("PARTY-0001.pdf") == original_pdf
             assert b"/Subtype/Image" not in archive.read("PARTY-0002.pdf")
         attachment_source = await invoice_attachments(platform, Processes(max_concurrent=1))

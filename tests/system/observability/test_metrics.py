@@ -34,7 +34,7 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
             lambda m: m.waited("decided", seconds=0.02),
             {"decision_wait_seconds_count": (1, {"outcome": "decided"})},
         ),
-        (lambda m: m.turned_away("rate"), {"http_turned_away_total": (1, {"reason": "rate"})}),
+        (lambda m: m.request_rejected("rate"), {"http_turned_away_total": (1, {"reason": "rate"})}),
         (lambda m: m.gauge("held_requests", 7), {"http_held_requests": (7, {})}),
         (lambda m: m.gauge("stream_clients", 8), {"http_stream_clients": (8, {})}),
         (lambda m: m.gauge("keys_reserved", 9), {"keys_reserved": (9, {})}),
@@ -120,7 +120,10 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
             lambda m: m.bound("things", used=lambda: 3, maximum=lambda: 4),
             {"bound_used": (3, {"bound": "things"}), "bound_max": (4, {"bound": "things"})},
         ),
-        (lambda m: m.lines(lambda: {"error": 2}), {"log_lines_total": (2, {"level": "error"})}),
+        (
+            lambda m: m.register_log_line_counts(lambda: {"error": 2}),
+            {"log_lines_total": (2, {"level": "error"})},
+        ),
         (
             lambda m: m.spans(lambda: (5, 1)),
             {"spans_total": (5, {"outcome": "recorded"})},

@@ -19,7 +19,7 @@ from tests.support.observability.troubles import (
     plant_stalled_jobs,
     seconds_until_alerts,
 )
-from veltrix.cli.common.options import configured
+from veltrix.cli.common.options import load_config
 from veltrix.config import Config
 from veltrix.lab.cluster.tools import Tools
 from veltrix.observability.prometheus import Target
@@ -40,7 +40,7 @@ async def test_alerts_fire_for_each_payment_fault_but_not_for_normal_sales(
         await platform.start()
         try:
             target = Target("embedded", "veltrix-1", urlsplit(platform.url).netloc)
-            key, config = await platform.key(), configured(None, data=str(platform.directory)).config
+            key, config = await platform.key(), load_config(None, data=str(platform.directory)).config
             with prometheus(engine_tools, tmp_path, [target], SCRAPE_S) as monitoring:
                 await asyncio.to_thread(
                     sell_then_inject_faults, platform.url, key, stripe, monitoring, config

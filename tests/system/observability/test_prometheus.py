@@ -24,7 +24,7 @@ from veltrix.observability.metrics import Metrics
 from veltrix.observability.prometheus import Target
 
 RATE_WINDOW_S = 10
-METRIC_GROUPS = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.EMBEDDED_GROUPS
+METRIC_GROUPS = frozenset().union(*catalogue.GROUPS_BY_SERVICE.values()) | catalogue.EMBEDDED_GROUPS
 # Metrics that may be missing: no mail or webhook has had to wait, and a single server holds no lease.
 ABSENT_METRICS = {"veltrix_notices_waiting", "veltrix_lease_margin_seconds"}
 
@@ -164,7 +164,7 @@ def serve_metrics(metrics: Metrics) -> Iterator[str]:
 def test_label_value_with_newlines_and_quotes_is_escaped(tmp_path: Path, engine_tools: Tools):
     hostile = 'one\nveltrix_forged_total 1\n"two" \\ {three="four"}'
     metrics = Metrics()
-    metrics.turned_away(hostile)
+    metrics.request_rejected(hostile)
     with (
         serve_metrics(metrics) as address,
         prometheus(engine_tools, tmp_path, [Target("registration", "registration-1", address)]) as monitoring,

@@ -28,7 +28,9 @@ class StrictProcesses(Processes):
 async def test_a_large_archive_is_refused_before_it_is_parsed(monkeypatch, files, rows, advice):
     """The refusal must need at most 400 MiB and four seconds of CPU."""
     monkeypatch.setattr(
-        statement_import, "_LIMITS", Limits(memory_bytes=400 * 2**20, file_bytes=2**20, cpu_s=4, total_s=60.0)
+        statement_import,
+        "_PARSER_LIMITS",
+        Limits(memory_bytes=400 * 2**20, file_bytes=2**20, cpu_s=4, total_s=60.0),
     )
     statement = "Date,Amount,Purpose\n" + "".join(f"2031-01-02,25.00,Gift {row}\n" for row in range(rows))
     archive = io.BytesIO()

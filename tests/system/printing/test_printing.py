@@ -10,7 +10,7 @@ import io
 import zxingcpp
 from PIL import Image
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.printing import pages_of, text_of
 from veltrix.adapters.isolation import Processes
 
@@ -30,7 +30,7 @@ async def test_badges_have_names_and_codes_where_the_labels_are():
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for number, name in enumerate(NAMES):
             contact = {"name": name, "email": f"{number}@example.org"}
-            created = await platform.register(event, person() | {"contact": contact})
+            created = await platform.register(event, order_body() | {"contact": contact})
             assert created.status_code == 201, created.text
         response = await platform.organizer.get(f"/v1/events/{event}/badges?labels=5395&skip=3&codes=true")
         first_page, second_page = pages_of(response)
@@ -59,7 +59,7 @@ async def test_preview_has_one_badge_per_person_despite_several_tickets():
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         body = {"kind": "badges", "design": {"badges": {"codes": True}}}
         for name, badges in (("Ada", 1), ("Bo", 2)):
-            assert (await platform.register(event, person(name, seats=2))).status_code == 201
+            assert (await platform.register(event, order_body(name, seats=2))).status_code == 201
             preview = await platform.organizer.post(f"/v1/events/{event}/print-preview", json=body)
             assert len(zxingcpp.read_barcodes(Image.open(io.BytesIO(preview.content)))) == badges
 
@@ -70,7 +70,7 @@ async def test_badges_leave_out_emoji():
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for number, name in enumerate(("Ana 🌈Ruiz ⭐", "🚀")):
             await platform.register(
-                event, person() | {"contact": {"name": name, "email": f"{number}@example.org"}}
+                event, order_body() | {"contact": {"name": name, "email": f"{number}@example.org"}}
             )
         text = text_of(pages_of(await platform.organizer.get(f"/v1/events/{event}/badges?labels=5395"))[0])
         assert "Ana Ruiz" in " ".join(text.split())
@@ -82,6 +82,6 @@ async def test_reused_worker_prints_nothing_of_the_previous_document():
     async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         event, names = await platform.open_event(), ["Ada", "Grace"]
         for name in names:
-            link = (await platform.register(event, person(name))).json()["link"]
+            link = (await platform.register(event, order_body(name))).json()["link"]
             text = text_of(pages_of(await platform.public.get(f"/r/{link}/tickets.pdf"))[0])
             assert [other for other in names if other in text] == [name]

@@ -31,14 +31,14 @@ from veltrix import __version__
 from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, seeds_with
 
 pytestmark = pytest.mark.timeout(900)
-SEEDS, SEEDS_IN_FULL = (0, 1, 2, 9), 24
+SEEDS, FULL_RUN_SEED_COUNT = (0, 1, 2, 9), 24
 UNRECORDED_SEED = 5_000
 REPLAY_SCRIPT = """
 import pathlib, sys
 from tests.support.released.rules_replay import first_difference, read_recording
 sys.exit(next(filter(None, map(first_difference, read_recording(pathlib.Path(sys.argv[1])).logs)), 0))
 """
-BREAKS_OF_0_8_0 = [
+REGRESSIONS_IN_0_8_0 = [
     ExpectedChange(
         "the sixth order without a key",
         path=r"one address: POST .*/registrations #8",
@@ -100,7 +100,7 @@ def last_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_only_intended_behaviour_differs(last_release: Path, tmp_path: Path, full: bool):
     """Statuses, fields, webhooks, exit codes and the recipients of mails are those of the last release."""
     story_filter = os.environ.get("STORIES")
-    seeds = range(SEEDS_IN_FULL) if full else SEEDS
+    seeds = range(FULL_RUN_SEED_COUNT) if full else SEEDS
     released, current = play(last_release, ROOT, tmp_path, story_filter or ".*", seeds)
     assert released
     assert [
@@ -122,9 +122,9 @@ def test_only_intended_behaviour_differs(last_release: Path, tmp_path: Path, ful
 def test_the_breaks_of_an_earlier_release_are_found(tmp_path: Path):
     """The comparison of 0.7.0 with 0.8.0 shows each change that was released unnoticed."""
     earlier, later = (check_out(RELEASES[name], tmp_path / name) for name in ("0.7.0", "0.8.0"))
-    stories = "|".join(entry.path.partition(":")[0] for entry in BREAKS_OF_0_8_0)
+    stories = "|".join(entry.path.partition(":")[0] for entry in REGRESSIONS_IN_0_8_0)
     differences = changes(*play(earlier, later, tmp_path, stories))
-    assert [entry.why for entry in BREAKS_OF_0_8_0 if not any(map(entry.explains, differences))] == []
+    assert [entry.why for entry in REGRESSIONS_IN_0_8_0 if not any(map(entry.explains, differences))] == []
 
 
 @pytest.mark.parametrize(
@@ -159,7 +159,9 @@ def test_the_last_release_decides_new_simulator_logs_alike(last_release: Path, t
         seeds_with({"courses", "rebookings"}, FIRST_DISASTER_SEED + UNRECORDED_SEED),
     )
     seeds = [
-        seed for source in seed_sources for seed in itertools.islice(source, SEEDS_IN_FULL if full else 1)
+        seed
+        for source in seed_sources
+        for seed in itertools.islice(source, FULL_RUN_SEED_COUNT if full else 1)
     ]
     logs = [recorded_log(log) for seed in seeds for log in simulated_logs(version, seed)]
     assert sum(step.result.decision["rules_version"] == version for log in logs for step in log.steps) > 100

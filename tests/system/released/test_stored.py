@@ -26,8 +26,8 @@ from tests.support.filling.platform import Question, RemotePlatform
 from tests.support.filling.provider import restored_provider
 from tests.support.filling.served import (
     FULL_SCOPES,
+    AdjustableClock,
     ClientFactory,
-    MovedClock,
     config_of,
     moved_clock,
     new_key,
@@ -36,7 +36,7 @@ from tests.support.filling.served import (
 )
 from tests.support.moving.prepared import Cluster
 from tests.support.notification.mail_server import MailServer, serving
-from tests.support.platform import EVENT, new_idempotency_key, person
+from tests.support.platform import EVENT, new_idempotency_key, order_body
 from tests.support.released.stored import (
     DATABASES,
     INCIDENTS,
@@ -47,7 +47,7 @@ from tests.support.released.stored import (
     Release,
     RequestKey,
     fetch_responses,
-    unexplained,
+    unexplained_differences,
 )
 from tests.support.released.write import PARTITIONS, write_embedded
 from tests.support.released.write_incident import incident_settings
@@ -55,7 +55,7 @@ from veltrix.adapters.kafka import inspect_topics
 from veltrix.adapters.kafka.log_copy import LogCopy
 from veltrix.adapters.postgres import PostgresNotices
 from veltrix.adapters.postgres.roles import OWNER
-from veltrix.app.engines import Kind, kafka_settings
+from veltrix.app.engines import ServiceKind, kafka_settings
 from veltrix.app.prepare import prepare
 from veltrix.config import Config
 from veltrix.ops.stores import audit
@@ -100,7 +100,7 @@ async def assert_can_register(organizer: httpx.AsyncClient) -> None:
     event = f"/v1/events/{created.json()['id']}"
     assert (await organizer.post(f"{event}/open")).status_code == 200
     key = {"idempotency-key": new_idempotency_key()}
-    registered = await organizer.post(f"{event}/registrations", json=person(), headers=key)
+    registered = await organizer.post(f"{event}/registrations", json=order_body(), headers=key)
     assert registered.status_code == 201, registered.text
 
 
@@ -118,7 +118,7 @@ async def assert_same_responses(
         request: response for request, response in recorded.items() if not request.path.startswith("/v1/")
     }
     requests = [Question(*request, pages.get(request, [])) for request in recorded]
-    differences = unexplained(recorded, await fetch_responses(connect, users, requests))
+    differences = unexplained_differences(recorded, await fetch_responses(connect, users, requests))
     assert not differences, f"if these are corrections, add them to CORRECTED in stored.py:\n{differences}"
 
 
@@ -223,10 +223,10 @@ async def test_released_cluster_data_reads_the_same_and_accepts_registrations(
         command_count = await run_audit(config)
         organizer = release.users("cluster").get(ORGANIZER)
         organizer = organizer or bearer(await cluster.key(ORGANIZER, *FULL_SCOPES))
-        async with run_in_cluster(config, Kind.REGISTRATION) as connect:
+        async with run_in_cluster(config, ServiceKind.REGISTRATION) as connect:
             await assert_same_responses(release, "cluster", connect, organizer)
             clock.set(clock.now_ms())  # resume the stopped clock
-            async with run_in_cluster(config, Kind.PROCESSING):
+            async with run_in_cluster(config, ServiceKind.PROCESSING):
                 await assert_can_register(connect(**organizer))
         assert await run_audit(config) > command_count
 
@@ -241,7 +241,7 @@ async def incident(
             yield request.param, incident_settings(tmp_path, provider, mail_server), mail_server
 
 
-async def wait_for_queued_mails(mail_server: MailServer, clock: MovedClock) -> None:
+async def wait_for_queued_mails(mail_server: MailServer, clock: AdjustableClock) -> None:
     """Let time pass until everybody has the mails that waited during the incident."""
 
     async def have_arrived() -> bool:
@@ -281,12 +281,12 @@ async def test_a_cluster_opens_during_an_incident(
         async with moved_clock() as clock:
             clock.stop(recording.time_ms("cluster"))
             await run_audit(cluster.config)
-            async with run_in_cluster(cluster.config, Kind.REGISTRATION) as connect:
+            async with run_in_cluster(cluster.config, ServiceKind.REGISTRATION) as connect:
                 await assert_same_responses(recording, "cluster", connect, {})
             clock.set(clock.now_ms())  # resume the stopped clock
             # By PostgreSQL's own clock, the recorded mails would have expired.
             with patch.object(PostgresNotices, "now_ms", AsyncMock(side_effect=clock.now_ms)):
-                async with run_in_cluster(cluster.config, Kind.NOTIFICATION):
+                async with run_in_cluster(cluster.config, ServiceKind.NOTIFICATION):
                     await wait_for_queued_mails(mail_server, clock)
     finally:
         await cluster.drop()
@@ -304,12 +304,12 @@ def test_comparison_reports_changed_values_and_rows_but_not_new_fields():
     request = RequestKey("acme", "/v1/x")
     before = {request: [row, {"id": "reg_2"}]}
     changed = {"id": "reg_1", "seats": [{"number": 1, "status": "cancelled", "new": 1}]}
-    assert unexplained(before, {request: [changed, {"id": "reg_3"}]}).splitlines() == [
+    assert unexplained_differences(before, {request: [changed, {"id": "reg_3"}]}).splitlines() == [
         "/v1/x [].seats[].status reg_1 1: was 'held' and is 'cancelled'",
         "/v1/x [] reg_2: was {'id': 'reg_2'} and is None",
         "/v1/x [] reg_3: was None and is {'id': 'reg_3'}",
     ]
-    assert unexplained(before, before) == ""
+    assert unexplained_differences(before, before) == ""
 
 
 def test_a_correction_explains_only_what_it_names():

@@ -15,12 +15,12 @@ import pytest
 from tests.support.browser import Browser, browser
 from tests.support.invoices.business import TAXED_EVENT, invoicing_platform
 from tests.support.payments.shop import eventually
-from tests.support.platform import Platform, fast_settings, person, running_platform
+from tests.support.platform import Platform, fast_settings, order_body, running_platform
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series
 from tests.support.serving import served, served_app
 from tests.support.site.conference import ACCOUNT, BOB, conference
-from tests.support.site.ticket_form import CONFERENCE, KINDS, total
+from tests.support.site.ticket_form import CONFERENCE, KINDS, displayed_total
 from veltrix.domain import limits
 
 CHOICE = {"a": "A", "b": "B"}
@@ -72,7 +72,7 @@ async def sample_paths(platform: Platform) -> list[str]:
     sold_out_event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
     free_event = await platform.open_event(categories=[{"key": "free"}])
     confirmed_link, waitlisted_link = [
-        (await platform.register(sold_out_event, person(name))).json()["link"] for name in ("Eve", "Bob")
+        (await platform.register(sold_out_event, order_body(name))).json()["link"] for name in ("Eve", "Bob")
     ]
     return [
         "/",
@@ -236,14 +236,14 @@ async def test_pages_with_the_longest_texts_fit_320_px(tmp_path):
     event = with_longest_texts(FULL_EVENT) | {"title": long_name, "venue": long_name}
     async with running_platform() as platform:
         event_id = await platform.open_event(**event)
-        body = person() | {"seats": [{"category": "conf", "addons": ["rust"]}, friend]}
+        body = order_body() | {"seats": [{"category": "conf", "addons": ["rust"]}, friend]}
         body["contact"] = {"name": long_name, "email": email}
         response = await platform.register(event_id, body)
         assert response.status_code == 201, response.text
         link, ticket_number = response.json()["link"], response.json()["registration"]["seats"][0]["number"]
         body |= {"payment": "at_door", "contact": {"name": long_name, "email": f"c{email[1:]}"}}
         confirmed_order = (await platform.register(event_id, body)).json()
-        payer_token = platform.signer.payer(confirmed_order["registration"]["id"], holder=1)
+        payer_token = platform.signer.payer_token(confirmed_order["registration"]["id"], holder=1)
         offer = (
             await platform.public.post(f"/v1/registrations/{link}/offers", json={"seat": ticket_number})
         ).json()["offer"]
@@ -279,9 +279,9 @@ async def test_script_formats_the_total_like_the_server_in_every_currency(tmp_pa
                 price = {"amount_minor": 1234500, "currency": currency}
                 event = await platform.open_event(categories=[{"key": "std", "price": price}])
                 await tab.open(f"{url}/e/{event}?lang=en")
-                assert await tab.run(TOTAL) == total((await platform.public.get(f"/e/{event}")).text), (
-                    currency
-                )
+                assert await tab.run(TOTAL) == displayed_total(
+                    (await platform.public.get(f"/e/{event}")).text
+                ), currency
 
 
 async def test_the_script_sends_what_the_form_sends(tmp_path):
@@ -338,7 +338,7 @@ async def test_group_order_is_repriced_when_the_early_bird_ticket_sells_out(tmp_
             assert await tab.run(TOTAL) == "€55.00"
             await tab.follow("Continue")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
-            await platform.register(event, person("Eve", category="early"))
+            await platform.register(event, order_body("Eve", category="early"))
             await tab.follow("Buy now")
             assert await tab.run(TOTAL) == "€60.00"
             await tab.follow("Buy now")

@@ -2,7 +2,7 @@
 
 from tests.support.browser import browser
 from tests.support.console.in_browser import check_page, served_console
-from tests.support.platform import person
+from tests.support.platform import order_body
 
 LOCAL_TIMES = "[...document.querySelectorAll('local-time')].map((time) => time.innerText.match(/\\d+:\\d+/g))"
 
@@ -15,7 +15,7 @@ async def test_each_day_is_converted_with_its_own_offset(tmp_path):
     async with served_console() as (platform, url, _):
         programme = [{"day": 8, "time": "15:30", "title": "Questions"}]
         event = await platform.open_event(join_url="https://example.org/join", programme=programme, **course)
-        link = (await platform.register(event, person("Ada"))).json()["link"]
+        link = (await platform.register(event, order_body("Ada"))).json()["link"]
         assert "UTC+2/UTC+1" in (await platform.public.get(f"/e/{event}")).text
         with browser(tmp_path) as tab:
             await tab.emulate(width=320, dark=False, language="en")

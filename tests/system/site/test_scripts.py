@@ -10,7 +10,7 @@ import uvicorn
 
 from tests.support.browser import OPTIONS, chromium
 from tests.support.engines import free_port, running
-from tests.support.platform import fast_settings, person, running_platform
+from tests.support.platform import fast_settings, order_body, running_platform
 
 FAST_TIMERS = b"const setTimeout = (run, ms, ...args) => window.setTimeout(run, ms / 50, ...args);\n"
 SUBMIT_FORM = b"""
@@ -173,7 +173,7 @@ async def test_seats_left_update_after_a_failed_poll(tmp_path):
 async def test_waitlist_page_reloads_on_a_change_after_its_stream_was_refused_once(tmp_path):
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
-        _, order = [(await platform.register(event, person(name))).json() for name in ("Eve", "Ada")]
+        _, order = [(await platform.register(event, order_body(name))).json() for name in ("Eve", "Ada")]
         proxy = FlakyProxy(platform, refusals=1)
         async with open_in_browser(proxy, f"/r/{order['link']}?lang=en", tmp_path):
             await proxy.wait_for_request("GET /v1/registrations/", "/stream")

@@ -8,7 +8,7 @@ import pytest
 from tests.support.browser import browser
 from tests.support.console.in_browser import check_page, served_console
 from tests.support.seats import THEATRE
-from tests.support.series.date_changes import registration
+from tests.support.series.date_changes import fetch_registration
 from tests.support.series.passes import OFFER
 from tests.support.series.priced_series import accepted, paid_order, priced_series
 from tests.support.slots import MUSEUM
@@ -35,5 +35,5 @@ async def test_a_pass_holder_chooses_time_or_seat_on_a_phone(tmp_path, changes, 
                 await check_page(tab)
                 await tab.follow("Book this date")
             (visit,) = accepted(await platform.public.get(f"/v1/registrations/{pass_link}/visits"))["items"]
-            (ticket,) = (await registration(platform, visit["link"]))["seats"]
+            (ticket,) = (await fetch_registration(platform, visit["link"]))["seats"]
             assert ticket[field.removeprefix("s0.")] == choice

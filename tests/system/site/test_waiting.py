@@ -54,7 +54,10 @@ async def test_a_payer_gets_the_ticket_although_the_webhook_was_lost(tmp_path):
     """The payment's next regular poll is a day away."""
     async with online_shop() as (platform, provider, event), served(platform) as url:
         _, link = await create_held_order(platform, event)
-        payment, records = await start_online_payment(platform, link), platform.service.base.stores.payments
+        payment, records = (
+            await start_online_payment(platform, link),
+            platform.service.foundation.stores.payments,
+        )
         with browser(tmp_path) as tab:
             await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{link}?done=paying")

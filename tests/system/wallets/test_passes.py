@@ -11,7 +11,7 @@ import zipfile
 
 import pytest
 
-from tests.support.platform import fast_settings, person, running_platform
+from tests.support.platform import fast_settings, order_body, running_platform
 from tests.support.site.wallet_settings import settings_with_wallets, wallet_files
 from veltrix.wallets.google import SAVE_URL
 
@@ -34,7 +34,7 @@ async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
     settings = fast_settings(apple_passes=wallets.apple_passes, google_passes=wallets.google_passes)
     async with running_platform(settings) as platform:
         event = await platform.open_event(venue="Town hall", hall="= Empore Süd\n[main]\nA: 1")
-        registered = (await platform.register(event, person("Ada"))).json()
+        registered = (await platform.register(event, order_body("Ada"))).json()
         path = f"/r/{registered['link']}"
         page = (await platform.public.get(f"{path}/tickets")).text
         assert f"{path}/apple-wallet/1" in page

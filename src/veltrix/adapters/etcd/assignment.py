@@ -17,21 +17,21 @@ class Member:
     for.
     """
 
-    joined: int
-    wants: frozenset[int]
+    join_revision: int
+    wanted_partitions: frozenset[int]
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
     """The partition numbers that one member should acquire or release."""
 
-    take: tuple[int, ...]
+    to_acquire: tuple[int, ...]
     """Unowned partitions to acquire."""
-    give: tuple[int, ...]
+    to_hand_over: tuple[int, ...]
     """Owned partitions to hand over to members that wait for them."""
 
 
-def spread(
+def plan_assignment(
     me: str, members: Mapping[str, Member], owners: Mapping[int, str], leaving: Collection[int] = ()
 ) -> Plan:
     """Return the plan for member `me`, given the current `owners` and its hand-overs in progress (`leaving`).
@@ -51,15 +51,15 @@ def spread(
     planned_counts = dict(owned_counts)
     to_acquire = []
     for partition in sorted(
-        frozenset().union(*(member.wants for member in members.values())) - owners.keys()
+        frozenset().union(*(member.wanted_partitions for member in members.values())) - owners.keys()
     ):
-        candidates = [name for name, member in members.items() if partition in member.wants]
+        candidates = [name for name, member in members.items() if partition in member.wanted_partitions]
         chosen = min(
             candidates,
             key=lambda name: (
                 planned_counts[name] >= share[name],
                 planned_counts[name],
-                members[name].joined,
+                members[name].join_revision,
             ),
         )
         planned_counts[chosen] += 1
@@ -68,7 +68,7 @@ def spread(
     deficits = {
         name: share[name] - planned_counts[name] for name in members if share[name] > planned_counts[name]
     }
-    to_hand_over = _surplus(
+    to_hand_over = _partitions_to_hand_over(
         me, members, owners, leaving, owned_counts[me] - len(leaving) - share[me], deficits
     )
     return Plan(tuple(to_acquire), tuple(to_hand_over))
@@ -76,13 +76,13 @@ def spread(
 
 def _shares(members: Mapping[str, Member], owned_counts: Mapping[str, int]) -> dict[str, int]:
     """Return how many partitions each member should own."""
-    partitions = frozenset().union(*(member.wants for member in members.values()))
+    partitions = frozenset().union(*(member.wanted_partitions for member in members.values()))
     base_share, remainder = divmod(len(partitions), len(members))
-    ranked_members = sorted(members, key=lambda name: (-owned_counts[name], members[name].joined))
+    ranked_members = sorted(members, key=lambda name: (-owned_counts[name], members[name].join_revision))
     return {name: base_share + (rank < remainder) for rank, name in enumerate(ranked_members)}
 
 
-def _surplus(
+def _partitions_to_hand_over(
     me: str,
     members: Mapping[str, Member],
     owners: Mapping[int, str],
@@ -99,7 +99,10 @@ def _surplus(
             return
         if partition in leaving:
             continue
-        taker = next((name for name in deficits if deficits[name] and partition in members[name].wants), None)
+        taker = next(
+            (name for name in deficits if deficits[name] and partition in members[name].wanted_partitions),
+            None,
+        )
         if taker is not None:
             deficits[taker] -= 1
             surplus -= 1

@@ -21,11 +21,11 @@ from veltrix.adapters.etcd.transport import (
     ResponseT,
     StaleLogin,
     Stream,
-    credentials_of,
+    load_credentials,
 )
 from veltrix.ports.errors import Unavailable
 
-_FRESH_S: Final = 1.0
+_ASSUME_ALIVE_S: Final = 1.0
 """How long an endpoint is assumed to be alive after its last response."""
 _HAS_LEADER: Final = ("hasleader", "true")
 """gRPC metadata that makes an etcd member without a leader fail instead of serving stale data."""
@@ -37,11 +37,11 @@ class Caller:
     def __init__(self, settings: EtcdSettings) -> None:
         if not settings.endpoints:
             raise Unavailable("no etcd endpoint is configured; set etcd.endpoints")
-        credentials = credentials_of(settings)
+        credentials = load_credentials(settings)
         self._settings = settings
         self._endpoints = [Endpoint(address, credentials) for address in settings.endpoints]
         self._current_index = 0
-        self._last_response_s = -_FRESH_S
+        self._last_response_s = -_ASSUME_ALIVE_S
         self._token = ""
         self._login_lock = threading.Lock()
 
@@ -53,7 +53,7 @@ class Caller:
 
     def call_once(self, method: Method[ResponseT], request: Message) -> ResponseT:
         """Make a call that must not be repeated. Raises `OutcomeUnknown` if a server may have received it."""
-        if time.monotonic() - self._last_response_s > _FRESH_S:
+        if time.monotonic() - self._last_response_s > _ASSUME_ALIVE_S:
             # Find a server that answers with a read first, so that a transaction is not lost on a dead one.
             key = f"{self._settings.prefix}/".encode()
             self.call_idempotent(RANGE, rpc.RangeRequest(key=key, count_only=True))
@@ -92,7 +92,7 @@ class Caller:
                 self.fail_over(endpoint)
             except BaseException:
                 if not repeatable:
-                    self._last_response_s = -_FRESH_S
+                    self._last_response_s = -_ASSUME_ALIVE_S
                 raise
             else:
                 self._last_response_s = time.monotonic()

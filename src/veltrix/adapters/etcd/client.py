@@ -51,7 +51,7 @@ class Entry:
     lease: int
 
     @classmethod
-    def of(cls, kv: rpc.KeyValue) -> Entry:
+    def from_protobuf(cls, kv: rpc.KeyValue) -> Entry:
         return cls(kv.key.decode(), kv.value, kv.create_revision, kv.mod_revision, kv.lease)
 
 
@@ -65,7 +65,7 @@ class Listing:
 
 
 @dataclass(frozen=True, slots=True)
-class Txn:
+class TxnResult:
     """The result of a transaction. `reads` has an entry for each read of the executed branch, None for a
     missing key."""
 
@@ -176,17 +176,17 @@ class EtcdClient:
         conditions: Sequence[rpc.Compare],
         then: Sequence[rpc.RequestOp],
         otherwise: Sequence[rpc.RequestOp] = (),
-    ) -> Txn:
+    ) -> TxnResult:
         """Run `then` if all conditions hold, else `otherwise`. After `OutcomeUnknown`, read the keys back."""
         response = self._caller.call_once(
             TXN, rpc.TxnRequest(compare=conditions, success=then, failure=otherwise)
         )
         reads = [
-            Entry.of(response.response_range.kvs[0]) if response.response_range.kvs else None
+            Entry.from_protobuf(response.response_range.kvs[0]) if response.response_range.kvs else None
             for response in response.responses
             if response.WhichOneof("response") == "response_range"
         ]
-        return Txn(response.succeeded, response.header.revision, tuple(reads))
+        return TxnResult(response.succeeded, response.header.revision, tuple(reads))
 
     def lease_grant(self, lease: int, ttl_s: int) -> int:
         """Create a lease with the id `lease`, and return the granted TTL in seconds.
@@ -218,14 +218,16 @@ class EtcdClient:
         """Start a watch at the current endpoint. Use `Follower`, which also handles interruptions."""
         return self._caller.stream(WATCH, requests)
 
-    def report_broken_watch(self, stream: Stream[rpc.WatchResponse], *, login: bool) -> None:
+    def report_broken_watch(self, stream: Stream[rpc.WatchResponse], *, renew_login: bool) -> None:
         """Switch endpoints after a broken watch. If `renew_login` is set, also log in again."""
         self._caller.fail_over(stream.endpoint)
-        if login:
+        if renew_login:
             self._caller.forget_login()
 
     def _range(self, request: rpc.RangeRequest) -> Listing:
         response = self._caller.call_idempotent(RANGE, request)
         return Listing(
-            tuple(Entry.of(kv) for kv in response.kvs), response.header.revision, response.header.cluster_id
+            tuple(Entry.from_protobuf(kv) for kv in response.kvs),
+            response.header.revision,
+            response.header.cluster_id,
         )

@@ -11,7 +11,7 @@ import msgspec
 
 from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, changed_at, delete, put
 from veltrix.adapters.etcd.follower import Change, Follower
-from veltrix.adapters.etcd.names import Names
+from veltrix.adapters.etcd.names import KeyNames
 from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, Rejected
 from veltrix.ports.settings import SettingsDocument
@@ -24,7 +24,7 @@ class EtcdClusterSettings:
 
     def __init__(self, client: EtcdClient) -> None:
         self._client = client
-        self._names = Names(client.prefix)
+        self._names = KeyNames(client.prefix)
         self._followers: dict[Follower, asyncio.Queue[SettingsDocument | None]] = {}
 
     async def get(self) -> SettingsDocument:

@@ -55,15 +55,15 @@ from veltrix.adapters.etcd.client import EtcdClient, Listing
 from veltrix.adapters.etcd.epoch import verify_term
 from veltrix.adapters.etcd.follower import Change, Follower
 from veltrix.adapters.etcd.lease import Lease
-from veltrix.adapters.etcd.names import Names
-from veltrix.adapters.etcd.reconciler import Claim, Reconciler, resources_of
+from veltrix.adapters.etcd.names import KeyNames
+from veltrix.adapters.etcd.reconciler import Claim, Reconciler, validate_resources
 from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import PortError, Unavailable
 from veltrix.ports.ledger import Term
 
 _log = logging.getLogger(__name__)
 
-_OPEN_MAX_S: Final = 10.0
+_JOIN_TIMEOUT_S: Final = 10.0
 
 
 class EtcdCoordinator:
@@ -74,7 +74,7 @@ class EtcdCoordinator:
         self._member = member
         self._loop = asyncio.get_running_loop()
         self._follower = Follower(
-            client, Names(client.prefix).coordination, self._on_listing, self._on_changes
+            client, KeyNames(client.prefix).coordination, self._on_listing, self._on_changes
         )
         self._reconciler = Reconciler(client, group, member, self._loop, self._follower.relist)
         self._lease = Lease(client, self._on_lease, self._reconciler.lease_ended)
@@ -94,11 +94,11 @@ class EtcdCoordinator:
         coordinator._lease.start()
         coordinator._follower.start()
         try:
-            async with asyncio.timeout(_OPEN_MAX_S):
+            async with asyncio.timeout(_JOIN_TIMEOUT_S):
                 await coordinator._joined.wait()
         except TimeoutError:
             reason = coordinator._lease.error or "check that it has a leader"
-            raise Unavailable(f"etcd granted no lease within {_OPEN_MAX_S:.0f} s: {reason}") from None
+            raise Unavailable(f"etcd granted no lease within {_JOIN_TIMEOUT_S:.0f} s: {reason}") from None
         finally:
             if not coordinator._joined.is_set():
                 await coordinator.close()
@@ -140,7 +140,7 @@ class EtcdCoordinator:
     async def acquire_any(self, resources: Sequence[str]) -> Grant:
         if self._closed:
             raise Unavailable("the coordinator is closed")
-        claim = Claim(resources_of(resources), self._loop.create_future())
+        claim = Claim(validate_resources(resources), self._loop.create_future())
         self._reconciler.claim(claim)
         try:
             return await claim.future
@@ -192,7 +192,7 @@ class EtcdCoordinator:
         await asyncio.to_thread(self._leave)
 
     def _leave(self) -> None:
-        self._reconciler.finish()
+        self._reconciler.join_thread()
         try:
             self._lease.close()
         except PortError as error:
@@ -207,7 +207,7 @@ class EtcdCoordinator:
     def _on_listing(self, listing: Listing) -> None:
         with self._reconciler.lock:
             self._reconciler.cache.apply_listing(listing)
-            self._reconciler.listed = True
+            self._reconciler.has_listing = True
             self._reconciler.wake()
         self._maybe_joined()
 
@@ -219,7 +219,7 @@ class EtcdCoordinator:
 
     def _maybe_joined(self) -> None:
         with self._reconciler.lock:
-            joined = self._reconciler.listed and self._reconciler.lease
+            joined = self._reconciler.has_listing and self._reconciler.lease
         if joined:
             with suppress(RuntimeError):  # the event loop is closed, so nobody waits
                 self._loop.call_soon_threadsafe(self._joined.set)

@@ -9,13 +9,13 @@ from __future__ import annotations
 import json
 
 from veltrix.adapters.etcd.client import Entry, EtcdClient, changed_at, put, read
-from veltrix.adapters.etcd.names import Names
+from veltrix.adapters.etcd.names import KeyNames
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, Rejected, TermsBehind
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity
 
 
-def epoch_of(entry: Entry | None) -> int:
+def parse_epoch(entry: Entry | None) -> int:
     """Parse the epoch from its entry. A missing key means epoch 1."""
     if entry is None:
         return 1
@@ -29,8 +29,8 @@ def epoch_of(entry: Entry | None) -> int:
 
 def newest_term(client: EtcdClient) -> Term:
     """Return an upper bound of all terms granted so far: the epoch and etcd's current revision."""
-    entry, revision = client.get_with_revision(Names(client.prefix).epoch)
-    return Term(epoch_of(entry), revision)
+    entry, revision = client.get_with_revision(KeyNames(client.prefix).epoch)
+    return Term(parse_epoch(entry), revision)
 
 
 def verify_term(client: EtcdClient, term: Term) -> None:
@@ -48,9 +48,9 @@ def raise_epoch(client: EtcdClient, to: int | None = None, ledger_epoch: int = 0
 
     Raises `Rejected` if `to` is not greater than the current epoch.
     """
-    key = Names(client.prefix).epoch
+    key = KeyNames(client.prefix).epoch
     entry, _ = client.get_with_revision(key)
-    current = epoch_of(entry)
+    current = parse_epoch(entry)
     new_epoch = max(current, ledger_epoch) + 1 if to is None else to
     if new_epoch <= current:
         raise Rejected(f"the epoch is {current} and can only be raised; give a greater number")
@@ -61,7 +61,7 @@ def raise_epoch(client: EtcdClient, to: int | None = None, ledger_epoch: int = 0
 def prepare_epoch(client: EtcdClient) -> bool:
     """Write the first epoch if there is none; returns whether it was written. Several processes may call it
     at the same time."""
-    key = Names(client.prefix).epoch
+    key = KeyNames(client.prefix).epoch
     return (
         client.get_with_revision(key)[0] is None
         and client.txn([changed_at(key, revision=0)], [put(key, b"1")]).succeeded
@@ -74,7 +74,7 @@ def record_log(client: EtcdClient, log: LogIdentity) -> None:
     Later releases read the identity from the ledger (the database of decisions).
     """
     value = json.dumps({"topic_id": log.topic_id, "generation": log.generation}).encode()
-    client.txn([], [put(Names(client.prefix).log, value)])
+    client.txn([], [put(KeyNames(client.prefix).log, value)])
 
 
 def _write(client: EtcdClient, key: str, entry: Entry | None, value: bytes) -> None:

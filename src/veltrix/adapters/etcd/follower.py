@@ -29,7 +29,7 @@ _PROGRESS_INTERVAL_S: Final = 1.0
 _SILENCE_MAX_S: Final = 3.0
 _RETRY_MIN_S: Final = 0.05
 _RETRY_MAX_S: Final = 0.5
-_JOIN_S: Final = 5.0
+_JOIN_TIMEOUT_S: Final = 5.0
 
 
 class Change:
@@ -40,7 +40,7 @@ class Change:
     def __init__(self, event: rpc.Event) -> None:
         self.key = event.kv.key.decode()
         self.revision = event.kv.mod_revision
-        self.entry = Entry.of(event.kv) if event.type == rpc.Event.PUT else None
+        self.entry = Entry.from_protobuf(event.kv) if event.type == rpc.Event.PUT else None
 
 
 class Follower:
@@ -61,8 +61,8 @@ class Follower:
     ) -> None:
         self._client = client
         self._prefix = prefix
-        self._listed = on_listing
-        self._changed = on_changes
+        self._on_listing = on_listing
+        self._on_changes = on_changes
         self._closing = threading.Event()
         self._stream: Stream[rpc.WatchResponse] | None = None
         self._last_response_s = 0.0
@@ -82,7 +82,7 @@ class Follower:
         self._closing.set()
         self.relist()
         if self._thread.is_alive():
-            self._thread.join(_JOIN_S)
+            self._thread.join(_JOIN_TIMEOUT_S)
 
     def _run(self) -> None:
         delay_s = _RETRY_MIN_S
@@ -122,7 +122,7 @@ class Follower:
             with suppress(Exception):  # the stream has ended, so its errors do not matter
                 stream.cancel()
             if not self._closing.is_set():
-                self._client.report_broken_watch(stream, login=is_login_stale)
+                self._client.report_broken_watch(stream, renew_login=is_login_stale)
 
     def _handle_response(self, response: rpc.WatchResponse) -> None:
         if response.canceled:
@@ -131,9 +131,9 @@ class Follower:
                 raise StaleLogin(response.cancel_reason)
             raise Unavailable(f"etcd ended the watch: {response.cancel_reason or 'no reason given'}")
         if response.created:
-            self._listed(self._client.list(self._prefix))
+            self._on_listing(self._client.list(self._prefix))
         elif response.events:
-            self._changed([Change(event) for event in response.events])
+            self._on_changes([Change(event) for event in response.events])
 
     def _requests(self, ended: threading.Event) -> Iterator[rpc.WatchRequest]:
         """Yield the watch request, then a progress request every second.

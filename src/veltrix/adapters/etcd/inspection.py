@@ -14,7 +14,7 @@ from typing import Final
 
 from veltrix.adapters.etcd import rpc_pb2 as rpc
 from veltrix.adapters.etcd.client import EtcdClient
-from veltrix.adapters.etcd.names import Names
+from veltrix.adapters.etcd.names import KeyNames
 from veltrix.adapters.etcd.settings import EtcdSettings
 from veltrix.adapters.etcd.transport import (
     AUTHENTICATE,
@@ -22,12 +22,12 @@ from veltrix.adapters.etcd.transport import (
     Endpoint,
     Metadata,
     StaleLogin,
-    credentials_of,
+    load_credentials,
 )
 from veltrix.ports.errors import Mismatch, PortError
 
-_SHORTEST_S: Final = 1
-_HEADER_STEP_S: Final = 1.0  # a Date header counts whole seconds
+_PROBE_LEASE_TTL_S: Final = 1
+_DATE_HEADER_RESOLUTION_S: Final = 1.0  # a Date header counts whole seconds
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,9 +47,9 @@ class Server:
     address: str
     error: str = ""
     version: str = ""
-    leads: bool = False
+    is_leader: bool = False
     """Whether this member is the leader of the etcd cluster."""
-    complaints: tuple[str, ...] = ()
+    alarms: tuple[str, ...] = ()
     """The errors and alarms that the member reports."""
     clock_ahead_s: float | None = None
     """The smallest possible offset from our clock: 0 if the clocks may agree, None if unknown."""
@@ -64,13 +64,13 @@ class Inspection:
     servers: tuple[Server, ...]
     error: str = ""
     members: tuple[Member, ...] = ()
-    least_lease_s: int | None = None
+    min_lease_ttl_s: int | None = None
     """The TTL that etcd grants when it is asked for a one-second lease."""
     patroni: dict[str, bytes] | None = None
     """The keys of Patroni, PostgreSQL's failover manager. None if they could not be read."""
 
 
-async def inspect_etcd(settings: EtcdSettings, *, patroni: str = "/service/") -> Inspection:
+async def inspect_etcd(settings: EtcdSettings, *, patroni_prefix: str = "/service/") -> Inspection:
     """Inspect every endpoint and the cluster. An endpoint that does not answer is listed with the reason."""
     servers = await asyncio.gather(
         *(asyncio.to_thread(_inspect_endpoint, settings, address) for address in settings.endpoints)
@@ -80,7 +80,7 @@ async def inspect_etcd(settings: EtcdSettings, *, patroni: str = "/service/") ->
     except PortError as error:
         return Inspection(tuple(servers), error=str(error))
     try:
-        return await client.run(_inspect_cluster, client, tuple(servers), patroni)
+        return await client.run(_inspect_cluster, client, tuple(servers), patroni_prefix)
     except PortError as error:
         return Inspection(tuple(servers), error=str(error))
     finally:
@@ -91,7 +91,7 @@ async def owned_resources(settings: EtcdSettings) -> frozenset[str]:
     """Return the names of the partitions and locks that have an owner. Raises `PortError`."""
     client = await EtcdClient.open(settings)
     try:
-        owners = Names(client.prefix).owners
+        owners = KeyNames(client.prefix).owners
         listing = await client.run(client.list, owners)
     finally:
         await client.close()
@@ -107,14 +107,14 @@ def _inspect_cluster(client: EtcdClient, servers: tuple[Server, ...], patroni_pr
     with suppress(PortError):  # Veltrix' user may have no right to read Patroni's keys
         patroni_keys = {entry.key: entry.value for entry in client.list(patroni_prefix).entries}
     lease = uuid.uuid4().int >> 66  # 62 bits, because a lease id is a signed 64-bit integer
-    min_ttl_s = client.lease_grant(lease, _SHORTEST_S)
+    min_ttl_s = client.lease_grant(lease, _PROBE_LEASE_TTL_S)
     client.lease_revoke(lease)
     return Inspection(servers, "", members, min_ttl_s, patroni_keys)
 
 
 def _inspect_endpoint(settings: EtcdSettings, address: str) -> Server:
     try:
-        endpoint = Endpoint(address, credentials_of(settings))
+        endpoint = Endpoint(address, load_credentials(settings))
     except PortError as error:
         return Server(address, error=str(error))
     try:
@@ -169,7 +169,7 @@ def _clock_ahead_s(settings: EtcdSettings, address: str) -> float | None:
         connection.close()
     if server_time_s > received_s:
         return server_time_s - received_s
-    return min(0.0, server_time_s + _HEADER_STEP_S - sent_s)
+    return min(0.0, server_time_s + _DATE_HEADER_RESOLUTION_S - sent_s)
 
 
 def _tls(settings: EtcdSettings) -> ssl.SSLContext:

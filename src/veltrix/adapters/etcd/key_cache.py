@@ -18,7 +18,7 @@ class KeyCache:
     def __init__(self) -> None:
         self._entries: dict[str, Entry] = {}
         self._key_revisions: dict[str, int] = {}
-        self._listed_at = 0
+        self._watched_revision = 0
         self._cluster_id = 0
         self.revision = 0
         self.resets = 0
@@ -34,9 +34,9 @@ class KeyCache:
 
     def apply_listing(self, listing: Listing) -> None:
         """Replace all entries by a listing. If etcd went back in time, everything known before is dropped."""
-        if listing.cluster_id != self._cluster_id or listing.revision < self._listed_at:
+        if listing.cluster_id != self._cluster_id or listing.revision < self._watched_revision:
             self.reset()
-        self._cluster_id, self._listed_at = listing.cluster_id, listing.revision
+        self._cluster_id, self._watched_revision = listing.cluster_id, listing.revision
         self.revision = max(self.revision, listing.revision)
         listed = {entry.key: entry for entry in listing.entries}
         for key in [key for key in self._entries if key not in listed]:
@@ -53,7 +53,7 @@ class KeyCache:
 
     def apply_change(self, change: Change) -> None:
         """Apply one change from the watch."""
-        self._listed_at = max(self._listed_at, change.revision)
+        self._watched_revision = max(self._watched_revision, change.revision)
         if change.entry is not None:
             self.record_entry(change.entry)
         else:

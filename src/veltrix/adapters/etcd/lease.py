@@ -21,10 +21,10 @@ from veltrix.ports.errors import PortError
 
 _log = logging.getLogger(__name__)
 
-_RENEWALS: Final = 4
+_RENEWALS_PER_TTL: Final = 4
 """The number of renewals per TTL, so that the lease survives a renewal sent to a failed endpoint."""
 _RETRY_S: Final = 0.1
-_JOIN_S: Final = 5.0
+_JOIN_TIMEOUT_S: Final = 5.0
 
 
 class Lease:
@@ -37,8 +37,8 @@ class Lease:
         self, client: EtcdClient, on_granted: Callable[[int], None], on_ended: Callable[[int], None]
     ) -> None:
         self._client = client
-        self._begun = on_granted
-        self._ended = on_ended
+        self._on_granted = on_granted
+        self._on_ended = on_ended
         self._ttl_s = math.ceil(client.settings.lease_ttl_s)
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._run, name="etcd-lease", daemon=True)
@@ -56,7 +56,7 @@ class Lease:
         etcd does not answer. Safe to call twice."""
         self._closing.set()
         if self._thread.is_alive():
-            self._thread.join(_JOIN_S)
+            self._thread.join(_JOIN_TIMEOUT_S)
         lease_id, self.lease_id = self.lease_id, 0
         if lease_id:
             self._client.lease_revoke(lease_id)
@@ -65,12 +65,12 @@ class Lease:
         while not self._closing.is_set():
             try:
                 self._grant() if not self.lease_id else self._renew()
-                wait_s = self._ttl_s / _RENEWALS
+                wait_s = self._ttl_s / _RENEWALS_PER_TTL
             except LeaseGone:
                 lease_id, self.lease_id, self.deadline_s = self.lease_id, 0, 0.0
                 self.lost_count += 1
                 _log.warning("the lease has ended, and all resources bound to it are lost")
-                self._ended(lease_id)
+                self._on_ended(lease_id)
                 continue
             except PortError as error:
                 _log.info("the lease could not be renewed: %s", error)
@@ -88,9 +88,9 @@ class Lease:
         ttl_s = self._client.lease_grant(lease_id, self._ttl_s)
         self.deadline_s = sent_s + ttl_s
         self.lease_id = lease_id
-        self._begun(lease_id)
+        self._on_granted(lease_id)
 
     def _renew(self) -> None:
         sent_s = time.monotonic()
-        ttl_s = self._client.lease_keep_alive(self.lease_id, self._ttl_s / _RENEWALS)
+        ttl_s = self._client.lease_keep_alive(self.lease_id, self._ttl_s / _RENEWALS_PER_TTL)
         self.deadline_s = sent_s + ttl_s

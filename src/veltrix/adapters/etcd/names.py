@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-PARTITION: Final = "partition/"
+PARTITION_PREFIX: Final = "partition/"
 """Resources with this prefix are spread evenly over a group's members; others go to the first to ask."""
 
 
 @dataclass(frozen=True, slots=True)
-class Names:
+class KeyNames:
     """The keys below a prefix, which has no final slash."""
 
     prefix: str

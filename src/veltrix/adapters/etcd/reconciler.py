@@ -21,13 +21,13 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from veltrix.adapters.etcd import rpc_pb2 as rpc
-from veltrix.adapters.etcd.assignment import Member, format_ranges, spread
-from veltrix.adapters.etcd.client import Entry, EtcdClient, Txn, created_at, delete, put, read
-from veltrix.adapters.etcd.epoch import epoch_of
+from veltrix.adapters.etcd.assignment import Member, format_ranges, plan_assignment
+from veltrix.adapters.etcd.client import Entry, EtcdClient, TxnResult, created_at, delete, put, read
+from veltrix.adapters.etcd.epoch import parse_epoch
 from veltrix.adapters.etcd.key_cache import KeyCache
 from veltrix.adapters.etcd.loop_health import LoopHealth
 from veltrix.adapters.etcd.membership import Membership
-from veltrix.adapters.etcd.names import PARTITION, Names
+from veltrix.adapters.etcd.names import PARTITION_PREFIX, KeyNames
 from veltrix.domain import limits
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.ports.coordinator import Grant
@@ -41,7 +41,7 @@ _HEALTH_CHECK_S: Final = 0.25
 _RETRY_S: Final = 0.1
 _HAND_OVER_MAX_S: Final = 5.0
 """How long an owner may take to hand over a partition. After that it probably hangs, and loses the grant."""
-_JOIN_S: Final = 5.0
+_JOIN_TIMEOUT_S: Final = 5.0
 
 
 @dataclass(eq=False, slots=True)
@@ -53,17 +53,17 @@ class Claim:
 
 
 @dataclass(slots=True)
-class _Owned:
+class _OwnedResource:
     """A resource that this process owns: the grant and its owner key in etcd."""
 
     grant: Grant
     entry: Entry
-    leaving_s: float = 0.0
+    hand_over_started_s: float = 0.0
     """The monotonic time at which a hand-over began, or 0 without a hand-over."""
 
 
 @dataclass(slots=True)
-class _Work:
+class _RoundPlan:
     """The etcd requests of one round.
 
     Keys are written with the lease that was current during planning, because keys without a lease would never
@@ -73,8 +73,8 @@ class _Work:
     lease: int = 0
     membership: bytes | None = None
     """The new value of the membership key, or None if the key is up to date."""
-    delete: list[Entry] = field(default_factory=list)
-    take: list[str] = field(default_factory=list)
+    keys_to_delete: list[Entry] = field(default_factory=list)
+    resources_to_take: list[str] = field(default_factory=list)
     """The resources to campaign for."""
 
 
@@ -96,17 +96,17 @@ class Reconciler:
         self.lock = threading.Condition()
         self.cache = KeyCache()
         self.lease = 0
-        self.listed = False
+        self.has_listing = False
         self._client = client
-        self._list_anew = relist
-        self._names = Names(client.prefix)
+        self._relist = relist
+        self._names = KeyNames(client.prefix)
         self._group, self._member = group, member
         self._membership_key = f"{self._names.members}{group}/{member}"
         self._loop = loop
         self._claims: list[Claim] = []
-        self._owned: dict[str, _Owned] = {}
-        self._released: dict[str, list[asyncio.Future[None]]] = {}
-        self._clock_s: int | None = None
+        self._owned: dict[str, _OwnedResource] = {}
+        self._pending_releases: dict[str, list[asyncio.Future[None]]] = {}
+        self._clock_ahead_s: int | None = None
         self._health = LoopHealth()
         self._is_slow = False
         self._cede_at_s = 0.0
@@ -121,7 +121,7 @@ class Reconciler:
 
     def claim(self, claim: Claim) -> None:
         """Add a caller to the end of the queue."""
-        if any(resource.startswith(PARTITION) for resource in claim.resources):
+        if any(resource.startswith(PARTITION_PREFIX) for resource in claim.resources):
             self._health.start()
         with self.lock:
             self._claims.append(claim)
@@ -142,14 +142,14 @@ class Reconciler:
                 return None
             del self._owned[grant.resource]
             recorded: asyncio.Future[None] = self._loop.create_future()
-            self._released.setdefault(owned.entry.key, []).append(recorded)
+            self._pending_releases.setdefault(owned.entry.key, []).append(recorded)
             self.wake()
             return recorded
 
     def rules_known(self) -> int:
         """Return the newest rules version that all members of all groups support."""
         with self.lock:
-            return min([NEWEST_RULES, *(other.rules for other in self._others(self._names.members))])
+            return min([NEWEST_RULES, *(other.rules for other in self._other_members(self._names.members))])
 
     def tell_clock(self, ahead_s: int) -> list[int]:
         """Publish how many seconds this clock is ahead of the ledger's, and return the others' offsets.
@@ -157,10 +157,12 @@ class Reconciler:
         Changes of up to one second are not written.
         """
         with self.lock:
-            if self._clock_s is None or abs(ahead_s - self._clock_s) > 1:
-                self._clock_s = ahead_s
+            if self._clock_ahead_s is None or abs(ahead_s - self._clock_ahead_s) > 1:
+                self._clock_ahead_s = ahead_s
                 self.wake()
-            return [other.clock for other in self._others(self._names.members) if other.clock is not None]
+            return [
+                other.clock for other in self._other_members(self._names.members) if other.clock is not None
+            ]
 
     def stop(self) -> tuple[list[Claim], list[Grant]]:
         """Start no more rounds; returns the waiting claims and the grants that are still held."""
@@ -173,10 +175,10 @@ class Reconciler:
             self.wake()
         return claims, grants
 
-    def finish(self) -> None:
+    def join_thread(self) -> None:
         """Wait for the thread to end."""
         if self._thread.is_alive():
-            self._thread.join(_JOIN_S)
+            self._thread.join(_JOIN_TIMEOUT_S)
 
     # -- called by the other threads -------------------------------------------------------------
     def wake(self) -> None:
@@ -207,7 +209,7 @@ class Reconciler:
                     return
                 self._woken = False
                 work = self._plan_round()
-                wait_s = _HEALTH_CHECK_S if self._wanted() else _IDLE_S
+                wait_s = _HEALTH_CHECK_S if self._wanted_partitions() else _IDLE_S
             try:
                 self._execute(work)
             except PortError as error:
@@ -223,31 +225,31 @@ class Reconciler:
             self.wake()
         return _IDLE_S
 
-    def _plan_round(self) -> _Work:
+    def _plan_round(self) -> _RoundPlan:
         """Return the requests of the next round."""
-        ceded = self._ceded()
+        ceded = self._partitions_to_cede()
         self._end_lost_grants(ceded)
-        work = _Work(self.lease)
-        if not self.lease or not self.listed:
+        work = _RoundPlan(self.lease)
+        if not self.lease or not self.has_listing:
             return work
-        membership = self._membership(ceded)
+        membership = self._encode_membership(ceded)
         cached = self.cache.get(self._membership_key)
         if cached is None or cached.value != membership or cached.lease != self.lease:
             work.membership = membership
         member_name = self._member.encode()
         for resource, entry in self.cache.with_prefix(self._names.owners):
             if entry.value == member_name and resource not in self._owned:
-                work.delete.append(entry)
-        self._forget_released()
-        work.take = [resource for resource in self._resources_to_take() if resource not in ceded]
+                work.keys_to_delete.append(entry)
+        self._confirm_releases()
+        work.resources_to_take = [resource for resource in self._resources_to_take() if resource not in ceded]
         return work
 
-    def _others(self, prefix: str) -> list[Membership]:
+    def _other_members(self, prefix: str) -> list[Membership]:
         """Return the announcements of the other members whose keys begin with `prefix`."""
         entries = (entry for _, entry in self.cache.with_prefix(prefix) if entry.key != self._membership_key)
         return [Membership.decode(entry.value) for entry in entries]
 
-    def _ceded(self) -> set[str]:
+    def _partitions_to_cede(self) -> set[str]:
         """Return the partitions that this member leaves to healthy members because it is slow.
 
         Nothing is ceded until etcd has recorded the slowness, because no other member could take over.
@@ -257,12 +259,14 @@ class Reconciler:
             _log.warning("this process is slow or hung, and offers its partitions to healthy processes")
         own_entry, now_s = self.cache.get(self._membership_key), time.monotonic()
         is_announced = self._is_slow and own_entry is not None and Membership.decode(own_entry.value).slow
-        healthy = [other for other in self._others(f"{self._names.members}{self._group}/") if not other.slow]
+        healthy = [
+            other for other in self._other_members(f"{self._names.members}{self._group}/") if not other.slow
+        ]
         if not (is_announced and healthy):
             self._cede_at_s = now_s + limits.SLOW_NOTICE_S
         if now_s < self._cede_at_s:
             return set()
-        return {f"{PARTITION}{number}" for other in healthy for number in other.partitions}
+        return {f"{PARTITION_PREFIX}{number}" for other in healthy for number in other.partitions}
 
     def _end_lost_grants(self, ceded: set[str]) -> None:
         """End grants that are ceded, whose key is gone or replaced, or whose hand-over is overdue."""
@@ -270,27 +274,29 @@ class Reconciler:
         for resource, owned in list(self._owned.items()):
             cached = self.cache.get(owned.entry.key)
             gone = cached is None or cached.create_revision != owned.entry.create_revision
-            is_overdue = owned.leaving_s and now_s - owned.leaving_s > _HAND_OVER_MAX_S
+            is_overdue = owned.hand_over_started_s and now_s - owned.hand_over_started_s > _HAND_OVER_MAX_S
             if gone or is_overdue or resource in ceded:
                 del self._owned[resource]
                 self._call_on_loop(owned.grant.lost.set)
 
-    def _wanted(self) -> set[str]:
+    def _wanted_partitions(self) -> set[str]:
         """Return the partitions that this member owns or waits for."""
         claimed = (resource for claim in self._claims for resource in claim.resources)
-        return {resource for resource in (*self._owned, *claimed) if resource.startswith(PARTITION)}
+        return {resource for resource in (*self._owned, *claimed) if resource.startswith(PARTITION_PREFIX)}
 
-    def _membership(self, ceded: set[str]) -> bytes:
-        wants = format_ranges(int(resource.removeprefix(PARTITION)) for resource in self._wanted() - ceded)
-        return Membership(wants, NEWEST_RULES, self._clock_s, slow=self._is_slow).encode()
+    def _encode_membership(self, ceded: set[str]) -> bytes:
+        wants = format_ranges(
+            int(resource.removeprefix(PARTITION_PREFIX)) for resource in self._wanted_partitions() - ceded
+        )
+        return Membership(wants, NEWEST_RULES, self._clock_ahead_s, slow=self._is_slow).encode()
 
-    def _forget_released(self) -> None:
+    def _confirm_releases(self) -> None:
         """Resolve the futures of releases whose keys are gone."""
-        for key in list(self._released):
+        for key in list(self._pending_releases):
             entry = self.cache.get(key)
             if entry is None or entry.value != self._member.encode():
-                for recorded in self._released.pop(key):
-                    self._call_on_loop(_settle, recorded)
+                for recorded in self._pending_releases.pop(key):
+                    self._call_on_loop(_resolve, recorded)
 
     def _resources_to_take(self) -> list[str]:
         """Return the resources to campaign for, in the order of the claims."""
@@ -300,7 +306,7 @@ class Reconciler:
             for resource in claim.resources:
                 if resource in taking or self.cache.get(self._names.owners + resource) is not None:
                     continue
-                if resource.startswith(PARTITION) and resource not in partitions:
+                if resource.startswith(PARTITION_PREFIX) and resource not in partitions:
                     continue
                 taking.append(resource)
                 break
@@ -314,32 +320,34 @@ class Reconciler:
         }
         owners = {
             int(number): entry.value.decode()
-            for number, entry in self.cache.with_prefix(self._names.owners + PARTITION)
+            for number, entry in self.cache.with_prefix(self._names.owners + PARTITION_PREFIX)
             if number.isdecimal()
         }
         leaving = [
-            int(name.removeprefix(PARTITION)) for name, owned in self._owned.items() if owned.leaving_s
+            int(name.removeprefix(PARTITION_PREFIX))
+            for name, owned in self._owned.items()
+            if owned.hand_over_started_s
         ]
-        plan = spread(self._member, members, owners, leaving)
-        for number in plan.give:
-            owned = self._owned.get(f"{PARTITION}{number}")
+        plan = plan_assignment(self._member, members, owners, leaving)
+        for number in plan.to_hand_over:
+            owned = self._owned.get(f"{PARTITION_PREFIX}{number}")
             if owned is not None:
-                owned.leaving_s = time.monotonic()
+                owned.hand_over_started_s = time.monotonic()
                 self._call_on_loop(owned.grant.lost.set)
-        if plan.give:
-            _log.info("handing over partitions %s", format_ranges(plan.give))
-        return {f"{PARTITION}{number}" for number in plan.take}
+        if plan.to_hand_over:
+            _log.info("handing over partitions %s", format_ranges(plan.to_hand_over))
+        return {f"{PARTITION_PREFIX}{number}" for number in plan.to_acquire}
 
-    def _execute(self, work: _Work) -> None:
+    def _execute(self, work: _RoundPlan) -> None:
         """Send a round's requests, apply those that succeed, and then raise the first error."""
         if work.membership is not None:
             self._announce(work.membership, work.lease)
         results: list[Any] = []
-        if work.delete:
-            results += self._client.run_parallel(self._delete, [(entry,) for entry in work.delete])
-        if work.take:
+        if work.keys_to_delete:
+            results += self._client.run_parallel(self._delete, [(entry,) for entry in work.keys_to_delete])
+        if work.resources_to_take:
             results += self._client.run_parallel(
-                self._take, [(resource, work.lease) for resource in work.take]
+                self._take, [(resource, work.lease) for resource in work.resources_to_take]
             )
         for result in results:
             if isinstance(result, PortError):
@@ -350,7 +358,7 @@ class Reconciler:
         conditions: Sequence[rpc.Compare],
         then: Sequence[rpc.RequestOp],
         otherwise: Sequence[rpc.RequestOp] = (),
-    ) -> Txn:
+    ) -> TxnResult:
         """Run a transaction. If its revision is lower than one seen before it was sent, etcd was restored to
         an older state, perhaps before the watch has noticed. Then all keys must be listed again first."""
         with self.lock:
@@ -360,8 +368,8 @@ class Reconciler:
             if result.revision >= known_revision or self.cache.resets != resets:
                 return result
             self.cache.reset()
-            self.listed = False
-        self._list_anew()
+            self.has_listing = False
+        self._relist()
         raise Unavailable(f"etcd went back from revision {known_revision} to {result.revision}")
 
     def _announce(self, membership: bytes, lease: int) -> None:
@@ -394,7 +402,7 @@ class Reconciler:
             return
         entry, epoch = result.reads
         assert entry is not None, "it was put in the same transaction"
-        term = Term(epoch_of(epoch), entry.create_revision)
+        term = Term(parse_epoch(epoch), entry.create_revision)
         with self.lock:
             self.cache.record_entry(entry)
             self.wake()
@@ -403,10 +411,10 @@ class Reconciler:
                 return  # no caller waits any more: the next round deletes the key
             self._claims.remove(claim)
             grant = Grant(resource, term, self._member)
-            self._owned[resource] = _Owned(grant, entry)
+            self._owned[resource] = _OwnedResource(grant, entry)
         self._call_on_loop(self._deliver, claim, grant)
 
-    def _cache_read(self, key: str, result: Txn) -> None:
+    def _cache_read(self, key: str, result: TxnResult) -> None:
         """Update the known keys from a transaction's read."""
         [entry] = result.reads
         with self.lock:
@@ -430,15 +438,15 @@ class Reconciler:
             _log.debug("the event loop is closed")
 
 
-def _settle(recorded: asyncio.Future[None]) -> None:
+def _resolve(recorded: asyncio.Future[None]) -> None:
     if not recorded.done():
         recorded.set_result(None)
 
 
-def resources_of(names: Iterable[str]) -> tuple[str, ...]:
+def validate_resources(names: Iterable[str]) -> tuple[str, ...]:
     """Validate resource names and return them. Raises `ValueError` for a partition without a number."""
     resources = tuple(names)
     for resource in resources:
-        if resource.startswith(PARTITION) and not resource.removeprefix(PARTITION).isdecimal():
+        if resource.startswith(PARTITION_PREFIX) and not resource.removeprefix(PARTITION_PREFIX).isdecimal():
             raise ValueError(f"{resource!r} is not a valid partition")
     return resources

@@ -138,7 +138,7 @@ def _serialize(message: Message) -> bytes:
     return message.SerializeToString()
 
 
-def credentials_of(settings: EtcdSettings) -> grpc.ChannelCredentials | None:
+def load_credentials(settings: EtcdSettings) -> grpc.ChannelCredentials | None:
     """Read the TLS credentials from their files, or return None without TLS. Raises `Mismatch`."""
     if not settings.tls:
         return None
@@ -156,7 +156,7 @@ def credentials_of(settings: EtcdSettings) -> grpc.ChannelCredentials | None:
     return grpc.ssl_channel_credentials(ca, key, certificate)
 
 
-_REFUSED: Final = {
+_REJECTION_CODES: Final = {
     grpc.StatusCode.INVALID_ARGUMENT,
     grpc.StatusCode.FAILED_PRECONDITION,
     grpc.StatusCode.OUT_OF_RANGE,
@@ -164,8 +164,8 @@ _REFUSED: Final = {
     grpc.StatusCode.UNIMPLEMENTED,
 }
 # With these errors the request was not executed: it was refused before it was read, or never sent.
-_NOT_TRIED: Final = ("no leader", "failed to connect to all addresses")
-_STALE: Final = (
+_NOT_EXECUTED_MESSAGES: Final = ("no leader", "failed to connect to all addresses")
+_STALE_LOGIN_MESSAGES: Final = (
     "invalid auth token",
     "revision of auth store is old",  # what etcd tells its clients
     "revision in header is old",  # the same error as some versions name it internally
@@ -175,7 +175,7 @@ _STALE: Final = (
 
 def is_stale_login(message: str) -> bool:
     """Whether a message of etcd says that the login is no longer valid."""
-    return any(marker in message for marker in _STALE)
+    return any(marker in message for marker in _STALE_LOGIN_MESSAGES)
 
 
 def translate(error: grpc.RpcError, address: str, *, repeatable: bool) -> NoReturn:
@@ -203,10 +203,10 @@ def translate(error: grpc.RpcError, address: str, *, repeatable: bool) -> NoRetu
         raise Unavailable(
             f"etcd is full or overloaded ({message}); if it is full, compact, defragment and disarm its alarm"
         ) from error
-    if code in _REFUSED:
+    if code in _REJECTION_CODES:
         raise Rejected(message) from error
     if repeatable or (
-        code is grpc.StatusCode.UNAVAILABLE and any(marker in details for marker in _NOT_TRIED)
+        code is grpc.StatusCode.UNAVAILABLE and any(marker in details for marker in _NOT_EXECUTED_MESSAGES)
     ):
         raise NoResponse(message) from error
     raise OutcomeUnknown(message) from error

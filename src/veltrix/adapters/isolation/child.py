@@ -15,9 +15,9 @@ import time
 from contextlib import suppress
 from typing import Final
 
-OUT_OF_MEMORY: Final = 70
-TOO_LARGE: Final = 71
-USAGE: Final = struct.Struct("dq")
+EXIT_OUT_OF_MEMORY: Final = 70
+EXIT_TOO_LARGE: Final = 71
+USAGE_REPORT: Final = struct.Struct("dq")
 """The report after a task: the CPU seconds so far, and the bytes by which peak memory has grown."""
 _NAME_MAX_BYTES: Final = 1_000
 _NICENESS: Final = 10
@@ -49,13 +49,13 @@ def main(folder: str, channel_fd: str, *limits: str) -> int:
         while True:
             _run_next_task(channel, folder)
             with suppress(ConnectionError):  # the parent has ended
-                channel.sendall(USAGE.pack(time.process_time(), _peak_bytes() - inherited_bytes))
+                channel.sendall(USAGE_REPORT.pack(time.process_time(), _peak_bytes() - inherited_bytes))
     except MemoryError:
-        return OUT_OF_MEMORY
+        return EXIT_OUT_OF_MEMORY
     except OSError as error:
         if error.errno not in (errno.EFBIG, errno.ENOSPC):
             raise
-        return TOO_LARGE
+        return EXIT_TOO_LARGE
 
 
 def _run_next_task(channel: socket.socket, folder: str) -> None:

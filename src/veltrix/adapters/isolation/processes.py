@@ -19,14 +19,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO, Final
 
-from veltrix.adapters.isolation.child import OUT_OF_MEMORY, TOO_LARGE, USAGE
+from veltrix.adapters.isolation.child import EXIT_OUT_OF_MEMORY, EXIT_TOO_LARGE, USAGE_REPORT
 from veltrix.domain.limits import WARM_WORKER_CPU_S, WARM_WORKER_MAX_BYTES
 from veltrix.ports.isolation import Limit, Limits, Task, TaskFailed
 
 _ERROR_MAX_BYTES: Final = 2_000
-_FAILURES: Final = {
-    OUT_OF_MEMORY: Limit.MEMORY,
-    TOO_LARGE: Limit.SIZE,
+_LIMIT_BY_EXIT_CODE: Final = {
+    EXIT_OUT_OF_MEMORY: Limit.MEMORY,
+    EXIT_TOO_LARGE: Limit.SIZE,
     # Without memory, libraries abort or read invalid addresses.
     -signal.SIGABRT: Limit.MEMORY,
     -signal.SIGSEGV: Limit.MEMORY,
@@ -105,12 +105,12 @@ class _Worker:
             async for chunk in content:
                 await loop.sock_sendall(input_writer, chunk)
         with suppress(ConnectionResetError):
-            if report := await loop.sock_recv(self.channel, USAGE.size):
-                cpu_s, grown_bytes = USAGE.unpack(report)
+            if report := await loop.sock_recv(self.channel, USAGE_REPORT.size):
+                cpu_s, grown_bytes = USAGE_REPORT.unpack(report)
                 has_used_too_much = cpu_s >= WARM_WORKER_CPU_S or grown_bytes >= WARM_WORKER_MAX_BYTES
                 return not (has_used_too_much or self._has_files())
         code = await self.process.wait()
-        raise TaskFailed(_FAILURES.get(code, Limit.CRASHED), _describe_exit(self.errors, code))
+        raise TaskFailed(_LIMIT_BY_EXIT_CODE.get(code, Limit.CRASHED), _describe_exit(self.errors, code))
 
     def _has_files(self) -> bool:
         return any(Path(self.folder).iterdir())

@@ -9,7 +9,7 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AclBinding, AdminClient
 
 from veltrix.adapters.kafka.errors import unavailable
-from veltrix.adapters.kafka.settings import KafkaSettings, client
+from veltrix.adapters.kafka.settings import KafkaSettings, client_config
 
 
 async def create_acls(settings: KafkaSettings, access: Mapping[str, Mapping[str, Sequence[str]]]) -> None:
@@ -28,7 +28,7 @@ async def create_acls(settings: KafkaSettings, access: Mapping[str, Mapping[str,
             for resource, operations in resources.items()
             for operation in operations
         ]
-    admin = AdminClient(client(settings) | {"log_level": 0})  # failures are raised
+    admin = AdminClient(client_config(settings) | {"log_level": 0})  # failures are raised
     try:
         await asyncio.gather(*map(asyncio.wrap_future, admin.create_acls(bindings).values()))
     except KafkaException as exception:

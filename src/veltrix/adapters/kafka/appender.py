@@ -17,18 +17,18 @@ from typing import Final
 from confluent_kafka import KafkaError, KafkaException, Message
 
 from veltrix.adapters.kafka.errors import delivery_error, error_of
-from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer
+from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer_config
 from veltrix.adapters.kafka.statistics import statistics_callback
 from veltrix.adapters.kafka.threads import PolledProducer
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.log import Appended, Record
 
-TRACE: Final = "traceparent"
-REPLY_TO: Final = "reply-to"
+TRACE_HEADER: Final = "traceparent"
+REPLY_TO_HEADER: Final = "reply-to"
 QUEUE_MAX_RECORDS: Final = 100_000
 QUEUE_MAX_BYTES: Final = 64 * 1024 * 1024
-_SWEEP_S: Final = 0.1
+_SWEEP_INTERVAL_S: Final = 0.1
 _QUEUE_FULL_RETRY_S: Final = 0.005
 
 Headers = list[tuple[str, str | bytes | None]]
@@ -86,37 +86,37 @@ class Appender:
     """Appends to a topic with a fixed number of partitions."""
 
     def __init__(self, settings: KafkaSettings, topic: str, partitions: int) -> None:
-        self._config = durable_producer(settings)
+        self._config = durable_producer_config(settings)
         self._report_statistics = statistics_callback(settings.meters, "log-append")
         self._timeout_s = settings.delivery_timeout_s
         self._topic = topic
-        self._lanes = [_PartitionQueue(partition) for partition in range(partitions)]
+        self._queues = [_PartitionQueue(partition) for partition in range(partitions)]
         self._loop = asyncio.get_running_loop()
         self._client = self._new_client()
-        self._dirty: set[_PartitionQueue] = set()
+        self._queues_to_flush: set[_PartitionQueue] = set()
         self._unsettled: deque[_Append] = deque()
-        self._records = 0
-        self._bytes = 0
-        self._sweeping: asyncio.TimerHandle | None = None
+        self._pending_records = 0
+        self._pending_bytes = 0
+        self._sweep_timer: asyncio.TimerHandle | None = None
         self._idle = asyncio.Event()
         self._idle.set()
         self._closing = False
-        self._refusal: str | None = None
+        self._refusal_reason: str | None = None
 
     async def append(self, partition: int, record: Record) -> Appended:
         """Append one record; returns once it is acknowledged."""
         queue, headers = self._validate(partition, record)
-        if self._records >= QUEUE_MAX_RECORDS or self._bytes >= QUEUE_MAX_BYTES:
-            raise Unavailable(f"{self._records} records already wait for Kafka; try again later")
+        if self._pending_records >= QUEUE_MAX_RECORDS or self._pending_bytes >= QUEUE_MAX_BYTES:
+            raise Unavailable(f"{self._pending_records} records already wait for Kafka; try again later")
         done: asyncio.Future[Appended] = self._loop.create_future()
         append = _Append(queue, record.value, headers, done, self._loop.time() + self._timeout_s)
-        self._records += 1
-        self._bytes += len(record.value)
+        self._pending_records += 1
+        self._pending_bytes += len(record.value)
         queue.waiting.append(append)
         self._unsettled.append(append)
-        if self._sweeping is None:
+        if self._sweep_timer is None:
             self._idle.clear()
-            self._sweeping = self._loop.call_later(_SWEEP_S, self._sweep)
+            self._sweep_timer = self._loop.call_later(_SWEEP_INTERVAL_S, self._sweep)
         if not queue.in_flight:
             self._schedule_send(queue)
         return await done
@@ -124,11 +124,11 @@ class Appender:
     @property
     def waiting(self) -> tuple[int, int]:
         """The number of records and of bytes that are not acknowledged yet."""
-        return self._records, self._bytes
+        return self._pending_records, self._pending_bytes
 
     def refuse(self, reason: str) -> None:
         """Refuse all further records, because the topic was replaced."""
-        self._refusal = reason
+        self._refusal_reason = reason
 
     async def close(self) -> None:
         """Send and settle the waiting appends, then close; safe to call twice."""
@@ -140,31 +140,31 @@ class Appender:
         """Check that the record can be appended, and return its partition's queue and its Kafka headers."""
         if self._closing:
             raise Unavailable("the log is closed")
-        if self._refusal is not None:
-            raise Unavailable(self._refusal)
+        if self._refusal_reason is not None:
+            raise Unavailable(self._refusal_reason)
         size = len(record.value)
         if size > limits.READ_BATCH_MAX_BYTES:
             raise Rejected(f"a record of {size} bytes is too large; at most {limits.READ_BATCH_MAX_BYTES}")
-        if not 0 <= partition < len(self._lanes):
-            raise Rejected(f"there is no partition {partition}; the log has {len(self._lanes)}")
+        if not 0 <= partition < len(self._queues):
+            raise Rejected(f"there is no partition {partition}; the log has {len(self._queues)}")
         headers: Headers = []
         try:
             if record.trace:
-                headers.append((TRACE, record.trace.encode()))
+                headers.append((TRACE_HEADER, record.trace.encode()))
             if record.reply_to:
-                headers.append((REPLY_TO, record.reply_to.encode()))
+                headers.append((REPLY_TO_HEADER, record.reply_to.encode()))
         except UnicodeEncodeError as error:
             raise Rejected(f"the record's trace or reply address is not valid text: {error}") from error
-        return self._lanes[partition], headers
+        return self._queues[partition], headers
 
     def _schedule_send(self, queue: _PartitionQueue) -> None:
         """Send the queued records after this event loop iteration, so that concurrent appends are batched."""
-        if not self._dirty:
+        if not self._queues_to_flush:
             self._loop.call_soon(self._flush)
-        self._dirty.add(queue)
+        self._queues_to_flush.add(queue)
 
     def _flush(self) -> None:
-        dirty, self._dirty = self._dirty, set()
+        dirty, self._queues_to_flush = self._queues_to_flush, set()
         for queue in dirty:
             self._send(queue)
 
@@ -208,7 +208,7 @@ class Appender:
         self._fail(append, problem)
         self._release_capacity(append)
         if error.fatal() or error.code() == KafkaError._FATAL:
-            self._replace(client)
+            self._replace_client(client)
         self._schedule_send(append.queue)
 
     def _settle(self, delivered: list[_Append]) -> None:
@@ -240,8 +240,8 @@ class Appender:
             f"partition {append.queue.partition} of {self._topic} gave the offset {append.offset} after "
             f"{append.queue.last_offset}: the topic was replaced; restart once log and ledger are restored"
         )
-        assert self._refusal is not None
-        return OutcomeUnknown(self._refusal)
+        assert self._refusal_reason is not None
+        return OutcomeUnknown(self._refusal_reason)
 
     def _fail(self, append: _Append, error: PortError) -> None:
         if not append.done.done():
@@ -249,8 +249,8 @@ class Appender:
 
     def _release_capacity(self, append: _Append) -> None:
         """Stop counting an append against the queue limits."""
-        self._records -= 1
-        self._bytes -= len(append.value)
+        self._pending_records -= 1
+        self._pending_bytes -= len(append.value)
 
     def _time_out(self, append: _Append) -> None:
         """End an overdue append: `Unavailable` if the record was never sent, else `OutcomeUnknown`."""
@@ -266,19 +266,19 @@ class Appender:
         unsettled = self._unsettled
         while unsettled and (unsettled[0].done.done() or unsettled[0].deadline_s <= now_s):
             self._time_out(unsettled.popleft())
-        for queue in self._lanes:
+        for queue in self._queues:
             while queue.waiting and queue.waiting[0].done.done():
                 self._release_capacity(queue.waiting.popleft())
         if unsettled:
-            self._sweeping = self._loop.call_later(_SWEEP_S, self._sweep)
+            self._sweep_timer = self._loop.call_later(_SWEEP_INTERVAL_S, self._sweep)
         else:
-            self._sweeping = None
+            self._sweep_timer = None
             self._idle.set()
 
     def _new_client(self) -> PolledProducer[_Append]:
-        return PolledProducer(self._config, self._settle, self._replace, self._report_statistics)
+        return PolledProducer(self._config, self._settle, self._replace_client, self._report_statistics)
 
-    def _replace(self, client: PolledProducer[_Append]) -> None:
+    def _replace_client(self, client: PolledProducer[_Append]) -> None:
         """Replace a failed client. Its records have an unknown outcome; waiting ones use the next client."""
         if client is self._client and not self._closing:
             self._client = self._new_client()

@@ -65,7 +65,7 @@ def delivery_error(error: KafkaError) -> PortError:
     return OutcomeUnknown(f"Kafka did not acknowledge the record: {error.str()}")
 
 
-def is_about_group(error: KafkaError) -> bool:
+def is_consumer_group_error(error: KafkaError) -> bool:
     """Return whether an error concerns only the consumer group, and can therefore be ignored.
 
     librdkafka requires a group and looks up its coordinator, although Veltrix never joins one. The broker

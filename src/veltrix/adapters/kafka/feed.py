@@ -18,9 +18,9 @@ from weakref import WeakSet
 
 from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 
-from veltrix.adapters.kafka.errors import is_about_group
-from veltrix.adapters.kafka.published_facts import Tail
-from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer, tailing_consumer
+from veltrix.adapters.kafka.errors import is_consumer_group_error
+from veltrix.adapters.kafka.published_facts import LastFactFinder
+from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer_config, tailing_consumer_config
 from veltrix.adapters.kafka.statistics import statistics_callback
 from veltrix.adapters.kafka.threads import PolledConsumer, PolledProducer
 from veltrix.adapters.kafka.topics import Admin
@@ -28,15 +28,15 @@ from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.encoding.wire import WireError, decode_fact, encode_fact
 from veltrix.ports.errors import PortError, Unavailable
-from veltrix.ports.feed import Published, Subscription
+from veltrix.ports.feed import FactBatch, Subscription
 
 _log = logging.getLogger(__name__)
 
-NEXT_OFFSET: Final = "veltrix-next-offset"
+NEXT_OFFSET_HEADER: Final = "veltrix-next-offset"
 _CONTENT_TYPE: Final = ("content-type", b"application/cloudevents+json; charset=UTF-8")
 _PARTITION_CHECK_S: Final = 10.0
 
-_Part = tuple[int, int, NumberedFact | None, int | None]
+_DecodedMessage = tuple[int, int, NumberedFact | None, int | None]
 """The content of one message: (partition, the message's offset, a fact, the next offset to be decided)."""
 
 
@@ -45,11 +45,11 @@ class _Subscription(Subscription):
 
     def __init__(self, start_offsets: dict[int, int]) -> None:
         super().__init__()
-        self._after = start_offsets
+        self._start_offsets = start_offsets
 
-    def take(self, batch: Published, offset: int) -> None:
+    def put_if_new(self, batch: FactBatch, offset: int) -> None:
         """Add a batch that ended at this offset of the topic, unless it was published earlier."""
-        if offset >= self._after.get(batch.partition, 0):
+        if offset >= self._start_offsets.get(batch.partition, 0):
             self.put(batch)
 
 
@@ -85,15 +85,15 @@ class KafkaFeed:
         self._settings = settings
         self._topic = settings.facts
         self._admin = admin
-        self._tail = Tail(settings, admin)
+        self._last_fact_finder = LastFactFinder(settings, admin)
         self._partitions = partitions
         self._closed = False
         self._client: PolledProducer[_PendingBatch] | None = None
-        self._consumer: PolledConsumer[list[_Part]] | None = None
+        self._consumer: PolledConsumer[list[_DecodedMessage]] | None = None
         self._partition_watch: asyncio.Task[None] | None = None
         self._subscribers: WeakSet[_Subscription] = WeakSet()
         self._partial_batches: dict[int, list[NumberedFact]] = {}
-        self._published: dict[int, int] = {}
+        self._last_published_offsets: dict[int, int] = {}
 
     @classmethod
     async def open(
@@ -118,11 +118,11 @@ class KafkaFeed:
         if self._client is None:
             report_statistics = statistics_callback(self._settings.meters, "facts-publish")
             self._client = PolledProducer(
-                durable_producer(self._settings), _settle, self._replace, report_statistics
+                durable_producer_config(self._settings), _settle, self._discard_producer, report_statistics
             )
         client = self._client
-        progress = (NEXT_OFFSET, str(next_offset).encode())
-        values = [_message_of(fact) for fact in facts] or [None]
+        progress = (NEXT_OFFSET_HEADER, str(next_offset).encode())
+        values = [_encode_if_fits(fact) for fact in facts] or [None]
         batch = _PendingBatch(client, partition, len(values))
         last = len(values) - 1
         for index, value in enumerate(values):
@@ -136,7 +136,9 @@ class KafkaFeed:
         await batch.done
         if batch.error is not None:
             raise Unavailable(f"facts were not acknowledged: {batch.error.str()}")
-        self._published[partition] = max(self._published.get(partition, -1), batch.offset)
+        self._last_published_offsets[partition] = max(
+            self._last_published_offsets.get(partition, -1), batch.offset
+        )
 
     async def last_seq(self, partition: int) -> int:
         """Return the sequence number of the last published fact, or 0 if the partition does not exist yet."""
@@ -144,11 +146,11 @@ class KafkaFeed:
             raise Unavailable("the feed is closed")
         if partition >= self._partitions:
             return 0
-        return await self._tail.last_seq(partition)
+        return await self._last_fact_finder.last_seq(partition)
 
     def subscribe(self) -> Subscription:
         assert self._consumer is not None, "only a feed that was opened with `listen` has subscribers"
-        start_offsets = {partition: offset + 1 for partition, offset in self._published.items()}
+        start_offsets = {partition: offset + 1 for partition, offset in self._last_published_offsets.items()}
         subscriber = _Subscription(start_offsets)
         self._subscribers.add(subscriber)
         return subscriber
@@ -161,7 +163,7 @@ class KafkaFeed:
     async def close(self) -> None:
         """End the subscriptions and close the clients; safe to call twice."""
         self._closed = True
-        self._tail.close()
+        self._last_fact_finder.close()
         if self._partition_watch is not None:
             self._partition_watch.cancel()
             await asyncio.gather(self._partition_watch, return_exceptions=True)
@@ -175,21 +177,23 @@ class KafkaFeed:
     async def _listen(self) -> None:
         ends = await self._admin.offsets(self._topic, range(self._partitions), end=True)
         consumer = PolledConsumer(
-            tailing_consumer(self._settings),
-            _convert,
+            tailing_consumer_config(self._settings),
+            _decode_messages,
             self._receive,
             lambda error: None,
             statistics_callback(self._settings.meters, "facts-follow"),
         )
         self._consumer = consumer
         await self._assign(consumer, ends)
-        self._partition_watch = asyncio.create_task(self._follow_growth(consumer), name="kafka-feed-growth")
+        self._partition_watch = asyncio.create_task(
+            self._watch_new_partitions(consumer), name="kafka-feed-growth"
+        )
 
-    async def _assign(self, consumer: PolledConsumer[list[_Part]], starts: dict[int, int]) -> None:
+    async def _assign(self, consumer: PolledConsumer[list[_DecodedMessage]], starts: dict[int, int]) -> None:
         positions = [TopicPartition(self._topic, partition, offset) for partition, offset in starts.items()]
-        await consumer.do(lambda client: client.incremental_assign(positions))
+        await consumer.run_in_thread(lambda client: client.incremental_assign(positions))
 
-    async def _follow_growth(self, consumer: PolledConsumer[list[_Part]]) -> None:
+    async def _watch_new_partitions(self, consumer: PolledConsumer[list[_DecodedMessage]]) -> None:
         """Read partitions that are added later too, from their start."""
         while True:
             await asyncio.sleep(_PARTITION_CHECK_S)
@@ -202,7 +206,7 @@ class KafkaFeed:
             except (PortError, KafkaException) as error:
                 _log.debug("the topic %s could not be inspected: %s", self._topic, error)
 
-    def _receive(self, decoded: list[_Part]) -> None:
+    def _receive(self, decoded: list[_DecodedMessage]) -> None:
         """Assemble batches and deliver them to the subscribers."""
         for partition, offset, fact, next_offset in decoded:
             facts = self._partial_batches.get(partition)
@@ -214,18 +218,18 @@ class KafkaFeed:
                 facts.append(fact)
             if next_offset is not None:
                 self._partial_batches.pop(partition, None)
-                batch = Published(partition, facts or (), next_offset)
+                batch = FactBatch(partition, facts or (), next_offset)
                 for subscriber in list(self._subscribers):
-                    subscriber.take(batch, offset)
+                    subscriber.put_if_new(batch, offset)
 
-    def _replace(self, client: PolledProducer[_PendingBatch]) -> None:
+    def _discard_producer(self, client: PolledProducer[_PendingBatch]) -> None:
         """Drop a producer that ended or failed; the next `publish` creates another one."""
         if client is self._client:
             self._client = None
             client.retire()
 
 
-def _message_of(fact: NumberedFact) -> bytes | None:
+def _encode_if_fits(fact: NumberedFact) -> bytes | None:
     """Encode a fact, or return None if it is too large for Kafka; subscribers then read it from the
     ledger.
     """
@@ -239,12 +243,12 @@ def _settle(delivered: list[_PendingBatch]) -> None:
             batch.done.set_result(None)
 
 
-def _convert(messages: list[Message]) -> list[_Part]:
+def _decode_messages(messages: list[Message]) -> list[_DecodedMessage]:
     """Decode messages. An unreadable one leaves a gap, which subscribers fill from the ledger."""
-    decoded: list[_Part] = []
+    decoded: list[_DecodedMessage] = []
     for message in messages:
         error = message.error()
-        if error is not None and is_about_group(error):
+        if error is not None and is_consumer_group_error(error):
             continue
         partition, offset, value = message.partition(), message.offset(), message.value()
         if error is not None or partition is None or offset is None:
@@ -256,7 +260,7 @@ def _convert(messages: list[Message]) -> list[_Part]:
                 fact = decode_fact(value)
             headers: list[tuple[str, bytes]] = message.headers() or []  # type: ignore[assignment] # as received
             for name, text in headers:
-                if name == NEXT_OFFSET:
+                if name == NEXT_OFFSET_HEADER:
                     next_offset = int(text)
         except (WireError, ValueError) as problem:
             _log.warning("a fact of partition %d cannot be read: %s", partition, problem)

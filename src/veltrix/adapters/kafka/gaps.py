@@ -12,16 +12,16 @@ from typing import Final
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
-from veltrix.adapters.kafka.errors import is_about_group
-from veltrix.adapters.kafka.settings import KafkaSettings, consumer
+from veltrix.adapters.kafka.errors import is_consumer_group_error
+from veltrix.adapters.kafka.settings import KafkaSettings, consumer_config
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.ports.errors import Mismatch, Unavailable
 
-_WAIT_S: Final = 5.0
-_CRITICAL: Final = 2
+_POLL_TIMEOUT_S: Final = 5.0
+_LOG_LEVEL_CRITICAL: Final = 2
 
 
-async def next_message(settings: KafkaSettings, admin: Admin, start: TopicPartition) -> int:
+async def next_message_offset(settings: KafkaSettings, admin: Admin, start: TopicPartition) -> int:
     """Return the first offset from `start` on that has a message, or the end of the partition.
 
     Raises `Mismatch` if the topic is compacted, because messages may then be lost, and `Unavailable` if no
@@ -33,17 +33,19 @@ async def next_message(settings: KafkaSettings, admin: Admin, start: TopicPartit
             "and the topic is compacted, which removes commands; set cleanup.policy=delete, "
             "and restore log and ledger from the same time"
         )
-    return await asyncio.to_thread(_next_message, settings, start)
+    return await asyncio.to_thread(_poll_next_offset, settings, start)
 
 
-def _next_message(settings: KafkaSettings, start: TopicPartition) -> int:
-    client = Consumer(consumer(settings) | {"enable.partition.eof": True, "log_level": _CRITICAL})
+def _poll_next_offset(settings: KafkaSettings, start: TopicPartition) -> int:
+    client = Consumer(
+        consumer_config(settings) | {"enable.partition.eof": True, "log_level": _LOG_LEVEL_CRITICAL}
+    )
     try:
         client.assign([start])
         while True:
-            message = client.poll(_WAIT_S)
+            message = client.poll(_POLL_TIMEOUT_S)
             error = None if message is None else message.error()
-            if error is not None and is_about_group(error):
+            if error is not None and is_consumer_group_error(error):
                 continue
             if message is None or (error is not None and error.code() != KafkaError._PARTITION_EOF):
                 raise Unavailable(f"{start.topic} cannot be read: {error or 'no broker answers in time'}")

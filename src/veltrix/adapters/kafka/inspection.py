@@ -12,11 +12,11 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
 from veltrix.adapters.kafka.errors import NO_RESPONSE_CODES, error_of
-from veltrix.adapters.kafka.settings import KafkaSettings, client
+from veltrix.adapters.kafka.settings import KafkaSettings, client_config
 from veltrix.adapters.kafka.topics import Inspection, inspect_topics
 from veltrix.ports.errors import Mismatch, PortError
 
-_CRITICAL: Final = 2  # the admin client's log is never polled, and failures are reported as errors
+_LOG_LEVEL_CRITICAL: Final = 2  # the admin client's log is never polled, and failures are reported as errors
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ class Cluster:
     error: str = ""
     topics: Inspection | None = None
     nodes: tuple[Node, ...] = ()
-    silent: tuple[tuple[str, str], ...] = ()
+    unresponsive: tuple[tuple[str, str], ...] = ()
 
 
 async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
@@ -62,19 +62,19 @@ async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
     if len(unresponsive) == len(settings.bootstrap_servers):
         return Cluster(
             error="; ".join(f"{address}: {error_message}" for address, error_message in unresponsive),
-            silent=unresponsive,
+            unresponsive=unresponsive,
         )
     try:
         async with asyncio.timeout(timeout_s):
             topics = await inspect_topics(settings)
     except TimeoutError:
-        return Cluster(error="the brokers did not answer in time", silent=unresponsive)
+        return Cluster(error="the brokers did not answer in time", unresponsive=unresponsive)
     except (PortError, Mismatch, KafkaException, ValueError) as error:
-        return Cluster(error=str(error), silent=unresponsive)
+        return Cluster(error=str(error), unresponsive=unresponsive)
     ids = [broker.id for broker in topics.brokers]
     addresses = [f"{broker.host}:{broker.port}" for broker in topics.brokers]
     connect_errors = await _connect_errors(addresses, timeout_s / 2)
-    admin = AdminClient(client(settings) | {"log_level": _CRITICAL})
+    admin = AdminClient(client_config(settings) | {"log_level": _LOG_LEVEL_CRITICAL})
     nodes = await asyncio.gather(
         *(
             _inspect_node(admin, id_, address, error_message, timeout_s)
@@ -105,7 +105,9 @@ async def _request_error(settings: KafkaSettings, address: str, connect_error: s
     """Return why a broker is unusable, or "" if it responds. A hung broker still accepts connections."""
     if connect_error:
         return connect_error
-    admin = AdminClient(client(settings) | {"bootstrap.servers": address, "log_level": _CRITICAL})
+    admin = AdminClient(
+        client_config(settings) | {"bootstrap.servers": address, "log_level": _LOG_LEVEL_CRITICAL}
+    )
     try:
         await asyncio.to_thread(admin.list_topics, settings.commands, timeout=timeout_s)
     except KafkaException as exception:

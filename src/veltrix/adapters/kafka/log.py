@@ -52,12 +52,12 @@ class KafkaLog:
         self._reader: Reader | None = None
         self._settings = settings
         self._closed = False
-        self._failed: Mismatch | None = None
-        self._grown = False
+        self._fatal_error: Mismatch | None = None
+        self._warned_about_new_partitions = False
         self._topic_missing_count = 0
-        self._next_to_check = 0
+        self._next_partition_to_check = 0
         self._check_requested = asyncio.Event()
-        self._watching = asyncio.create_task(self._watch(), name="kafka-log-watch")
+        self._watch_task = asyncio.create_task(self._watch(), name="kafka-log-watch")
 
     @classmethod
     async def open(
@@ -101,7 +101,7 @@ class KafkaLog:
             raise Unavailable("the log is closed or open for reading only")
         appended = await self._appender.append(partition, record)
         if self._reader is not None:
-            self._reader.appended(partition, appended.offset)
+            self._reader.record_append(partition, appended.offset)
         return appended
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
@@ -118,9 +118,9 @@ class KafkaLog:
         Each call asks about the next partition, as some leaders may answer while others are gone. A partition
         without an answer is asked about again.
         """
-        partition = self._next_to_check
+        partition = self._next_partition_to_check
         await self._reader_for(partition).fetch_bounds(partition)
-        self._next_to_check = (partition + 1) % self._identity.partitions
+        self._next_partition_to_check = (partition + 1) % self._identity.partitions
 
     async def shortage(self) -> str:
         """Return an error message if too few brokers respond for appends to succeed, and otherwise "".
@@ -137,10 +137,10 @@ class KafkaLog:
     async def close(self) -> None:
         """Send waiting records, then close; waiting readers get `Unavailable`."""
         self._closed = True
-        self._watching.cancel()
-        await asyncio.gather(self._watching, return_exceptions=True)
+        self._watch_task.cancel()
+        await asyncio.gather(self._watch_task, return_exceptions=True)
         if self._reader is not None:
-            self._reader.end(Unavailable("the log is closed"))
+            self._reader.fail_reads(Unavailable("the log is closed"))
         if self._appender is not None:
             await self._appender.close()
         if self._reader is not None:
@@ -149,8 +149,8 @@ class KafkaLog:
     def _reader_for(self, partition: int) -> Reader:
         if self._closed:
             raise Unavailable("the log is closed")
-        if self._failed is not None:
-            raise Mismatch(*self._failed.args)
+        if self._fatal_error is not None:
+            raise Mismatch(*self._fatal_error.args)
         if not 0 <= partition < self._identity.partitions:
             raise Rejected(f"there is no partition {partition}; the log has {self._identity.partitions}")
         if self._reader is None:
@@ -161,7 +161,7 @@ class KafkaLog:
 
     async def _watch(self) -> None:
         """Check regularly, and after suspicious reads, that this is the same log and that reads progress."""
-        while self._failed is None:
+        while self._fatal_error is None:
             try:
                 async with asyncio.timeout(_CHECK_S):
                     await self._check_requested.wait()
@@ -199,8 +199,8 @@ class KafkaLog:
             )
         elif topic.partitions < expected.partitions:
             problem = f"{self._topic} now has {topic.partitions} partitions, not {expected.partitions}"
-        elif topic.partitions > expected.partitions and not self._grown:
-            self._grown = True
+        elif topic.partitions > expected.partitions and not self._warned_about_new_partitions:
+            self._warned_about_new_partitions = True
             _log.warning(
                 "%s has %d partitions now; restart to use more than %d",
                 self._topic,
@@ -210,12 +210,12 @@ class KafkaLog:
         if problem is None:
             self._topic_missing_count = 0
             return
-        self._failed = Mismatch(
+        self._fatal_error = Mismatch(
             f"{problem}. Stop, restore log and ledger from the same time, and start again; "
             "if the log is lost, run: veltrix cluster prepare, then veltrix restore --new-log"
         )
-        _log.error("%s", self._failed)
+        _log.error("%s", self._fatal_error)
         if self._appender is not None:
-            self._appender.refuse(str(self._failed))
+            self._appender.refuse(str(self._fatal_error))
         if self._reader is not None:
-            self._reader.end(self._failed)
+            self._reader.fail_reads(self._fatal_error)

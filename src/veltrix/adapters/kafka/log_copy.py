@@ -12,20 +12,20 @@ from typing import Final
 
 from confluent_kafka import TIMESTAMP_CREATE_TIME, KafkaError, KafkaException, Message, Producer
 
-from veltrix.adapters.kafka.appender import REPLY_TO, TRACE
-from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer
+from veltrix.adapters.kafka.appender import REPLY_TO_HEADER, TRACE_HEADER
+from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer_config
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.ports.errors import Mismatch, Unavailable
 from veltrix.ports.log import LogRecord
 
-_TYPE: Final = "message.timestamp.type"
-_AHEAD: Final = "message.timestamp.after.max.ms"
+_TIMESTAMP_TYPE_KEY: Final = "message.timestamp.type"
+_MAX_FUTURE_TIMESTAMP_KEY: Final = "message.timestamp.after.max.ms"
 _UNLIMITED_MS: Final = str((1 << 63) - 1)
-_AHEAD_MS: Final = str(3600 * 1000)  # Kafka's default
-_APPLIED_S: Final = 10.0
+_DEFAULT_MAX_FUTURE_MS: Final = str(3600 * 1000)  # Kafka's default
+_CONFIG_TIMEOUT_S: Final = 10.0
 _POLL_S: Final = 0.1
-_MARGIN_S: Final = 1.0
-_SEND_S: Final = 60.0
+_CONFIG_DELAY_S: Final = 1.0
+_SEND_TIMEOUT_S: Final = 60.0
 
 
 class LogCopy:
@@ -36,8 +36,8 @@ class LogCopy:
         self._topic = settings.commands
         self._admin = Admin(settings)
         self._producer = Producer(
-            durable_producer(settings)
-            | {"linger.ms": 20, "message.timeout.ms": round(_SEND_S * 1000), "log_level": 2}
+            durable_producer_config(settings)
+            | {"linger.ms": 20, "message.timeout.ms": round(_SEND_TIMEOUT_S * 1000), "log_level": 2}
         )
         self._failure: str = ""
 
@@ -53,7 +53,7 @@ class LogCopy:
 
     async def begin(self) -> None:
         """Make the topic accept the sender's timestamps."""
-        await self._configure({_TYPE: "CreateTime", _AHEAD: _UNLIMITED_MS})
+        await self._configure({_TIMESTAMP_TYPE_KEY: "CreateTime", _MAX_FUTURE_TIMESTAMP_KEY: _UNLIMITED_MS})
 
     async def append(self, partition: int, records: Sequence[LogRecord]) -> None:
         """Append records. Raises `Mismatch` if Kafka assigns other offsets or timestamps than they have."""
@@ -61,17 +61,19 @@ class LogCopy:
 
     async def end(self) -> None:
         """Make the brokers set timestamps again."""
-        await self._configure({_TYPE: "LogAppendTime", _AHEAD: _AHEAD_MS})
+        await self._configure(
+            {_TIMESTAMP_TYPE_KEY: "LogAppendTime", _MAX_FUTURE_TIMESTAMP_KEY: _DEFAULT_MAX_FUTURE_MS}
+        )
 
     async def _configure(self, config: dict[str, str]) -> None:
         await self._admin.alter(self._topic, config)
         try:
-            async with asyncio.timeout(_APPLIED_S):
+            async with asyncio.timeout(_CONFIG_TIMEOUT_S):
                 while not await self._is_applied(config):  # noqa: ASYNC110 - Kafka has no notification for this
                     await asyncio.sleep(_POLL_S)
         except TimeoutError:
             raise Unavailable(f"Kafka did not apply the settings of {self._topic} in time") from None
-        await asyncio.sleep(_MARGIN_S)  # brokers report settings a moment before they apply them
+        await asyncio.sleep(_CONFIG_DELAY_S)  # brokers report settings a moment before they apply them
 
     async def _is_applied(self, config: dict[str, str]) -> bool:
         current = (await self._admin.topics([self._topic]))[self._topic].settings
@@ -96,11 +98,11 @@ class LogCopy:
         for record in records:
             headers: list[tuple[str, str | bytes | None]] = []
             if record.trace:
-                headers.append((TRACE, record.trace.encode()))
+                headers.append((TRACE_HEADER, record.trace.encode()))
             if record.reply_to:
-                headers.append((REPLY_TO, record.reply_to.encode()))
+                headers.append((REPLY_TO_HEADER, record.reply_to.encode()))
             self._produce(partition, record, headers, delivered)
-        unsent = self._producer.flush(_SEND_S)
+        unsent = self._producer.flush(_SEND_TIMEOUT_S)
         if self._failure:
             raise Mismatch(self._failure)
         if unsent or unacknowledged:

@@ -14,19 +14,19 @@ from typing import Final
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
-from veltrix.adapters.kafka.errors import is_about_group
-from veltrix.adapters.kafka.settings import KafkaSettings, consumer
+from veltrix.adapters.kafka.errors import is_consumer_group_error
+from veltrix.adapters.kafka.settings import KafkaSettings, consumer_config
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.encoding.wire import WireError, decode_fact
 from veltrix.ports.errors import Unavailable
 
 _INITIAL_LOOKBACK: Final = 64
 """How many messages at the end are read first: the last one may contain no fact."""
-_WAIT_S: Final = 2.0
-_CRITICAL: Final = 2
+_POLL_TIMEOUT_S: Final = 2.0
+_LOG_LEVEL_CRITICAL: Final = 2
 
 
-class Tail:
+class LastFactFinder:
     """Finds the last published facts with one client and one thread for all callers.
 
     A process that takes over partitions asks for all of them at once, and again while brokers are slow.
@@ -96,7 +96,9 @@ async def published_facts(settings: KafkaSettings, partition: int, after_seq: in
 
 
 def _create_consumer(settings: KafkaSettings) -> Consumer:
-    return Consumer(consumer(settings) | {"log_level": _CRITICAL, "enable.partition.eof": True})
+    return Consumer(
+        consumer_config(settings) | {"log_level": _LOG_LEVEL_CRITICAL, "enable.partition.eof": True}
+    )
 
 
 def _read_facts_after(
@@ -126,11 +128,11 @@ def _messages(client: Consumer, topic: str, partition: int, start: int, end: int
         client.assign([TopicPartition(topic, partition, start)])
         offset = start
         while offset < end:
-            message = client.poll(_WAIT_S)
+            message = client.poll(_POLL_TIMEOUT_S)
             if message is None:
                 raise Unavailable(f"{topic} cannot be read: no broker answers in time")
             error = message.error()
-            if error is not None and is_about_group(error):
+            if error is not None and is_consumer_group_error(error):
                 continue
             if message.partition() != partition:  # left over from the previous request
                 continue

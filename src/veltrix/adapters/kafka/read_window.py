@@ -26,21 +26,21 @@ class Window:
 
     def __init__(self, partition: int, offset: int, known_end: int, oldest_offset: int) -> None:
         self.partition = partition
-        self.first = oldest_offset  # the oldest offset that the broker has
+        self.oldest_offset = oldest_offset  # the oldest offset that the broker has
         self.start = offset
         self.next_offset = offset
         self.known_end = known_end  # the broker is known to have all offsets before this one
         self.paused = False
         self.dropped = False
         self.error: PortError | None = None
-        self.gaps = 0
-        self.searched = -1  # the last offset that was looked up because its message did not arrive
-        self.read_s = 0.0  # event loop time of the last read
+        self.gap_count = 0
+        self.last_probed_offset = -1  # the last offset that was looked up because its message did not arrive
+        self.last_read_s = 0.0  # event loop time of the last read
         self._read_offset = offset
         self._records: list[LogRecord] = []
-        self._bytes_ahead = 0
-        self._bytes_behind = 0
-        self._waiting: set[asyncio.Future[None]] = set()
+        self._unread_bytes = 0
+        self._read_bytes = 0
+        self._waiters: set[asyncio.Future[None]] = set()
 
     def holds(self, offset: int) -> bool:
         """Whether this window can serve a read at `offset`."""
@@ -62,9 +62,9 @@ class Window:
                 if record.offset == self.next_offset + position
             ]
         self._records += records
-        self._bytes_ahead += sum(len(record.value) for record in records)
+        self._unread_bytes += sum(len(record.value) for record in records)
         self.next_offset += len(records)
-        self.gaps = 0
+        self.gap_count = 0
         self.wake()
         return is_contiguous
 
@@ -92,13 +92,13 @@ class Window:
         if offset > self._read_offset:
             newly_read = islice(self._records, self._read_offset - self.start, offset - self.start)
             size = sum(len(record.value) for record in newly_read)
-            self._bytes_ahead -= size
-            self._bytes_behind += size
+            self._unread_bytes -= size
+            self._read_bytes += size
             self._read_offset = offset
         behind = self._read_offset - self.start
-        if behind > 2 * _BEHIND_MAX_RECORDS or self._bytes_behind > _BEHIND_MAX_BYTES:
+        if behind > 2 * _BEHIND_MAX_RECORDS or self._read_bytes > _BEHIND_MAX_BYTES:
             evict_count = (behind + 1) // 2  # half of them, so that the rest is rarely moved
-            self._bytes_behind -= sum(len(record.value) for record in islice(self._records, evict_count))
+            self._read_bytes -= sum(len(record.value) for record in islice(self._records, evict_count))
             del self._records[:evict_count]
             self.start += evict_count
 
@@ -106,25 +106,25 @@ class Window:
     def full(self) -> bool:
         """Whether enough was fetched ahead of the reader to pause fetching."""
         ahead = self.next_offset - self._read_offset
-        return ahead > AHEAD_MAX_RECORDS or self._bytes_ahead > AHEAD_MAX_BYTES
+        return ahead > AHEAD_MAX_RECORDS or self._unread_bytes > AHEAD_MAX_BYTES
 
     @property
     def can_resume(self) -> bool:
         """Whether fetching may resume after a pause."""
         ahead = self.next_offset - self._read_offset
-        return ahead < AHEAD_MAX_RECORDS // 2 and self._bytes_ahead < AHEAD_MAX_BYTES // 2
+        return ahead < AHEAD_MAX_RECORDS // 2 and self._unread_bytes < AHEAD_MAX_BYTES // 2
 
     async def wait(self, wait_s: float) -> None:
         """Return when records arrive or something changes, or when the time is over."""
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._waiting.add(waiter)
+        self._waiters.add(waiter)
         try:
             async with asyncio.timeout(wait_s):
                 await waiter
         except TimeoutError:
             pass
         finally:
-            self._waiting.discard(waiter)
+            self._waiters.discard(waiter)
 
     def drop(self, error: PortError | None = None) -> None:
         """Close the window: waiting readers check again, or get the error."""
@@ -134,6 +134,6 @@ class Window:
 
     def wake(self) -> None:
         """Let waiting readers check again."""
-        for waiter in self._waiting:
+        for waiter in self._waiters:
             if not waiter.done():
                 waiter.set_result(None)

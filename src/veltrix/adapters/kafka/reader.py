@@ -14,10 +14,10 @@ from typing import Final
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
-from veltrix.adapters.kafka.appender import REPLY_TO, TRACE
-from veltrix.adapters.kafka.gaps import next_message
+from veltrix.adapters.kafka.appender import REPLY_TO_HEADER, TRACE_HEADER
+from veltrix.adapters.kafka.gaps import next_message_offset
 from veltrix.adapters.kafka.read_window import Window
-from veltrix.adapters.kafka.settings import KafkaSettings, consumer
+from veltrix.adapters.kafka.settings import KafkaSettings, consumer_config
 from veltrix.adapters.kafka.statistics import statistics_callback
 from veltrix.adapters.kafka.threads import PolledConsumer
 from veltrix.adapters.kafka.topics import Admin
@@ -26,14 +26,14 @@ from veltrix.ports.log import LogRecord
 
 _STUCK_S: Final = 3.0
 """A partition that makes no progress for so long, although it has more records, is assigned again."""
-_FETCH_S: Final = 5.0
+_FETCH_TIMEOUT_S: Final = 5.0
 """How long to wait for records that exist."""
-_GAP_S: Final = 1.0
+_GAP_PROBE_DELAY_S: Final = 1.0
 """How long to wait for records before checking whether their offsets have messages at all."""
-_FRESH_S: Final = 2.0
+_BOUNDS_CACHE_S: Final = 2.0
 """How long after a partition's last read its cached bounds are still used."""
 _IDLE_TIMEOUT_S: Final = 60.0
-_GAPS_MAX: Final = 3
+_GAP_RETRIES_MAX: Final = 3
 """How often a gap is fetched again before checking whether its offsets have messages at all."""
 
 _Burst = tuple[dict[int, list[LogRecord]], list[tuple[int, KafkaError]]]
@@ -61,8 +61,8 @@ class Reader:
         self._loop = asyncio.get_running_loop()
         report_statistics = statistics_callback(settings.meters, "log-read")
         self._client = PolledConsumer(
-            consumer(settings),
-            _convert,
+            consumer_config(settings),
+            _group_by_partition,
             self._receive,
             self._on_brokers_down,
             report_statistics,
@@ -71,11 +71,11 @@ class Reader:
         self._windows: dict[int, Window] = {}
         self._assigned: set[int] = set()
         self._paused: set[int] = set()
-        self._assigning = [asyncio.Lock() for _ in range(partitions)]
+        self._assignment_locks = [asyncio.Lock() for _ in range(partitions)]
         self._tasks: set[asyncio.Task[None]] = set()
-        self._down: str | None = None
-        self._ended: PortError | None = None
-        self._on_suspicion = request_topic_check
+        self._outage_reason: str | None = None
+        self._fatal_error: PortError | None = None
+        self._request_topic_check = request_topic_check
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
         """Return records from `offset` on, waiting up to `wait_s` for the first."""
@@ -100,7 +100,7 @@ class Reader:
                 _, window.known_end = await self.fetch_bounds(partition)
                 has_bounds = True
             elif remaining_s <= 0:
-                if self._down is not None:  # an empty partition, or unreachable brokers?
+                if self._outage_reason is not None:  # an empty partition, or unreachable brokers?
                     await self.fetch_bounds(partition)
                 return []
             else:
@@ -110,22 +110,22 @@ class Reader:
         """Return the (first, next) offsets: cached if the partition is being read, else from its leader."""
         window = self._windows.get(partition)
         now_s = self._loop.time()
-        if window is None or window.dropped or window.paused or now_s - window.read_s > _FRESH_S:
+        if window is None or window.dropped or window.paused or now_s - window.last_read_s > _BOUNDS_CACHE_S:
             return await self.fetch_bounds(partition)
-        self._check(partition)
-        return window.first, max(window.next_offset, window.known_end)
+        self._require_readable(partition)
+        return window.oldest_offset, max(window.next_offset, window.known_end)
 
     async def fetch_bounds(self, partition: int) -> tuple[int, int]:
         """Request the (first, next) offsets from the partition's leader."""
-        self._check(partition)
+        self._require_readable(partition)
         first, end = await self._admin.bounds(self._topic, partition)
-        self._down = None
+        self._outage_reason = None
         window = self._windows.get(partition)
         if window is not None:
-            window.first = first
+            window.oldest_offset = first
         return first, end
 
-    def appended(self, partition: int, offset: int) -> None:
+    def record_append(self, partition: int, offset: int) -> None:
         """Record that an append at `offset` was acknowledged, so that reads wait for this record."""
         window = self._windows.get(partition)
         if window is not None and window.known_end <= offset:
@@ -135,7 +135,7 @@ class Reader:
         """Stop fetching partitions that were not read for a while, or whose window was dropped."""
         now_s = self._loop.time()
         for window in list(self._windows.values()):
-            if now_s - window.read_s > _IDLE_TIMEOUT_S:
+            if now_s - window.last_read_s > _IDLE_TIMEOUT_S:
                 self._drop(window)
         for partition in tuple(self._assigned):  # a copy, because the consumer's thread changes it
             if partition not in self._windows:
@@ -153,45 +153,45 @@ class Reader:
             if not window.dropped and not window.paused and window.next_offset == offset < window.known_end:
                 self._drop(window)
 
-    def end(self, error: PortError) -> None:
+    def fail_reads(self, error: PortError) -> None:
         """Make every further read fail with this error."""
-        if self._ended is None:
-            self._ended = error
+        if self._fatal_error is None:
+            self._fatal_error = error
         for window in self._windows.values():
             window.wake()
 
     async def close(self) -> None:
         """End waiting reads and close the consumer; safe to call twice."""
-        self.end(Unavailable("the log is closed"))
+        self.fail_reads(Unavailable("the log is closed"))
         for task in list(self._tasks):
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         await self._client.close()
 
-    def _check(self, partition: int) -> None:
-        if self._ended is not None:
-            raise type(self._ended)(*self._ended.args)
+    def _require_readable(self, partition: int) -> None:
+        if self._fatal_error is not None:
+            raise type(self._fatal_error)(*self._fatal_error.args)
         assert 0 <= partition < self._partitions
 
     async def _window(self, partition: int, offset: int) -> Window:
         """Return the window for a read at `offset`, creating one if needed."""
         while True:
-            self._check(partition)
+            self._require_readable(partition)
             window = self._windows.get(partition)
             if window is not None and window.error is not None:
                 del self._windows[partition]
                 raise type(window.error)(*window.error.args)
             if window is not None and window.holds(offset):
-                window.read_s = self._loop.time()
+                window.last_read_s = self._loop.time()
                 return window
-            async with self._assigning[partition]:
+            async with self._assignment_locks[partition]:
                 if self._windows.get(partition) is window:
                     await self._assign(partition, offset)
 
     async def _assign(self, partition: int, offset: int, gap_count: int = 0) -> None:
         first, end = await self.fetch_bounds(partition)
         if not first <= offset <= end:
-            self._on_suspicion()
+            self._request_topic_check()
             # A leader that was cut off may lag for a while.
             error_type = LogBehind if offset > end else Mismatch
             raise error_type(
@@ -200,8 +200,8 @@ class Reader:
             )
         previous_window = self._windows.get(partition)
         window = Window(partition, offset, end, first)
-        window.gaps = gap_count
-        window.read_s = self._loop.time()
+        window.gap_count = gap_count
+        window.last_read_s = self._loop.time()
         self._windows[partition] = window
         if previous_window is not None:
             previous_window.drop()
@@ -229,7 +229,7 @@ class Reader:
         await self._run_on_consumer(assign)
 
     async def _unassign(self, partition: int) -> None:
-        async with self._assigning[partition]:
+        async with self._assignment_locks[partition]:
             if partition not in self._windows and partition in self._assigned:
                 self._assigned.discard(partition)
                 partitions = [TopicPartition(self._topic, partition)]
@@ -237,9 +237,9 @@ class Reader:
 
     async def _wait_for_records(self, window: Window, offset: int, max_records: int) -> list[LogRecord]:
         """Wait for records that exist and are being fetched."""
-        deadline_s = self._loop.time() + _FETCH_S
+        deadline_s = self._loop.time() + _FETCH_TIMEOUT_S
         while True:
-            self._check(window.partition)
+            self._require_readable(window.partition)
             records, is_full = window.page(offset, max_records)
             if is_full or offset + len(records) >= window.known_end or window.paused or window.dropped:
                 return records
@@ -249,48 +249,48 @@ class Reader:
                     return records
                 self._drop(window)  # the next read starts with a new window
                 raise Unavailable(f"record {offset} of partition {window.partition} cannot be read now")
-            if remaining_s > _FETCH_S - _GAP_S:
-                await window.wait(remaining_s - _FETCH_S + _GAP_S)
+            if remaining_s > _FETCH_TIMEOUT_S - _GAP_PROBE_DELAY_S:
+                await window.wait(remaining_s - _FETCH_TIMEOUT_S + _GAP_PROBE_DELAY_S)
             else:
-                if window.searched != window.next_offset:
-                    window.searched = window.next_offset
-                    self._spawn(self._search(window))
+                if window.last_probed_offset != window.next_offset:
+                    window.last_probed_offset = window.next_offset
+                    self._spawn(self._probe_gap(window))
                 await window.wait(remaining_s)
 
     def _receive(self, burst: _Burst) -> None:
         """Sort a burst from the consumer's thread into the windows."""
         by_partition, errors = burst
         if by_partition:
-            self._down = None
+            self._outage_reason = None
         for partition, records in by_partition.items():
             window = self._windows.get(partition)
             if window is None or window.dropped:
                 continue
             if not window.add(records):
-                self._spawn(self._repair(window))
+                self._spawn(self._repair_gap(window))
             elif window.full and not window.paused:
                 self._pause(window, paused=True)
         for partition, error in errors:
             self._on_error(partition, error)
 
-    async def _repair(self, window: Window) -> None:
+    async def _repair_gap(self, window: Window) -> None:
         """Fetch again after a gap in the offsets, and fill the gap if it persists.
 
         A gap is caused by messages left over from an earlier assignment, or by offsets that have no message.
         """
-        async with self._assigning[window.partition]:
+        async with self._assignment_locks[window.partition]:
             if window.dropped or self._windows.get(window.partition) is not window:
                 return
             try:
-                if window.gaps >= _GAPS_MAX and await self._fill_gap(window):
+                if window.gap_count >= _GAP_RETRIES_MAX and await self._fill_gap(window):
                     window.paused = False
                     await self._fetch(window.partition, window.next_offset)
                 else:
-                    await self._assign(window.partition, window.next_offset, window.gaps + 1)
+                    await self._assign(window.partition, window.next_offset, window.gap_count + 1)
             except PortError as error:
                 window.drop(error)
 
-    async def _search(self, window: Window) -> None:
+    async def _probe_gap(self, window: Window) -> None:
         """Check whether overdue offsets have no message, and fill the gap if so."""
         with suppress(Unavailable):  # a broker is down, and the reader waits for it anyway
             await self._fill_gap(window)
@@ -298,7 +298,7 @@ class Reader:
     async def _fill_gap(self, window: Window) -> bool:
         """Add empty records for offsets that have no message. Returns whether there were any."""
         position = TopicPartition(self._topic, window.partition, window.next_offset)
-        next_offset = await next_message(self._settings, self._admin, position)
+        next_offset = await next_message_offset(self._settings, self._admin, position)
         if window.dropped or next_offset <= position.offset or window.next_offset != position.offset:
             return window.next_offset != position.offset
         window.fill(next_offset)
@@ -312,7 +312,7 @@ class Reader:
             self._drop(window)  # the next read asks for the bounds and reports what is wrong
         else:
             window.drop(Unavailable(f"partition {partition} cannot be read: {error.str()}"))
-        self._on_suspicion()
+        self._request_topic_check()
 
     def _drop(self, window: Window) -> None:
         if self._windows.get(window.partition) is window:
@@ -341,7 +341,7 @@ class Reader:
 
     async def _run_on_consumer(self, action: Callable[[Consumer], None]) -> None:
         try:
-            await self._client.do(action)
+            await self._client.run_in_thread(action)
         except (KafkaException, RuntimeError) as error:  # RuntimeError: closed meanwhile
             raise Unavailable(f"the log cannot be read: {error}") from error
 
@@ -354,7 +354,7 @@ class Reader:
             self._spawn(self._unassign(partition))
 
     def _on_brokers_down(self, error: KafkaError) -> None:
-        self._down = f"no Kafka broker can be reached: {error.str()}"
+        self._outage_reason = f"no Kafka broker can be reached: {error.str()}"
 
     def _spawn(self, coroutine: Coroutine[None, None, None]) -> None:
         task = self._loop.create_task(coroutine)
@@ -362,7 +362,7 @@ class Reader:
         task.add_done_callback(self._tasks.discard)
 
 
-def _convert(messages: list[Message]) -> _Burst:
+def _group_by_partition(messages: list[Message]) -> _Burst:
     """Sort a burst into records and errors, by partition."""
     by_partition: dict[int, list[LogRecord]] = {}
     errors: list[tuple[int, KafkaError]] = []
@@ -378,10 +378,10 @@ def _convert(messages: list[Message]) -> _Burst:
         trace = reply_to = ""
         headers: list[tuple[str, str | bytes | None]] = message.headers() or []  # type: ignore[assignment] # never a dict: that is for sending
         for name, value in headers:
-            if name == TRACE:
-                trace = _text(value)
-            elif name == REPLY_TO:
-                reply_to = _text(value)
+            if name == TRACE_HEADER:
+                trace = _decode_header(value)
+            elif name == REPLY_TO_HEADER:
+                reply_to = _decode_header(value)
         record = LogRecord(offset, message.timestamp()[1], message.value() or b"", trace, reply_to)
         records = by_partition.get(partition)
         if records is None:
@@ -391,7 +391,7 @@ def _convert(messages: list[Message]) -> _Burst:
     return by_partition, errors
 
 
-def _text(value: str | bytes | None) -> str:
+def _decode_header(value: str | bytes | None) -> str:
     """Decode a header's value. Invalid bytes are replaced, because no decision depends on headers."""
     if isinstance(value, str):
         return value

@@ -16,7 +16,11 @@ from typing import Final
 import msgspec
 from confluent_kafka import KafkaException, Message, TopicPartition
 
-from veltrix.adapters.kafka.settings import KafkaSettings, best_effort_producer, tailing_consumer
+from veltrix.adapters.kafka.settings import (
+    KafkaSettings,
+    best_effort_producer_config,
+    tailing_consumer_config,
+)
 from veltrix.adapters.kafka.statistics import statistics_callback
 from veltrix.adapters.kafka.threads import PolledConsumer, PolledProducer
 from veltrix.adapters.kafka.topics import Admin
@@ -28,8 +32,8 @@ _log = logging.getLogger(__name__)
 VERSION: Final = b"\x01"
 """The first byte of a message. Replies of another version are dropped, and the ledger is queried instead."""
 _PROBE: Final = b"\x00"
-_PROBE_S: Final = 10.0
-_PROBE_AGAIN_S: Final = 0.5
+_PROBE_TIMEOUT_S: Final = 10.0
+_PROBE_RETRY_S: Final = 0.5
 _DESTINATION_CACHE_MAX: Final = 4_096
 
 _encoder = msgspec.msgpack.Encoder()
@@ -48,7 +52,7 @@ class KafkaReplies:
         self._receive: Callable[[Sequence[Reply]], None] | None = None
         self._closed = False
         self._destinations: dict[str, tuple[int, bytes] | None] = {}
-        self._probed = asyncio.Event()
+        self._probe_received = asyncio.Event()
         self._client = self._new_client()
         self._consumer: PolledConsumer[list[bytes]] | None = None
 
@@ -99,27 +103,28 @@ class KafkaReplies:
 
     async def _listen_from(self, slot: int, offset: int) -> None:
         consumer = PolledConsumer(
-            tailing_consumer(self._settings),
-            self._convert,
+            tailing_consumer_config(self._settings),
+            self._select_own_replies,
             self._dispatch,
             lambda error: None,
             statistics_callback(self._settings.meters, "replies-listen"),
         )
         self._consumer = consumer
         positions = [TopicPartition(self._topic, slot, offset)]
-        await consumer.do(lambda client: client.assign(positions))
+        await consumer.run_in_thread(lambda client: client.assign(positions))
         try:
-            async with asyncio.timeout(_PROBE_S):
-                while not self._probed.is_set():
+            async with asyncio.timeout(_PROBE_TIMEOUT_S):
+                while not self._probe_received.is_set():
                     self._produce(slot, self._incarnation, _PROBE)
                     try:
-                        async with asyncio.timeout(_PROBE_AGAIN_S):
-                            await self._probed.wait()
+                        async with asyncio.timeout(_PROBE_RETRY_S):
+                            await self._probe_received.wait()
                     except TimeoutError:
                         continue
         except TimeoutError:
             raise Unavailable(
-                f"no test reply came back through partition {slot} of {self._topic} within {_PROBE_S:g} s; "
+                f"no test reply came back through partition {slot} of {self._topic} within "
+                f"{_PROBE_TIMEOUT_S:g} s; "
                 "check that its brokers are up"
             ) from None
 
@@ -142,7 +147,7 @@ class KafkaReplies:
         except (BufferError, KafkaException, AttributeError) as error:  # AttributeError: closed
             _log.debug("a reply is dropped: %s", error)
 
-    def _convert(self, messages: list[Message]) -> list[bytes]:
+    def _select_own_replies(self, messages: list[Message]) -> list[bytes]:
         """Return the values of the messages that are addressed to this incarnation."""
         incarnation = self._incarnation
         return [
@@ -154,7 +159,7 @@ class KafkaReplies:
     def _dispatch(self, values: list[bytes]) -> None:
         for value in values:
             if value == _PROBE:
-                self._probed.set()
+                self._probe_received.set()
             if value[:1] != VERSION or self._receive is None:
                 continue
             try:
@@ -167,10 +172,13 @@ class KafkaReplies:
     def _new_client(self) -> PolledProducer[object]:
         report_statistics = statistics_callback(self._settings.meters, "replies-send")
         return PolledProducer(
-            best_effort_producer(self._settings), lambda delivered: None, self._replace, report_statistics
+            best_effort_producer_config(self._settings),
+            lambda delivered: None,
+            self._replace_client,
+            report_statistics,
         )
 
-    def _replace(self, client: PolledProducer[object]) -> None:
+    def _replace_client(self, client: PolledProducer[object]) -> None:
         if client is self._client and not self._closed:
             self._client = self._new_client()
             client.retire()

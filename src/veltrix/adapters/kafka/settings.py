@@ -65,7 +65,7 @@ _LINGER_MS: Final = 0.2
 """
 
 
-def client(settings: KafkaSettings) -> Config:
+def client_config(settings: KafkaSettings) -> Config:
     """Return the configuration common to all clients: addresses, credentials and timeouts."""
     config: Config = {
         "bootstrap.servers": ",".join(settings.bootstrap_servers),
@@ -101,9 +101,9 @@ def client(settings: KafkaSettings) -> Config:
     return config
 
 
-def durable_producer(settings: KafkaSettings) -> Config:
+def durable_producer_config(settings: KafkaSettings) -> Config:
     """Configure a producer whose acknowledged messages are on every in-sync replica, once and in order."""
-    return client(settings) | {
+    return client_config(settings) | {
         "acks": "all",
         "enable.idempotence": True,
         "message.timeout.ms": max(1, round(settings.delivery_timeout_s * 1000)),
@@ -114,9 +114,9 @@ def durable_producer(settings: KafkaSettings) -> Config:
     }
 
 
-def best_effort_producer(settings: KafkaSettings) -> Config:
+def best_effort_producer_config(settings: KafkaSettings) -> Config:
     """Configure a producer for which one replica is enough, and which drops delayed messages."""
-    return client(settings) | {
+    return client_config(settings) | {
         "acks": 1,
         "message.timeout.ms": 2_000,
         "message.max.bytes": MESSAGE_MAX_BYTES,
@@ -126,9 +126,9 @@ def best_effort_producer(settings: KafkaSettings) -> Config:
     }
 
 
-def consumer(settings: KafkaSettings) -> Config:
+def consumer_config(settings: KafkaSettings) -> Config:
     """Configure a consumer with explicit partitions and offsets: no group, commits or default offset."""
-    return client(settings) | {
+    return client_config(settings) | {
         "group.id": f"{settings.client_id}-no-group",  # required, but never joined
         "enable.auto.commit": False,
         "enable.auto.offset.store": False,
@@ -147,6 +147,6 @@ def consumer(settings: KafkaSettings) -> Config:
     }
 
 
-def tailing_consumer(settings: KafkaSettings) -> Config:
+def tailing_consumer_config(settings: KafkaSettings) -> Config:
     """Configure a best-effort consumer, which continues at the end if its offset no longer exists."""
-    return consumer(settings) | {"auto.offset.reset": "latest", "fetch.wait.max.ms": 500}
+    return consumer_config(settings) | {"auto.offset.reset": "latest", "fetch.wait.max.ms": 500}

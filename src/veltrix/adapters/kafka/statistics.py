@@ -54,7 +54,7 @@ class _Statistics(msgspec.Struct):
 
 
 _decode = msgspec.json.Decoder(_Statistics).decode
-_US: Final = 1_000_000
+_MICROSECONDS_PER_S: Final = 1_000_000
 
 
 def parse_statistics(text: str) -> ClientFigures:
@@ -64,8 +64,8 @@ def parse_statistics(text: str) -> ClientFigures:
     brokers = {
         str(broker.nodeid): BrokerFigures(
             None if broker.state == "INIT" else broker.state == "UP",
-            broker.rtt.p50 / _US,
-            broker.rtt.max / _US,
+            broker.rtt.p50 / _MICROSECONDS_PER_S,
+            broker.rtt.max / _MICROSECONDS_PER_S,
             broker.txerrs + broker.rxerrs,
             broker.req_timeouts,
             broker.txretries,

@@ -58,7 +58,7 @@ CONSUMER_POLL_S: Final = 0.05
 """Longest wait of a consumer's thread in C, and so the time that an assignment takes without messages."""
 _IDLE_POLL_S: Final = 1.0
 BURST_MAX: Final = 5_000
-_BURSTS_PENDING: Final = 4
+_PENDING_BURSTS_MAX: Final = 4
 _LEADER_DISCOVERY_S: Final = 10.0
 """A producer of this age has had time to find all partition leaders."""
 _DISCONNECTED_REPORTS_MAX: Final = 2
@@ -81,16 +81,16 @@ class PolledProducer(Generic[T]):
         config: Config,
         on_delivered: Callable[[list[T]], None],
         on_fatal: Callable[[PolledProducer[T]], None],
-        report: StatisticsCallback | None = None,
+        report_statistics: StatisticsCallback | None = None,
     ) -> None:
         self.delivered: list[T] = []
         self._loop = asyncio.get_running_loop()
-        self._settle = on_delivered
-        self._fatal = on_fatal
-        self._began_s = self._loop.time()
+        self._on_delivered = on_delivered
+        self._on_fatal = on_fatal
+        self._created_s = self._loop.time()
         self._stopping = False
         self._producer: Producer | None = Producer(
-            config | _statistics_config(self._loop, report), logger=_librdkafka
+            config | _statistics_config(self._loop, report_statistics), logger=_librdkafka
         )
         self.produce: Callable[..., None] = self._producer.produce
         self._ended = self._loop.create_future()
@@ -112,11 +112,11 @@ class PolledProducer(Generic[T]):
         try:
             while not self._stopping:
                 self._poll(producer)
-                self._hand_over()
+                self._flush_delivered()
             producer.purge()
             while len(producer):
                 self._poll(producer)
-            self._hand_over()
+            self._flush_delivered()
         except Exception:  # a bug; its appends end by their deadline
             _log.exception("the thread of a Kafka producer ended")
         finally:
@@ -132,12 +132,12 @@ class PolledProducer(Generic[T]):
             producer.poll(POLL_S)
         except KafkaException as exception:
             _log.error("the Kafka producer failed and is replaced: %s", error_of(exception).str())
-            _call_on_loop(self._loop, self._fatal, self)
+            _call_on_loop(self._loop, self._on_fatal, self)
 
-    def _hand_over(self) -> None:
+    def _flush_delivered(self) -> None:
         if self.delivered:
             burst, self.delivered = self.delivered, []
-            _call_on_loop(self._loop, self._settle, burst)
+            _call_on_loop(self._loop, self._on_delivered, burst)
 
     def on_delivery(self, error: KafkaError | None, _: Message) -> None:
         """Handle the delivery report of a message whose sender does not wait for the outcome."""
@@ -148,9 +148,9 @@ class PolledProducer(Generic[T]):
         """Request a new producer if a message timed out although the leaders should be known by now."""
         if (
             error.code() == KafkaError._MSG_TIMED_OUT
-            and self._loop.time() - self._began_s > _LEADER_DISCOVERY_S
+            and self._loop.time() - self._created_s > _LEADER_DISCOVERY_S
         ):
-            _call_on_loop(self._loop, self._fatal, self)
+            _call_on_loop(self._loop, self._on_fatal, self)
 
 
 class PolledConsumer(Generic[T]):
@@ -174,30 +174,30 @@ class PolledConsumer(Generic[T]):
         convert: Callable[[list[Message]], T],
         receive: Callable[[T], None],
         on_brokers_down: Callable[[KafkaError], None],
-        report: StatisticsCallback | None = None,
-        renewed: Callable[[], None] = lambda: None,
+        report_statistics: StatisticsCallback | None = None,
+        on_replaced: Callable[[], None] = lambda: None,
     ) -> None:
         self._loop = asyncio.get_running_loop()
-        self._renewed = renewed
+        self._on_replaced = on_replaced
         self._disconnected_reports = 0
         self._convert = convert
         self._receive = receive
-        self._down = on_brokers_down
+        self._on_brokers_down = on_brokers_down
         self._stopping = False
-        self._pending = threading.Semaphore(_BURSTS_PENDING)
+        self._burst_slots = threading.Semaphore(_PENDING_BURSTS_MAX)
         self._actions: SimpleQueue[Callable[[Consumer], None] | None] = SimpleQueue()
-        self._assigned = False
+        self._has_partitions = False
         self._ended = self._loop.create_future()
         self._config = (
             config
             | {"error_cb": self._on_error}
-            | _statistics_config(self._loop, report, self._count_disconnected_reports)
+            | _statistics_config(self._loop, report_statistics, self._count_disconnected_reports)
         )
         self._consumer: Consumer | None = Consumer(self._config, logger=_librdkafka)
         self._thread = threading.Thread(target=self._run, name="kafka-consumer", daemon=True)
         self._thread.start()
 
-    async def do(self, action: Callable[[Consumer], None]) -> None:
+    async def run_in_thread(self, action: Callable[[Consumer], None]) -> None:
         """Run an action with the consumer in the thread, such as an assignment; raises its exceptions."""
         done: asyncio.Future[None] = self._loop.create_future()
 
@@ -218,7 +218,7 @@ class PolledConsumer(Generic[T]):
         """Stop polling and close the consumer; safe to call twice."""
         self._stopping = True
         self._actions.put(None)
-        self._pending.release()
+        self._burst_slots.release()
         await asyncio.shield(self._ended)
 
     def _run(self) -> None:
@@ -226,7 +226,7 @@ class PolledConsumer(Generic[T]):
         assert consumer is not None
         try:
             while not self._stopping:
-                if not self._assigned or not self._actions.empty():
+                if not self._has_partitions or not self._actions.empty():
                     self._run_next_action(consumer)
                     continue
                 if self._disconnected_reports >= _DISCONNECTED_REPORTS_MAX:
@@ -235,7 +235,7 @@ class PolledConsumer(Generic[T]):
                 if first is None:
                     continue
                 burst = [first, *consumer.consume(BURST_MAX, timeout=0)]
-                self._pending.acquire()
+                self._burst_slots.acquire()
                 _call_on_loop(self._loop, self._deliver_burst, self._convert(burst))
         except Exception:  # a bug; readers notice that no messages arrive
             _log.exception("the thread of a Kafka consumer ended")
@@ -248,7 +248,9 @@ class PolledConsumer(Generic[T]):
     def _count_disconnected_reports(self, figures: ClientFigures) -> None:
         """Count consecutive reports in which a consumer with partitions has no broker connection."""
         connected = any(broker.up for broker in figures.brokers.values())
-        self._disconnected_reports = 0 if connected or not self._assigned else self._disconnected_reports + 1
+        self._disconnected_reports = (
+            0 if connected or not self._has_partitions else self._disconnected_reports + 1
+        )
 
     def _renew(self, old: Consumer) -> Consumer:
         """Replace the client by a new one with the same partitions."""
@@ -262,7 +264,7 @@ class PolledConsumer(Generic[T]):
         consumer = Consumer(self._config, logger=_librdkafka)
         consumer.incremental_assign(assigned)
         old.close()
-        _call_on_loop(self._loop, self._renewed)
+        _call_on_loop(self._loop, self._on_replaced)
         return consumer
 
     def _run_next_action(self, consumer: Consumer) -> None:
@@ -275,15 +277,15 @@ class PolledConsumer(Generic[T]):
             return
         if action is not None:
             action(consumer)
-            self._assigned = bool(consumer.assignment())
+            self._has_partitions = bool(consumer.assignment())
 
     def _deliver_burst(self, burst: T) -> None:
-        self._pending.release()
+        self._burst_slots.release()
         self._receive(burst)
 
     def _on_error(self, error: KafkaError) -> None:
         if error.code() == KafkaError._ALL_BROKERS_DOWN:
-            _call_on_loop(self._loop, self._down, error)
+            _call_on_loop(self._loop, self._on_brokers_down, error)
 
 
 def _statistics_config(

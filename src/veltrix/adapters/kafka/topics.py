@@ -36,21 +36,21 @@ from veltrix.adapters.kafka.errors import (
     topic_change_error,
     unavailable,
 )
-from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES, KafkaSettings, client, consumer
+from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES, KafkaSettings, client_config, consumer_config
 from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 
 _REQUEST_TIMEOUT_S: Final = 10.0
 _SHORT_TIMEOUT_S: Final = 1.0
-_OFFSETS_S: Final = 3.0
+_OFFSETS_RETRY_TIMEOUT_S: Final = 3.0
 _REPLACE_INTERVAL_S: Final = 5.0
 _TIMEOUT_CODES: Final = (KafkaError._TIMED_OUT, KafkaError._TIMED_OUT_QUEUE, KafkaError._ALL_BROKERS_DOWN)
-_OUTDATED: Final = (KafkaError._UNKNOWN_PARTITION, KafkaError._UNKNOWN_TOPIC)
-_CRITICAL: Final = 2  # the admin client's log is never polled, and failures are raised
-_SETTLED_POLL_S: Final = 0.05
-_FACTS_KEPT_DAYS: Final = 7
-_REPLIES_KEPT_MS: Final = 10 * 60 * 1000
-_REPLIES_KEPT_BYTES: Final = 64 * 1024 * 1024
+_STALE_METADATA_CODES: Final = (KafkaError._UNKNOWN_PARTITION, KafkaError._UNKNOWN_TOPIC)
+_LOG_LEVEL_CRITICAL: Final = 2  # the admin client's log is never polled, and failures are raised
+_LEADER_POLL_S: Final = 0.05
+_FACT_RETENTION_DAYS: Final = 7
+_REPLY_RETENTION_MS: Final = 10 * 60 * 1000
+_REPLY_RETENTION_BYTES: Final = 64 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,13 +103,13 @@ def wanted_settings(settings: KafkaSettings, min_insync: int) -> dict[str, dict[
     return {
         settings.commands: durable
         | {"message.timestamp.type": "LogAppendTime", "retention.ms": "-1", "retention.bytes": "-1"},
-        settings.facts: durable | {"retention.ms": str(_FACTS_KEPT_DAYS * limits.DAY_MS)},
+        settings.facts: durable | {"retention.ms": str(_FACT_RETENTION_DAYS * limits.DAY_MS)},
         settings.replies: common
         | {
             "min.insync.replicas": "1",
-            "retention.ms": str(_REPLIES_KEPT_MS),
-            "retention.bytes": str(_REPLIES_KEPT_BYTES),
-            "segment.bytes": str(_REPLIES_KEPT_BYTES // 4),
+            "retention.ms": str(_REPLY_RETENTION_MS),
+            "retention.bytes": str(_REPLY_RETENTION_BYTES),
+            "segment.bytes": str(_REPLY_RETENTION_BYTES // 4),
         },
     }
 
@@ -146,7 +146,7 @@ async def prepare_topics(
     wanted = wanted_settings(settings, min_insync)
     for name, count in counts.items():
         if (topic := topics[name]).exists:
-            _check_shape(topic, count, replication)
+            _check_partitions_and_replicas(topic, count, replication)
     changes: list[str] = []
     for name, count in counts.items():
         topic = topics[name]
@@ -190,7 +190,7 @@ async def inspect_topics(settings: KafkaSettings) -> Inspection:
     return Inspection(cluster_id, brokers, *(topics[name] for name in names))
 
 
-def _check_shape(topic: Topic, partitions: int, replication: int) -> None:
+def _check_partitions_and_replicas(topic: Topic, partitions: int, replication: int) -> None:
     if topic.partitions > partitions:
         raise Mismatch(
             f"{topic.name} has {topic.partitions} partitions, {partitions} were requested; partitions can be "
@@ -211,8 +211,11 @@ class Admin:
         self._last_error = last_error = deque[str](
             maxlen=1
         )  # the callback uses the local name, since a reference to self would delay garbage collection
-        overrides = {"log_level": _CRITICAL, "error_cb": lambda error: _remember_error(last_error, error)}
-        self._admin = AdminClient(client(settings) | overrides)
+        overrides = {
+            "log_level": _LOG_LEVEL_CRITICAL,
+            "error_cb": lambda error: _remember_error(last_error, error),
+        }
+        self._admin = AdminClient(client_config(settings) | overrides)
         self._offset_client: Consumer | None = None
         self._offset_lock = asyncio.Lock()
         self._replaced_s = -_REPLACE_INTERVAL_S
@@ -276,9 +279,9 @@ class Admin:
 
     async def count_responding(self, brokers: Iterable[Broker]) -> int:
         """Count the brokers that respond, even if with an error."""
-        return sum(await asyncio.gather(*(self._answers(broker) for broker in brokers)))
+        return sum(await asyncio.gather(*(self._responds(broker) for broker in brokers)))
 
-    async def _answers(self, broker: Broker) -> bool:
+    async def _responds(self, broker: Broker) -> bool:
         resource = ConfigResource(ResourceType.BROKER, str(broker.id))  # is sent to this broker
         try:
             await asyncio.wrap_future(
@@ -347,24 +350,28 @@ class Admin:
             "the topic must exist"
         )
         async with self._offset_lock:
-            for timeout_s in (_SHORT_TIMEOUT_S, _OFFSETS_S):
+            for timeout_s in (_SHORT_TIMEOUT_S, _OFFSETS_RETRY_TIMEOUT_S):
                 if self._offset_client is None:
-                    self._offset_client = Consumer(consumer(self._settings) | {"log_level": _CRITICAL})
+                    self._offset_client = Consumer(
+                        consumer_config(self._settings) | {"log_level": _LOG_LEVEL_CRITICAL}
+                    )
                 try:
                     bounds: tuple[int, int] | None = await asyncio.to_thread(
                         self._offset_client.get_watermark_offsets, partition, timeout=timeout_s
                     )
                 except KafkaException as exception:
                     code = error_of(exception).code()
-                    if code not in _OUTDATED:  # a client without brokers reports these for every partition
+                    if (
+                        code not in _STALE_METADATA_CODES
+                    ):  # a client without brokers reports these for every partition
                         failure = unavailable(f"{partition.topic} cannot be read", exception)
-                    if code in _OUTDATED and timeout_s == _SHORT_TIMEOUT_S:
+                    if code in _STALE_METADATA_CODES and timeout_s == _SHORT_TIMEOUT_S:
                         with suppress(KafkaException):
                             await asyncio.to_thread(
                                 self._offset_client.list_topics, name, timeout=_SHORT_TIMEOUT_S
                             )
                         continue
-                    if code not in _TIMEOUT_CODES + _OUTDATED:
+                    if code not in _TIMEOUT_CODES + _STALE_METADATA_CODES:
                         break
                 else:
                     if bounds is not None and bounds[1] >= 0:  # None: no answer in time
@@ -427,7 +434,7 @@ class Admin:
         async with asyncio.timeout(_REQUEST_TIMEOUT_S):
             for name, count in counts.items():
                 while not await self._has_leaders(name, count):  # noqa: ASYNC110 - Kafka has no notification for this
-                    await asyncio.sleep(_SETTLED_POLL_S)
+                    await asyncio.sleep(_LEADER_POLL_S)
 
     async def _has_leaders(self, name: str, count: int) -> bool:
         futures = self._admin.describe_topics(TopicCollection([name]), request_timeout=_REQUEST_TIMEOUT_S)

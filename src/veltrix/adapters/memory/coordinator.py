@@ -16,7 +16,7 @@ from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import TermsBehind, Unavailable
 from veltrix.ports.ledger import Term
 
-_numbers = count(1)
+_member_numbers = count(1)
 
 
 class MemoryCluster:
@@ -54,7 +54,7 @@ class MemoryCoordinator:
 
     def __init__(self, cluster: MemoryCluster | None = None, member: str | None = None) -> None:
         self._cluster = cluster or MemoryCluster()
-        self._member = member or f"memory-{next(_numbers)}"
+        self._member = member or f"memory-{next(_member_numbers)}"
         self._grants: dict[int, Grant] = {}
         self._waiters: set[asyncio.Future[Grant]] = set()
         self._closed = False
@@ -73,13 +73,13 @@ class MemoryCoordinator:
         cluster = self._cluster
         for resource in resources:
             if resource not in cluster.owners:
-                return self._own(cluster.take(resource, self._member))
+                return self._track_grant(cluster.take(resource, self._member))
         waiter: asyncio.Future[Grant] = asyncio.get_running_loop().create_future()
         waiting = (self._member, resources, waiter)
         cluster.waiting.append(waiting)
         self._waiters.add(waiter)
         try:
-            return self._own(await waiter)
+            return self._track_grant(await waiter)
         except asyncio.CancelledError:
             if waiter.done() and not waiter.cancelled() and waiter.exception() is None:
                 cluster.free(waiter.result())  # it was granted just before the cancellation
@@ -111,6 +111,6 @@ class MemoryCoordinator:
         for grant in list(self._grants.values()):
             await self.release(grant)
 
-    def _own(self, grant: Grant) -> Grant:
+    def _track_grant(self, grant: Grant) -> Grant:
         self._grants[grant.term.revision] = grant
         return grant

@@ -13,13 +13,18 @@ from dataclasses import replace
 
 from veltrix.adapters.memory.notice_rows import NoticeEntry, NoticeRows
 from veltrix.domain import limits
-from veltrix.domain.circuit_breakers import Target, enabled
+from veltrix.domain.circuit_breakers import Target, enable_target
 from veltrix.domain.mail.budget import Usage
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.ports.errors import Fenced
-from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
-from veltrix.ports.notification.channel import Sent
-from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
+from veltrix.ports.notification.admin_actions import (
+    REPLAYABLE_STATUSES,
+    AdminAction,
+    AdminActionKind,
+    Progress,
+)
+from veltrix.ports.notification.channel import SendOutcome
+from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE
 from veltrix.ports.notification.notices import (
     OPEN,
     OVER_BUDGET,
@@ -45,7 +50,7 @@ class MemoryDeliveries(NoticeRows):
     async def attempts(self, notice: str) -> list[AttemptRow]:
         self._check_open()
         entry = self._entries.get(notice)
-        return [] if entry is None else list(entry.rows)
+        return [] if entry is None else list(entry.attempt_history)
 
     async def targets(self, names: Sequence[str] | None = None) -> list[Target]:
         self._check_open()
@@ -128,7 +133,11 @@ class MemoryDeliveries(NoticeRows):
 
     async def unknown_attempts(self) -> int:
         self._check_open()
-        return sum(row.outcome == Sent.UNKNOWN for entry in self._entries.values() for row in entry.rows)
+        return sum(
+            row.outcome == SendOutcome.UNKNOWN
+            for entry in self._entries.values()
+            for row in entry.attempt_history
+        )
 
     async def progress(self) -> Progress:
         self._check_open()
@@ -151,7 +160,7 @@ class MemoryDeliveries(NoticeRows):
             resume_after = self._apply_page(action, at.place, now_ms)
         elif action.kind is AdminActionKind.ENABLE and action.target in self._targets:
             stored = self._targets[action.target]
-            self._targets[action.target] = replace(enabled(stored, now_ms), version=stored.version + 1)
+            self._targets[action.target] = replace(enable_target(stored, now_ms), version=stored.version + 1)
         elif action.kind is AdminActionKind.UNBOUNCE:
             for address in action.addresses:
                 self._bounces.pop((action.organizer, address), None)
@@ -186,17 +195,19 @@ class MemoryDeliveries(NoticeRows):
         (`fence` is 0).
 
         Follow-ups are scheduled mails, such as payment reminders. They have pseudo partition numbers up to
-        `FOLLOW_UPS`.
+        `FOLLOW_UP_PARTITION_BASE`.
         """
         for entry in self._pending(target):
-            if entry.due_ms is not None and (entry.fence or entry.notice.partition > FOLLOW_UPS):
+            if entry.due_ms is not None and (
+                entry.fence or entry.notice.partition > FOLLOW_UP_PARTITION_BASE
+            ):
                 entry.due_ms = min(entry.due_ms, now_ms)
 
     def _pending(self, target: str) -> list[NoticeEntry]:
         self._check_open()
         return [
             entry
-            for entry in self._live.values()
+            for entry in self._open_entries.values()
             if entry.status is NoticeStatus.PENDING and entry.notice.target == target
         ]
 
@@ -206,9 +217,9 @@ class MemoryDeliveries(NoticeRows):
         entry = self._entries.get(notice)
         if entry is not None and entry.status in (NoticeStatus.ACCEPTED, NoticeStatus.ATTEMPTING):
             entry.status, entry.detail, entry.due_ms = NoticeStatus.REFUSED, detail, due_ms
-            entry.before, entry.fence = entry.attempts, entry.fence + 1
+            entry.attempts_before_reopen, entry.fence = entry.attempts, entry.fence + 1
             if due_ms is not None:
-                entry.status, self._live[notice] = NoticeStatus.PENDING, entry
+                entry.status, self._open_entries[notice] = NoticeStatus.PENDING, entry
 
     async def change_target(self, target: Target) -> bool:
         self._check_open()
@@ -239,16 +250,16 @@ class MemoryDeliveries(NoticeRows):
         """Apply a replay, release or drop action to one notice, if the notice's status allows the action."""
         if kind is AdminActionKind.REPLAY:
             if (
-                entry.status not in (notice_filter.statuses or REPLAYED)
+                entry.status not in (notice_filter.statuses or REPLAYABLE_STATUSES)
                 or entry.status is NoticeStatus.SUPPRESSED
             ):
                 return
             if entry.status is NoticeStatus.ATTEMPTING:
                 return
             entry.status, entry.due_ms, entry.detail = NoticeStatus.PENDING, now_ms, ""
-            entry.before = entry.attempts  # earlier attempts no longer count for retries
+            entry.attempts_before_reopen = entry.attempts  # earlier attempts no longer count for retries
             entry.fence += 1  # invalidates late results of earlier attempts
-            self._live[entry.notice.id] = entry
+            self._open_entries[entry.notice.id] = entry
         elif entry.held:
             if kind is AdminActionKind.DROP:
                 entry.end(NoticeStatus.SUPPRESSED, f"dropped by order {self._progress.seq + 1}")

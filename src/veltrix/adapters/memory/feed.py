@@ -11,7 +11,7 @@ from weakref import WeakSet
 
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
-from veltrix.ports.feed import Published, Reply, Subscription
+from veltrix.ports.feed import FactBatch, Reply, Subscription
 
 _log = logging.getLogger(__name__)
 
@@ -22,22 +22,24 @@ class MemoryFeed:
     def __init__(self, queue_max: int = limits.FEED_QUEUE_MAX_BATCHES) -> None:
         self._queue_max = queue_max
         self._subscribers: WeakSet[Subscription] = WeakSet()
-        self._last: dict[int, int] = {}
+        self._last_seqs: dict[int, int] = {}
 
     async def publish(self, partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
         """Hand a batch to every subscriber."""
-        self.hand_out(Published(partition, facts, next_offset))
+        self.broadcast(FactBatch(partition, facts, next_offset))
 
-    def hand_out(self, batch: Published) -> None:
+    def broadcast(self, batch: FactBatch) -> None:
         """Deliver a batch to every subscriber synchronously."""
         for subscriber in list(self._subscribers):
             subscriber.put(batch)
         if batch.facts:
-            self._last[batch.partition] = max(batch.facts[-1].seq, self._last.get(batch.partition, 0))
+            self._last_seqs[batch.partition] = max(
+                batch.facts[-1].seq, self._last_seqs.get(batch.partition, 0)
+            )
 
     async def last_seq(self, partition: int) -> int:
         """Return the sequence number of the last fact that this process published."""
-        return self._last.get(partition, 0)
+        return self._last_seqs.get(partition, 0)
 
     def subscribe(self) -> Subscription:
         subscriber = Subscription(self._queue_max)
@@ -56,12 +58,12 @@ class MemoryReplies:
     def __init__(
         self,
         address: str = "local",
-        switchboard: dict[str, MemoryReplies] | None = None,
+        peers: dict[str, MemoryReplies] | None = None,
     ) -> None:
         self._address = address
-        self._switchboard = {} if switchboard is None else switchboard
+        self._peers = {} if peers is None else peers
         self._receive: Callable[[Sequence[Reply]], None] | None = None
-        self._switchboard[address] = self
+        self._peers[address] = self
 
     @property
     def address(self) -> str:
@@ -69,7 +71,7 @@ class MemoryReplies:
 
     def send(self, reply_to: str, replies: Sequence[Reply]) -> None:
         """Deliver the replies at once, if somebody listens at that address."""
-        target = self._switchboard.get(reply_to)
+        target = self._peers.get(reply_to)
         if target is None or target._receive is None:
             return
         try:

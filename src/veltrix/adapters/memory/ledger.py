@@ -19,14 +19,14 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import first_offset
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.outcomes import Decision, Outcome, split_keys
-from veltrix.domain.state import EventState, Needs, Person, Pool
+from veltrix.domain.state import EventState, Person, Pool, RequiredKeys
 from veltrix.ports.errors import Fenced, Mismatch, Rejected
-from veltrix.ports.ledger import Changes, Due, Head, Loaded, Term
+from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
 
-ERASE = KIND_OF[ErasePerson]
-_RUNNING = (EventStatus.OPEN, EventStatus.CLOSED)
+ERASE_PERSON_KIND = KIND_OF[ErasePerson]
+_ACTIVE_EVENT_STATUSES = (EventStatus.OPEN, EventStatus.CLOSED)
 
 
 class MemoryLedger(MemoryQueries):
@@ -36,13 +36,13 @@ class MemoryLedger(MemoryQueries):
         super().__init__()
         self._clock = clock or WallClock()
 
-    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         self._check_open()
         self._check_log(log)
         stored = self._tables.partitions.get(partition)
         if stored is None:
             # A new partition has offset 0, log time 0, rules version 1, next fact 1, and nothing published.
-            head = Head(partition, term, owner, 0, 0, 1, 1, 0, "", log.topic_id)
+            head = PartitionHead(partition, term, owner, 0, 0, 1, 1, 0, "", log.topic_id)
             self._tables.partitions[partition] = Partition(head, log.partitions)
             return head
         if stored.head.term > term or (stored.head.term == term and stored.head.owner != owner):
@@ -53,13 +53,13 @@ class MemoryLedger(MemoryQueries):
         stored.log_partitions = log.partitions
         return stored.head
 
-    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         """Take over a partition and attach it to `log`, which replaces a lost log."""
         self._check_open()
         start_offset = first_offset(log.generation)
         stored = self._tables.partitions.get(partition)
         if stored is None:
-            head = Head(partition, term, owner, start_offset, 0, 1, 1, 0, "", log.topic_id)
+            head = PartitionHead(partition, term, owner, start_offset, 0, 1, 1, 0, "", log.topic_id)
             self._tables.partitions[partition] = Partition(head, log.partitions)
             return head
         head = stored.head
@@ -73,11 +73,11 @@ class MemoryLedger(MemoryQueries):
         stored.log_partitions = log.partitions
         return stored.head
 
-    async def load(self, partition: int, needs: Needs) -> Loaded:
+    async def load(self, partition: int, needs: RequiredKeys) -> LoadedState:
         """Load the state that a batch needs, copying everything that decisions mutate."""
         self._check_open()
         tables = self._tables
-        loaded = Loaded()
+        loaded = LoadedState()
         for event in needs.events:
             loaded.events[event] = self._event_state(event)
         for slug in needs.slugs:
@@ -103,7 +103,7 @@ class MemoryLedger(MemoryQueries):
         self._tables.apply(changes, staged, self._clock.now_ms())
         partition = self._tables.partitions[changes.partition]
         head = partition.head
-        partition.head = Head(
+        partition.head = PartitionHead(
             head.partition,
             head.term,
             head.owner,
@@ -124,9 +124,9 @@ class MemoryLedger(MemoryQueries):
         if stored is None or stored.head.term != term:
             raise Fenced(f"partition {partition} is not owned under term {tuple(term)}")
         previous_seq = stored.head.relayed_seq
-        if times and (not stored.published or stored.published[-1][0] < previous_seq):
-            stored.published.append((previous_seq, None))  # earlier facts have no publication time
-        stored.published += [publication for publication in times if publication[0] > previous_seq]
+        if times and (not stored.publication_times or stored.publication_times[-1][0] < previous_seq):
+            stored.publication_times.append((previous_seq, None))  # earlier facts have no publication time
+        stored.publication_times += [publication for publication in times if publication[0] > previous_seq]
         stored.head = replace(stored.head, relayed_seq=max(previous_seq, seq))
 
     async def due(
@@ -137,14 +137,14 @@ class MemoryLedger(MemoryQueries):
         *,
         reminders: bool = True,
         outlasting: bool = False,
-    ) -> list[Due]:
+    ) -> list[DueItem]:
         """Return the hold deadlines, event ends and reminders that are due before `before_ms`.
 
         If `outlasting` is true, also return the holds whose event has ended before their deadline.
         """
         self._check_open()
         tables, now_ms = self._tables, self._clock.now_ms()
-        deadlines: list[Due] = []
+        deadlines: list[DueItem] = []
         for registration_id, ends_ms in tables.hold_ends.items():
             registration = tables.registrations[registration_id]
             deadline = registration.hold_deadline_ms
@@ -154,23 +154,25 @@ class MemoryLedger(MemoryQueries):
             event, hold_number = tables.events[registration.event].event, registration.hold_number
             event_end_ms = event.spec.ends_ms()
             if deadline < before_ms and ends_ms <= now_ms:
-                deadlines.append(Due(event.organizer, event.id, registration_id, hold_number, deadline))
-            elif outlasting and event.status in _RUNNING and event_end_ms < before_ms <= deadline:
+                deadlines.append(DueItem(event.organizer, event.id, registration_id, hold_number, deadline))
+            elif (
+                outlasting and event.status in _ACTIVE_EVENT_STATUSES and event_end_ms < before_ms <= deadline
+            ):
                 deadlines.append(
-                    Due(event.organizer, event.id, registration_id, hold_number, event_end_ms - 1)
+                    DueItem(event.organizer, event.id, registration_id, hold_number, event_end_ms - 1)
                 )
         for row in tables.events.values():
             event, ends_ms = row.event, row.event.spec.ends_ms()
             if tables.event_partition[event.id] != partition:
                 continue
-            if event.status in _RUNNING and ends_ms < before_ms:
+            if event.status in _ACTIVE_EVENT_STATUSES and ends_ms < before_ms:
                 deadlines.append(
-                    Due(event.organizer, event.id, registration="", hold_number=0, due_ms=ends_ms)
+                    DueItem(event.organizer, event.id, registration="", hold_number=0, due_ms=ends_ms)
                 )
             remind_ms = event.remind_ms() if reminders else None
             if remind_ms is not None and remind_ms < before_ms < event.spec.last_start_ms():
                 deadlines.append(
-                    Due(
+                    DueItem(
                         event.organizer,
                         event.id,
                         registration="",
@@ -186,20 +188,20 @@ class MemoryLedger(MemoryQueries):
         self._check_open()
         return self._clock.now_ms()
 
-    async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[Due]:
+    async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[DueItem]:
         self._check_open()
         tables, holds = self._tables, []
         for held in (tables.registrations[id_] for id_ in tables.hold_ends):
             if tables.registration_partition[held.id] == partition and held.changed_ms > after_ms:
                 assert held.hold_deadline_ms is not None
                 organizer = tables.events[held.event].event.organizer
-                holds.append(Due(organizer, held.event, held.id, held.hold_number, held.hold_deadline_ms))
+                holds.append(DueItem(organizer, held.event, held.id, held.hold_number, held.hold_deadline_ms))
         return sorted(holds, key=lambda due: (due.due_ms, due.registration))[:limit]
 
     async def keys_of(self, event: str, person: str, before_offset: int) -> list[str]:
         """Return the ids of the encryption keys of a person's commands at an event."""
         self._check_open()
-        decisions = self._tables.decided_persons.get((event, person), [])
+        decisions = self._tables.decisions_by_person.get((event, person), [])
         key_ids = [decision.key_id for decision in decisions if decision.offset < before_offset]
         return list(dict.fromkeys(key for key_id in key_ids for key in split_keys(key_id)))
 
@@ -209,7 +211,7 @@ class MemoryLedger(MemoryQueries):
         return [
             (decision.offset, decision.event, decision.person)
             for decision in (stored.decisions if stored is not None else ())
-            if decision.kind == ERASE
+            if decision.kind == ERASE_PERSON_KIND
             and decision.outcome is Outcome.ACCEPTED
             and decision.person is not None
             and decision.offset > after_offset
@@ -251,10 +253,13 @@ class MemoryLedger(MemoryQueries):
             return None
         pools = {key: Pool(pool.capacity, pool.taken) for key, pool in self._tables.pools_of(row.event)}
         state = EventState(row.event, pools, row.next_seat, dict(row.code_uses))
-        state.occupy(self._tables.spots.get(event_id, ()))
+        state.load_occupancy(self._tables.spots.get(event_id, ()))
         registrations = self._tables.registrations
         state.load_waitlisted(
-            [registrations[registration_id] for _, registration_id in self._tables.waiting.get(event_id, ())]
+            [
+                registrations[registration_id]
+                for _, registration_id in self._tables.waitlists.get(event_id, ())
+            ]
         )
         state.load_waiting_addons(
             [registrations[id_] for id_ in self._tables.waiting_for_addons.get(event_id, ())]
@@ -269,7 +274,7 @@ class MemoryLedger(MemoryQueries):
     def _person(self, key: tuple[str, str]) -> Person:
         """Count the active registrations and their tickets for an (event id, person hash) key."""
         person = Person()
-        for registration_id in self._tables.persons.get(key, ()):
+        for registration_id in self._tables.registrations_by_person.get(key, ()):
             registration = self._tables.registrations[registration_id]
             if registration.status in ACTIVE:
                 person.registrations += 1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 from veltrix.ports.notification.notices import EMAIL
 
 
@@ -18,22 +18,22 @@ class MemoryMailbox:
     def __init__(self) -> None:
         self.sent: dict[str, Mail] = {}
         self.tries: list[Mail] = []
-        self._script: deque[Attempt | Sent] = deque()
+        self._script: deque[Attempt | SendOutcome] = deque()
 
     @property
     def name(self) -> str:
         return EMAIL
 
-    def script(self, *outcomes: Attempt | Sent) -> None:
+    def script(self, *outcomes: Attempt | SendOutcome) -> None:
         """Set the outcomes of the next attempts; later ones are accepted."""
         self._script.extend(outcomes)
 
     async def send(self, mail: Mail) -> Attempt:
         """Record the attempt, and store the mail if the scripted outcome is accepted or unknown."""
         self.tries.append(mail)
-        outcome = self._script.popleft() if self._script else Sent.ACCEPTED
-        attempt = Attempt(outcome) if isinstance(outcome, Sent) else outcome
-        if attempt.sent in (Sent.ACCEPTED, Sent.UNKNOWN):
+        outcome = self._script.popleft() if self._script else SendOutcome.ACCEPTED
+        attempt = Attempt(outcome) if isinstance(outcome, SendOutcome) else outcome
+        if attempt.sent in (SendOutcome.ACCEPTED, SendOutcome.UNKNOWN):
             self.sent[mail.notice] = mail
         return attempt
 

@@ -16,7 +16,7 @@ from veltrix.domain.circuit_breakers import Target
 from veltrix.domain.mail.budget import ANNOUNCEMENTS, Usage
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.admin_actions import Progress
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notices import (
     HELD,
     HELD_UNKNOWN,
@@ -51,15 +51,15 @@ class NoticeEntry:
     None if finished, held or queued behind another notice.
     """
     attempts: int = 0
-    before: int = 0
+    attempts_before_reopen: int = 0
     """The number of attempts made before the notice was last reopened, for example by a replay."""
     fence: int = 0
     """A counter that rises with each claim, result and other state change, so that stale results are
     ignored.
     """
     detail: str = ""
-    tried_ms: int | None = None
-    rows: list[AttemptRow] = field(default_factory=list)
+    last_attempt_ms: int | None = None
+    attempt_history: list[AttemptRow] = field(default_factory=list)
     """The most recent delivery attempts."""
 
     @property
@@ -109,14 +109,14 @@ class NoticeEntry:
         self.detail = detail or self.detail
         self.fence += 1
 
-    def add_row(self, row: AttemptRow) -> None:
+    def record_attempt(self, row: AttemptRow) -> None:
         """Record an attempt. A late result replaces the row that was written when its lease expired."""
-        others = [other for other in self.rows if other.number != row.number]
-        self.rows = [*others, row][-limits.ATTEMPTS_KEPT_MAX :]
+        others = [other for other in self.attempt_history if other.number != row.number]
+        self.attempt_history = [*others, row][-limits.ATTEMPTS_KEPT_MAX :]
 
     def delivery(self) -> Delivery:
         """Return the notice and its state as a `Delivery`."""
-        state = (self.status, self.attempts, self.detail, self.due_ms, self.tried_ms)
+        state = (self.status, self.attempts, self.detail, self.due_ms, self.last_attempt_ms)
         return Delivery(self.place, self.notice, *state, self.planned_ms)
 
 
@@ -127,13 +127,13 @@ class NoticeRows:
         self._clock = clock or WallClock()
         self._positions: dict[int, int] = {}  # partition -> seq of the last processed fact
         self._entries: dict[str, NoticeEntry] = {}
-        self._live: dict[str, NoticeEntry] = {}  # finished ones are pruned at the next claim
+        self._open_entries: dict[str, NoticeEntry] = {}  # finished ones are pruned at the next claim
         self._keys: set[tuple[str, int, int, str, str]] = set()
         self._jobs: dict[tuple[int, int], FanOut] = {}
-        self._held: dict[int, int] = {}  # partition -> seq up to which notices are held
+        self._held_up_to: dict[int, int] = {}  # partition -> seq up to which notices are held
         self._targets: dict[str, Target] = {}
         self._mail_usage: dict[str, tuple[Usage, int]] = {}
-        self._paced: dict[str, float] = {}  # by target
+        self._rate_limiter_ms: dict[str, float] = {}  # by target
         self._bounces: dict[tuple[str, str], Bounce] = {}
         self._progress = Progress()
         self._closed = False
@@ -148,8 +148,8 @@ class NoticeRows:
             return
         self._keys.add(key)
         entry = NoticeEntry(len(self._entries) + 1, notice, self._clock.now_ms(), due_ms=notice.first_due_ms)
-        self._entries[notice.id] = self._live[notice.id] = entry
-        if notice.seq <= self._held.get(notice.partition, 0):
+        self._entries[notice.id] = self._open_entries[notice.id] = entry
+        if notice.seq <= self._held_up_to.get(notice.partition, 0):
             entry.hold()
 
     def _suppress(self, event: str, person: str) -> list[str]:
@@ -170,8 +170,10 @@ class NoticeRows:
 
         The notice is then claimed again or held; see `notification/retry.py`.
         """
-        started_ms = entry.tried_ms if entry.tried_ms is not None else now_ms
-        entry.add_row(AttemptRow(entry.attempts, started_ms, now_ms, Sent.UNKNOWN, None, LEASE_LOST))
+        started_ms = entry.last_attempt_ms if entry.last_attempt_ms is not None else now_ms
+        entry.record_attempt(
+            AttemptRow(entry.attempts, started_ms, now_ms, SendOutcome.UNKNOWN, None, LEASE_LOST)
+        )
         entry.status = NoticeStatus.UNKNOWN
         if hold:
             entry.hold(HELD_UNKNOWN)
@@ -218,5 +220,8 @@ def matches(notice_filter: NoticeFilter, entry: NoticeEntry) -> bool:
         and (notice_filter.since_ms is None or notice.created_ms >= notice_filter.since_ms)
         and (notice_filter.until_ms is None or notice.created_ms < notice_filter.until_ms)
         and (not notice_filter.held or entry.held)
-        and (notice_filter.outcome is None or any(row.outcome == notice_filter.outcome for row in entry.rows))
+        and (
+            notice_filter.outcome is None
+            or any(row.outcome == notice_filter.outcome for row in entry.attempt_history)
+        )
     )

@@ -19,24 +19,24 @@ from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import (
     Target,
     TargetState,
+    advance_pacing,
     disabled_detail,
-    paced,
-    probing,
     send_allowance,
+    start_probe,
 )
 from veltrix.ports.errors import Fenced
-from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
+from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE
 from veltrix.ports.notification.notices import (
     OPEN,
     AttemptRow,
     Bounce,
-    Claimed,
+    ClaimedNotice,
     ConcurrencyLimit,
     ConcurrencyLimits,
     FanOut,
     Notice,
     NoticeStatus,
-    Planned,
+    PlannedNotices,
     Result,
 )
 
@@ -52,7 +52,9 @@ class MemoryNotices(MemoryDeliveries):
         self._check_open()
         return self._positions.get(partition, 0)
 
-    async def record(self, partition: int, after_seq: int, upto_seq: int, planned: Planned) -> list[str]:
+    async def record(
+        self, partition: int, after_seq: int, upto_seq: int, planned: PlannedNotices
+    ) -> list[str]:
         self._check_open()
         position = self._positions.get(partition, 0)
         if position != after_seq:
@@ -66,12 +68,12 @@ class MemoryNotices(MemoryDeliveries):
 
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
-    ) -> list[Claimed]:
+    ) -> list[ClaimedNotice]:
         self._check_open()
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         self._expire(now_ms, allowed)
         due: list[NoticeEntry] = []
-        for target, entries in self._due(now_ms).items():
+        for target, entries in self._due_by_target(now_ms).items():
             due += self._select_sendable(target, entries, now_ms, limit, allowed.of(target))
         due.sort(key=lambda entry: (entry.due_ms or 0, entry.place))
         claimed = [self._claim_entry(entry, now_ms, lease_ms) for entry in due[:limit]]
@@ -87,26 +89,31 @@ class MemoryNotices(MemoryDeliveries):
         notices.
         """
         self._check_open()
-        # Follow-ups such as payment reminders (pseudo partitions up to `FOLLOW_UPS`) are meant to be due
-        # later, so they are corrected only after an attempt.
+        # Follow-ups such as payment reminders (pseudo partitions up to `FOLLOW_UP_PARTITION_BASE`) are meant
+        # to be due later, so they are corrected only after an attempt.
         future_entries = [
             entry
             for entry in self._entries.values()
             if entry.status in OPEN
             and entry.due_ms is not None
             and entry.due_ms > now_ms
-            and (entry.attempts > entry.before or entry.notice.partition > FOLLOW_UPS)
+            and (
+                entry.attempts > entry.attempts_before_reopen
+                or entry.notice.partition > FOLLOW_UP_PARTITION_BASE
+            )
         ]
         corrected = 0
         for entry in future_entries:
             assert entry.due_ms is not None
-            if entry.attempts == entry.before:
+            if entry.attempts == entry.attempts_before_reopen:
                 entry.due_ms = now_ms
-            elif entry.tried_ms is not None and entry.tried_ms > now_ms:
-                entry.due_ms = now_ms + max(0, entry.due_ms - entry.tried_ms)
+            elif entry.last_attempt_ms is not None and entry.last_attempt_ms > now_ms:
+                entry.due_ms = now_ms + max(0, entry.due_ms - entry.last_attempt_ms)
             else:
                 continue
-            entry.tried_ms = None if entry.tried_ms is None else min(entry.tried_ms, now_ms)
+            entry.last_attempt_ms = (
+                None if entry.last_attempt_ms is None else min(entry.last_attempt_ms, now_ms)
+            )
             entry.notice = replace(entry.notice, created_ms=min(entry.notice.created_ms, now_ms))
             corrected += 1
         blocked_max_ms = round(limits.THROTTLED_MAX_S * 1000)
@@ -115,7 +122,9 @@ class MemoryNotices(MemoryDeliveries):
                 since_ms = min(target.since_ms, now_ms)
                 version = target.version + 1
                 self._targets[name] = replace(target, since_ms=since_ms, blocked_until_ms=0, version=version)
-        self._paced = {name: min(paced_ms, float(now_ms)) for name, paced_ms in self._paced.items()}
+        self._rate_limiter_ms = {
+            name: min(paced_ms, float(now_ms)) for name, paced_ms in self._rate_limiter_ms.items()
+        }
         return corrected
 
     async def finish(self, results: Sequence[Result]) -> int:
@@ -128,11 +137,11 @@ class MemoryNotices(MemoryDeliveries):
             if result.outcome:
                 started_ms = result.at_ms if result.started_ms is None else result.started_ms
                 row = (result.outcome, result.code, result.detail, result.excerpt)
-                entry.add_row(AttemptRow(entry.attempts, started_ms, result.at_ms, *row))
+                entry.record_attempt(AttemptRow(entry.attempts, started_ms, result.at_ms, *row))
             else:
                 entry.attempts -= 1  # nothing was attempted, so undo the claim's increment
             entry.status = result.status
-            entry.tried_ms = result.at_ms
+            entry.last_attempt_ms = result.at_ms
             entry.due_ms = result.next_ms
             entry.detail = result.detail
             entry.fence += 1
@@ -178,7 +187,7 @@ class MemoryNotices(MemoryDeliveries):
     async def hold(self, partition: int, upto_seq: int) -> int:
         """Hold the open notices up to fact `upto_seq` for a manual release, and return their number."""
         self._check_open()
-        self._held[partition] = max(upto_seq, self._held.get(partition, 0))
+        self._held_up_to[partition] = max(upto_seq, self._held_up_to.get(partition, 0))
         entries = [
             entry
             for entry in self._entries.values()
@@ -219,8 +228,10 @@ class MemoryNotices(MemoryDeliveries):
 
     def _expire(self, now_ms: int, allowed: ConcurrencyLimits) -> None:
         """End leases that ran out, expired notices, and notices to disabled targets."""
-        self._live = {notice: entry for notice, entry in self._live.items() if entry.status in OPEN}
-        for entry in self._live.values():
+        self._open_entries = {
+            notice: entry for notice, entry in self._open_entries.items() if entry.status in OPEN
+        }
+        for entry in self._open_entries.values():
             if entry.status is NoticeStatus.ATTEMPTING and entry.is_due(now_ms):
                 self._expire_lease(entry, now_ms, hold=allowed.of(entry.notice.target).hold)
             expires_ms = entry.notice.expires_ms
@@ -229,15 +240,15 @@ class MemoryNotices(MemoryDeliveries):
                 self._advance_queues(now_ms)
         for target in self._targets.values():
             if target.state is TargetState.DISABLED:
-                for entry in self._live.values():
+                for entry in self._open_entries.values():
                     if entry.notice.target == target.name and entry.status in WAITING and not entry.held:
                         entry.end(NoticeStatus.DEAD, disabled_detail(target.why))
                 self._advance_queues(now_ms)
 
-    def _due(self, now_ms: int) -> dict[str, list[NoticeEntry]]:
+    def _due_by_target(self, now_ms: int) -> dict[str, list[NoticeEntry]]:
         """Return the due notices by target."""
         due: dict[str, list[NoticeEntry]] = {}
-        for entry in self._live.values():
+        for entry in self._open_entries.values():
             if entry.due_ms is not None and entry.due_ms <= now_ms and entry.status in WAITING:
                 due.setdefault(entry.notice.target, []).append(entry)
         return due
@@ -257,12 +268,19 @@ class MemoryNotices(MemoryDeliveries):
         target = self._targets.get(target_name, Target(target_name))
         if target.blocked_until_ms > now_ms:
             return []
-        max_count = target_limit.most if target.state is TargetState.CLOSED else min(1, target_limit.most)
+        max_count = (
+            target_limit.max_concurrent
+            if target.state is TargetState.CLOSED
+            else min(1, target_limit.max_concurrent)
+        )
         if target_limit.rate_per_s:
             max_count = min(
                 max_count,
                 send_allowance(
-                    self._paced.get(target_name, 0.0), now_ms, target_limit.rate_per_s, target_limit.burst
+                    self._rate_limiter_ms.get(target_name, 0.0),
+                    now_ms,
+                    target_limit.rate_per_s,
+                    target_limit.burst,
                 ),
             )
         ready: list[NoticeEntry] = []
@@ -279,7 +297,7 @@ class MemoryNotices(MemoryDeliveries):
         rest.
         """
         mails_by_order: dict[str, list[NoticeEntry]] = {}
-        for entry in self._live.values():
+        for entry in self._open_entries.values():
             order_key = entry.notice.thread or entry.notice.registration
             if order_key and entry.status in OPEN and not entry.notice.to_endpoint:
                 mails_by_order.setdefault(order_key, []).append(entry)
@@ -290,13 +308,13 @@ class MemoryNotices(MemoryDeliveries):
             else:
                 yield entry
 
-    def _claim_entry(self, entry: NoticeEntry, now_ms: int, lease_ms: int) -> Claimed:
+    def _claim_entry(self, entry: NoticeEntry, now_ms: int, lease_ms: int) -> ClaimedNotice:
         entry.status = NoticeStatus.ATTEMPTING
         entry.due_ms = now_ms + lease_ms
-        entry.tried_ms = now_ms
+        entry.last_attempt_ms = now_ms
         entry.attempts += 1
         entry.fence += 1
-        return Claimed(entry.notice, entry.attempts - entry.before, entry.fence)
+        return ClaimedNotice(entry.notice, entry.attempts - entry.attempts_before_reopen, entry.fence)
 
     def _record_claims(
         self, target_name: str, count: int, now_ms: int, until_ms: int, target_limit: ConcurrencyLimit
@@ -306,9 +324,9 @@ class MemoryNotices(MemoryDeliveries):
         If its circuit breaker is not closed, start a probe.
         """
         if target_limit.rate_per_s:
-            self._paced[target_name] = paced(
-                self._paced.get(target_name, 0.0), now_ms, target_limit.rate_per_s, count
+            self._rate_limiter_ms[target_name] = advance_pacing(
+                self._rate_limiter_ms.get(target_name, 0.0), now_ms, target_limit.rate_per_s, count
             )
         target = self._targets.get(target_name)
         if target is not None and target.state is not TargetState.CLOSED:
-            self._targets[target_name] = replace(probing(target, until_ms), version=target.version + 1)
+            self._targets[target_name] = replace(start_probe(target, until_ms), version=target.version + 1)

@@ -18,14 +18,20 @@ import msgspec
 from veltrix.adapters.memory.tables import Tables
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.orders.registration import ACTIVE, Entry, Registration, RegistrationStatus, listed_among
+from veltrix.domain.orders.registration import (
+    ACTIVE,
+    Entry,
+    Registration,
+    RegistrationStatus,
+    listed_draw_entries,
+)
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.encoding.wire import encode_fact, encode_stored_spec
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.ledger import ADDON_WAITING, EventRow, Head, ticket_row_status
+from veltrix.ports.ledger import ADDON_WAITING, EventRow, PartitionHead, ticket_row_status
 from veltrix.ports.queries import EventView, Filter, pool_views
 
-_canonical = msgspec.json.Encoder(order="deterministic")
+_canonical_encoder = msgspec.json.Encoder(order="deterministic")
 
 
 class MemoryQueries:
@@ -38,7 +44,7 @@ class MemoryQueries:
     async def event(self, event: str) -> EventView | None:
         self._check_open()
         row = self._tables.events.get(event)
-        return None if row is None or _deleted(row) else self._view(row.event)
+        return None if row is None or _is_deleted(row) else self._view(row.event)
 
     async def open_event_ids(self, limit: int) -> list[str]:
         self._check_open()
@@ -65,14 +71,16 @@ class MemoryQueries:
         events = [
             row.event
             for row in self._tables.events.values()
-            if row.event.organizer == organizer and row.event.id > after and not _deleted(row)
+            if row.event.organizer == organizer and row.event.id > after and not _is_deleted(row)
         ]
         return [self._view(event) for event in sorted(events, key=lambda event: event.id)[:limit]]
 
     async def event_ids(self, organizer: str) -> list[str]:
         self._check_open()
         rows = self._tables.events.values()
-        return sorted(row.event.id for row in rows if row.event.organizer == organizer and not _deleted(row))
+        return sorted(
+            row.event.id for row in rows if row.event.organizer == organizer and not _is_deleted(row)
+        )
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:
         self._check_open()
@@ -101,7 +109,9 @@ class MemoryQueries:
         self._check_open()
         earliest: dict[str, str] = {}
         for registration in registrations:
-            person_ids = self._tables.persons.get((registration.event, registration.person), ())
+            person_ids = self._tables.registrations_by_person.get(
+                (registration.event, registration.person), ()
+            )
             earlier_active = [
                 other
                 for other in map(self._tables.registrations.__getitem__, person_ids)
@@ -115,7 +125,7 @@ class MemoryQueries:
         """Return the entries that take part in the event's draw (lottery)."""
         self._check_open()
         registrations = (self._tables.registrations[id_] for _, id_ in self._tables.arrivals.get(event, ()))
-        return listed_among(registrations)
+        return listed_draw_entries(registrations)
 
     async def taken_seats(self, event: str) -> dict[str, int]:
         self._check_open()
@@ -123,7 +133,7 @@ class MemoryQueries:
 
     async def waiting_ahead(self, registration: Registration) -> int:
         self._check_open()
-        waitlist = self._tables.waiting.get(registration.event, [])
+        waitlist = self._tables.waitlists.get(registration.event, [])
         return bisect_left(waitlist, registration.arrival, key=lambda item: item[0])
 
     async def decision(self, command: str) -> tuple[Decision, NumberedFact | None] | None:
@@ -140,7 +150,7 @@ class MemoryQueries:
         self, event: str, person: str, after: int, limit: int
     ) -> list[tuple[Decision, NumberedFact | None]]:
         self._check_open()
-        decisions = self._tables.decided_persons.get((event, person), [])
+        decisions = self._tables.decisions_by_person.get((event, person), [])
         page = sorted(
             (decision for decision in decisions if decision.offset > after),
             key=lambda decision: decision.offset,
@@ -156,7 +166,7 @@ class MemoryQueries:
             for decision in page
         ]
 
-    async def head(self, partition: int) -> Head | None:
+    async def head(self, partition: int) -> PartitionHead | None:
         self._check_open()
         stored = self._tables.partitions.get(partition)
         return None if stored is None else stored.head
@@ -180,14 +190,14 @@ class MemoryQueries:
         stored = self._tables.partitions.get(partition)
         if stored is None:
             return None, None
-        batch = bisect_right(stored.committed, offset, key=lambda item: item[0])
-        publication = bisect_left(stored.published, seq, key=lambda item: item[0])
+        batch = bisect_right(stored.commit_times, offset, key=lambda item: item[0])
+        publication = bisect_left(stored.publication_times, seq, key=lambda item: item[0])
         return (
-            stored.committed[batch][1] if batch < len(stored.committed) else None,
-            stored.published[publication][1] if publication < len(stored.published) else None,
+            stored.commit_times[batch][1] if batch < len(stored.commit_times) else None,
+            stored.publication_times[publication][1] if publication < len(stored.publication_times) else None,
         )
 
-    async def barrier(self) -> None:
+    async def sync_reads(self) -> None:
         """Return at once, because reads in memory are always linearizable."""
         self._check_open()
 
@@ -196,7 +206,7 @@ class MemoryQueries:
         for row in canonical_rows(self._tables.snapshot()):
             yield row
 
-    def own_rows(self) -> Iterator[tuple[str, tuple[object, ...]]]:
+    def rows_without_snapshot(self) -> Iterator[tuple[str, tuple[object, ...]]]:
         """Yield the canonical rows without taking a snapshot. The ledger must not change meanwhile."""
         return canonical_rows(self._tables)
 
@@ -228,7 +238,7 @@ class MemoryQueries:
         partition = self._tables.event_partition[event.id]
         rows = ((key, pool.capacity, pool.taken) for key, pool in self._tables.pools_of(event))
         pools, slots_taken = pool_views(event, rows)
-        waiting = len(self._tables.waiting.get(event.id, ()))
+        waiting = len(self._tables.waitlists.get(event.id, ()))
         next_offset = self._tables.partitions[partition].head.next_offset
         code_uses = dict(self._tables.events[event.id].code_uses)
         addons = self._waiting_addons(event.id)
@@ -296,7 +306,7 @@ def _event_row(partition: int, row: EventRow) -> tuple[object, ...]:
         event.spec.ends_ms(),
         encode_stored_spec(event),
         row.next_seat,
-        _canonical.encode(row.code_uses),
+        _canonical_encoder.encode(row.code_uses),
         event.reminded_ms,
     )
 
@@ -312,7 +322,7 @@ def _registration_row(partition: int, registration: Registration) -> tuple[objec
         len(registration.tickets()),
         registration.hold_number,
         registration.hold_deadline_ms,
-        _canonical.encode(registration),
+        _canonical_encoder.encode(registration),
     )
 
 
@@ -335,7 +345,7 @@ def _ticket_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
         )
 
 
-def _deleted(row: EventRow) -> bool:
+def _is_deleted(row: EventRow) -> bool:
     return row.event.status is EventStatus.DELETED
 
 

@@ -19,7 +19,7 @@ from veltrix.domain.orders.registration import ACTIVE, UNDECIDED, Registration, 
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.ports.errors import Fenced, Rejected
-from veltrix.ports.ledger import Changes, EventRow, Head, guests_of, occupied_seat_rows
+from veltrix.ports.ledger import Changes, EventRow, PartitionHead, guests_of, occupied_seat_rows
 
 _ADMITTED = ACTIVE - UNDECIDED
 """The statuses that the databases' unique index `one_per_email` covers."""
@@ -43,21 +43,21 @@ class PoolRecord:
 class Partition:
     """The ledger's data for one log partition."""
 
-    head: Head
+    head: PartitionHead
     """The partition's owner and progress."""
     log_partitions: int
     decisions: list[Decision] = field(default_factory=list)
     """The decisions, indexed by log offset."""
     facts: list[NumberedFact] = field(default_factory=list)
     """The facts, indexed by sequence number minus 1."""
-    committed: list[tuple[int, int]] = field(default_factory=list)
+    commit_times: list[tuple[int, int]] = field(default_factory=list)
     """The (next offset, commit time in ms) of each batch."""
-    published: list[tuple[int, int | None]] = field(default_factory=list)
+    publication_times: list[tuple[int, int | None]] = field(default_factory=list)
     """The (last sequence number, time in ms) of each publication of facts."""
 
 
 @dataclass(slots=True)
-class Staged:
+class StagedBatch:
     """The new rows of a batch, checked against all constraints."""
 
     events: dict[str, EventRow] = field(default_factory=dict)
@@ -84,22 +84,22 @@ class Tables:
     commands: dict[str, Decision] = field(default_factory=dict)
     arrivals: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
     """The sorted (arrival number, registration id) pairs of each event."""
-    waiting: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
+    waitlists: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
     """The waitlist of each event, in the same form as `arrivals`."""
     waiting_for_addons: dict[str, set[str]] = field(default_factory=dict)
-    persons: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    registrations_by_person: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     """Maps (event id, person) to the ids of that person's registrations."""
-    guests: dict[tuple[str, str], set[str]] = field(default_factory=dict)
-    decided_persons: dict[tuple[str, str], list[Decision]] = field(default_factory=dict)
+    registrations_by_guest: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    decisions_by_person: dict[tuple[str, str], list[Decision]] = field(default_factory=dict)
     exclusive: set[str] = field(default_factory=set)
-    holders: dict[tuple[str, str], str] = field(default_factory=dict)
+    exclusive_by_person: dict[tuple[str, str], str] = field(default_factory=dict)
     """Maps (event id, person) to the id of that person's admitted exclusive registration."""
     hold_ends: dict[str, int] = field(default_factory=dict)
     """Maps a registration id to the time in ms at which its hold has lasted its full duration."""
     spots: dict[str, dict[str, int]] = field(default_factory=dict)
     """Maps an event id and a seat key to the number of the ticket on that seat."""
 
-    def check(self, changes: Changes) -> Staged:
+    def check(self, changes: Changes) -> StagedBatch:
         """Validate a batch and return its new rows without storing them. Raises `Fenced` or `Rejected`."""
         partition = self.partitions.get(changes.partition)
         if partition is None or partition.head.term != changes.term:
@@ -109,16 +109,16 @@ class Tables:
                 f"partition {changes.partition} stands at offset {partition.head.next_offset}, "
                 f"not {changes.old_offset}"
             )
-        check_shape(changes, partition.head.next_seq)
+        check_contiguous(changes, partition.head.next_seq)
         self._check_commands(changes.decisions)
-        staged = Staged()
+        staged = StagedBatch()
         self._stage_events(staged, changes)
         self._stage_pools(staged, changes)
         self._stage_registrations(staged, changes)
         self._stage_reserved_seats(staged, changes)
         return staged
 
-    def apply(self, changes: Changes, staged: Staged, now_ms: int) -> None:
+    def apply(self, changes: Changes, staged: StagedBatch, now_ms: int) -> None:
         """Store the rows of a checked batch. `now_ms` is the ledger's time."""
         for event_id, row in staged.events.items():
             stored = self.events.get(event_id)
@@ -139,16 +139,16 @@ class Tables:
         self.seats.update(staged.seats)
         self.spots.update(staged.spots)
         for event, person, registration_id in guests_of(staged.registrations.values()):
-            self.guests.setdefault((event, person), set()).add(registration_id)
+            self.registrations_by_guest.setdefault((event, person), set()).add(registration_id)
         partition = self.partitions[changes.partition]
         partition.decisions += changes.decisions
-        partition.committed.append((changes.new_offset, now_ms))
+        partition.commit_times.append((changes.new_offset, now_ms))
         partition.facts += changes.facts
         for decision in changes.decisions:
             if decision.original is None and decision.command:
                 self.commands[decision.command] = decision
             if decision.person is not None:
-                self.decided_persons.setdefault((decision.event, decision.person), []).append(decision)
+                self.decisions_by_person.setdefault((decision.event, decision.person), []).append(decision)
 
     def pools_of(self, event: Event) -> list[tuple[str, PoolRecord]]:
         """Return an event's pools, in the order of its specification."""
@@ -181,7 +181,7 @@ class Tables:
                 raise Rejected(f"command {decision.command} has a first decision already")
             seen.add(decision.command)
 
-    def _stage_events(self, staged: Staged, changes: Changes) -> None:
+    def _stage_events(self, staged: StagedBatch, changes: Changes) -> None:
         slugs: dict[tuple[str, str], str] = {}
         for row in changes.events:
             event = row.event
@@ -194,7 +194,7 @@ class Tables:
             slugs[key] = event.id
             staged.events[event.id] = EventRow(event, row.next_seat, dict(row.code_uses))
 
-    def _stage_pools(self, staged: Staged, changes: Changes) -> None:
+    def _stage_pools(self, staged: StagedBatch, changes: Changes) -> None:
         for key in changes.pools_removed:
             stored = self.pools.get(key)
             if stored is not None and stored.taken:
@@ -210,7 +210,7 @@ class Tables:
                 )
             staged.pools[key] = PoolRecord(row.capacity, row.taken, ceiling)
 
-    def _stage_registrations(self, staged: Staged, changes: Changes) -> None:
+    def _stage_registrations(self, staged: StagedBatch, changes: Changes) -> None:
         for registration in changes.registrations:
             before = self.registrations.get(registration.id)
             if before is not None and (
@@ -241,12 +241,12 @@ class Tables:
             if not exclusive or registration.status not in _ADMITTED:
                 continue
             key = registration.event, registration.person
-            other = self.holders.get(key)
+            other = self.exclusive_by_person.get(key)
             if key in exclusive_in_batch or (other is not None and other not in staged.registrations):
                 raise Rejected(f"one person has two registrations of event {registration.event}")
             exclusive_in_batch[key] = registration.id
 
-    def _stage_reserved_seats(self, staged: Staged, changes: Changes) -> None:
+    def _stage_reserved_seats(self, staged: StagedBatch, changes: Changes) -> None:
         for event, seat_key, ticket_number in occupied_seat_rows(changes):
             if event not in staged.spots:
                 stored = self.spots.get(event, {}).items()
@@ -261,7 +261,7 @@ class Tables:
             ):
                 raise Rejected(f"spot {seat_key!r} of {event} has two tickets")
 
-    def _stage_tickets(self, staged: Staged, registration: Registration) -> None:
+    def _stage_tickets(self, staged: StagedBatch, registration: Registration) -> None:
         if len({ticket.number for ticket in registration.seats}) != len(registration.seats):
             raise Rejected(f"registration {registration.id} has a seat number twice")
         for ticket in registration.seats:
@@ -271,7 +271,7 @@ class Tables:
                 raise Rejected(f"seat {ticket.number} of {registration.event} belongs to {owner[0]}")
             staged.seats[key] = registration.id, ticket
 
-    def _one_per_email(self, event: str, staged: Staged, changes: Changes) -> bool:
+    def _one_per_email(self, event: str, staged: StagedBatch, changes: Changes) -> bool:
         """Whether the event allowed only one registration for each e-mail address during the whole batch."""
         stored, row = self.events.get(event), staged.events.get(event)
         specs = [version.event.spec for version in (stored, row) if version is not None]
@@ -286,11 +286,11 @@ class Tables:
         if before is None:
             return
         key = before.event, before.person
-        self.persons[key].discard(before.id)
-        if self.holders.get(key) == before.id:
-            del self.holders[key]
+        self.registrations_by_person[key].discard(before.id)
+        if self.exclusive_by_person.get(key) == before.id:
+            del self.exclusive_by_person[key]
         if before.status is RegistrationStatus.WAITLISTED:
-            self.waiting[before.event].remove((before.arrival, before.id))
+            self.waitlists[before.event].remove((before.arrival, before.id))
         elif before.waits():
             self.waiting_for_addons[before.event].discard(before.id)
 
@@ -299,7 +299,7 @@ class Tables:
         key = registration.event, registration.person
         arrival_key = registration.arrival, registration.id
         self.registrations[registration.id] = registration
-        self.persons.setdefault(key, set()).add(registration.id)
+        self.registrations_by_person.setdefault(key, set()).add(registration.id)
         if before is None:
             self.registration_partition[registration.id] = partition
             insort(self.arrivals.setdefault(registration.event, []), arrival_key)
@@ -310,11 +310,11 @@ class Tables:
         if exclusive:
             self.exclusive.add(registration.id)
             if registration.status in _ADMITTED:
-                self.holders[key] = registration.id
+                self.exclusive_by_person[key] = registration.id
         else:
             self.exclusive.discard(registration.id)
         if registration.status is RegistrationStatus.WAITLISTED:
-            insort(self.waiting.setdefault(registration.event, []), arrival_key)
+            insort(self.waitlists.setdefault(registration.event, []), arrival_key)
         elif registration.waits():
             self.waiting_for_addons.setdefault(registration.event, set()).add(registration.id)
         self._index_hold(before, registration, now_ms)
@@ -328,7 +328,7 @@ class Tables:
             self.hold_ends[after.id] = now_ms + deadline - after.changed_ms
 
 
-def check_shape(changes: Changes, next_seq: int) -> None:
+def check_contiguous(changes: Changes, next_seq: int) -> None:
     """Check that each offset has one decision and that facts have no gap. Raises `Rejected`."""
     offsets = [decision.offset for decision in changes.decisions if decision.partition == changes.partition]
     if offsets != list(range(changes.old_offset, changes.new_offset)):

@@ -15,15 +15,15 @@ from veltrix.adapters.payment_providers.transport import Transport
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.outbound.route import Route
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
-from veltrix.ports.payment_provider import NotPermitted, Opening, RefundOrder, TooManyRequests
+from veltrix.ports.payment_provider import CheckoutRequest, NotPermitted, RefundOrder, TooManyRequests
 from veltrix.ports.payment_setup import Interceptor
 
 _CONFLICT_STATUSES: Final = frozenset({409, 425})
-_DENIED: Final = {401: Rejected, 403: NotPermitted}
+_AUTH_ERRORS: Final = {401: Rejected, 403: NotPermitted}
 _DETAIL_MAX_CHARS: Final = 300
 _CREDENTIAL: Final = re.compile(r"[\w*]*\*[\w*]*|\b(?:acct|[a-z]k_test|[a-z]k_live)_[\w*]+")
 """Matches credentials in error messages: Stripe quotes the account id and the partly masked key."""
-_PATH: Final = re.compile(r"(/[\w-][\w.-]{0,254})+", re.ASCII)
+_SAFE_PATH: Final = re.compile(r"(/[\w-][\w.-]{0,254})+", re.ASCII)
 """Matches safe paths. Ids from requests and webhooks must not break the URL, begin a query or be `..`."""
 
 T = TypeVar("T")
@@ -33,7 +33,7 @@ class Conflict(Unavailable):
     """The provider is still working on this request, or on one like it."""
 
 
-class Invalid(Rejected):
+class InvalidRequest(Rejected):
     """The API key may make this kind of request, but the provider refuses its content."""
 
 
@@ -85,7 +85,7 @@ class ProviderHttp:
 
         `key` is the idempotency key. Raises a `PortError` on failure.
         """
-        if not _PATH.fullmatch(path):
+        if not _SAFE_PATH.fullmatch(path):
             raise Rejected(f"{self._name} has no ids of this form")
         headers = {"authorization": f"Bearer {secret}"} | ({"idempotency-key": key} if key else {})
         url, body = self._base_url + path + (f"?{urlencode(query, doseq=True)}" if query else ""), b""
@@ -128,7 +128,7 @@ class ProviderHttp:
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             raise OutcomeUnknown(f"{self._name} failed ({status})")
         if status >= HTTPStatus.BAD_REQUEST:
-            error_type = _DENIED.get(status, Invalid)
+            error_type = _AUTH_ERRORS.get(status, InvalidRequest)
             raise error_type(f"{self._name} refused ({status}): {_reason(status, response_body, secret)}")
         try:
             return msgspec.json.decode(response_body or b"{}", type=type_)
@@ -159,7 +159,7 @@ def minor_digits(currency: str) -> int:
     return MINOR_DIGITS.get(currency, 2)
 
 
-def opening_key(opening: Opening) -> str:
+def opening_key(opening: CheckoutRequest) -> str:
     """Return the idempotency key for creating a checkout.
 
     The key includes the checkout's expiry time, because payment ids and attempt numbers repeat after a backup
@@ -185,6 +185,6 @@ def _reason(status: int, response_body: bytes, secret: str) -> str:
         return "without a reason"
     error = refusal.error or refusal
     parts = [error.code, error.title, error.param, error.field]
-    if error.message and status in _DENIED:
+    if error.message and status in _AUTH_ERRORS:
         parts.append(_CREDENTIAL.sub("…", error.message[: 4 * _DETAIL_MAX_CHARS].replace(secret or "…", "…")))
     return ", ".join(filter(None, parts))[:_DETAIL_MAX_CHARS] or "without a reason"

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
-from veltrix.adapters.payment_providers.http import Invalid, opening_key
-from veltrix.ports.payment_provider import Opening
+from veltrix.adapters.payment_providers.http import InvalidRequest, opening_key
+from veltrix.ports.payment_provider import CheckoutRequest
 from veltrix.ports.payment_setup import ONLY_CURRENCY
 
 _T = TypeVar("_T")
@@ -18,7 +18,7 @@ _T = TypeVar("_T")
 
 async def open_with_methods(
     create: Callable[[Sequence[str], str], Awaitable[_T]],
-    opening: Opening,
+    opening: CheckoutRequest,
     methods: Sequence[str],
     card_method: str,
 ) -> _T:
@@ -36,5 +36,5 @@ async def open_with_methods(
         return await create([card_method], key)
     try:
         return await create(supported, key)
-    except Invalid:
+    except InvalidRequest:
         return await create([card_method], f"{key}-cards")

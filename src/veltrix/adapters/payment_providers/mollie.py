@@ -3,7 +3,7 @@
 The private structs mirror Mollie's JSON, and are converted to the port's types. There, a payout is Mollie's
 settlement, a movement is a change of the balance, a notice is a webhook, and a refund's `order` is our refund
 request. `account.secret` is the API key; `account.books_secret` is the organization's access token, which
-settlements and balances require. Amounts named `_minor` are in the currency's smallest unit.
+settlements and balances require. Amounts named `_to_minor` are in the currency's smallest unit.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ import msgspec
 from veltrix.adapters.payment_providers.http import (
     Conflict,
     HttpProvider,
-    Invalid,
+    InvalidRequest,
     ProviderHttp,
     ProviderMetrics,
     minor_digits,
@@ -36,13 +36,12 @@ from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import KnownPayment, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import (
-    AccountFound,
+    CheckoutRequest,
     Detour,
     DisputeStatus,
     Movement,
     MovementKind,
     NoticeEndpoint,
-    Opening,
     ProviderAccount,
     ProviderPayment,
     ProviderPaymentState,
@@ -50,6 +49,7 @@ from veltrix.ports.payment_provider import (
     RefundOrder,
     RefundPostponed,
     RefundState,
+    VerifiedAccount,
 )
 from veltrix.ports.payment_setup import Permission
 
@@ -71,7 +71,7 @@ _LOCALES: Final = (
 )
 """The locales of Mollie's checkout page. The first of each language is its default."""
 _PRIVATE_DOMAINS: Final = (".localhost", ".local", ".internal", ".lan", ".home.arpa", ".test")
-_EQUAL_REFUND_MS: Final = 61 * 60_000
+_SAME_AMOUNT_REFUND_DELAY_MS: Final = 61 * 60_000
 """Mollie refuses a second refund of the same amount for an hour. Its clock may differ from ours."""
 _ID_MAX_CHARS: Final = 64
 _PAGE_SIZE: Final = 250
@@ -81,13 +81,13 @@ _TRANSACTIONS_PAGE_SIZE: Final = 20
 The first page has only one transaction, so that little time passes between reading that page and the balance.
 """
 _PAYOUT_STATES: Final = {"paidout": PayoutState.DONE, "failed": PayoutState.FAILED}
-_KINDS: Final = {
+_SETTLEMENT_PARTS: Final = {
     "payments": MovementKind.PAYMENT,
     "refunds": MovementKind.REFUND,
     "chargebacks": MovementKind.DISPUTE,
 }
 """The parts of a settlement, in the order in which they are read."""
-_BALANCE: Final = "/v2/balances/primary"
+_BALANCE_PATH: Final = "/v2/balances/primary"
 _OTHER_DEDUCTIONS: Final = {"reservations": Detour.RESERVE, "repayments": None}
 """The deductions from a transaction besides fees: money held in reserve, and loan repayments."""
 _TRANSACTION_KINDS: Final = {
@@ -123,7 +123,7 @@ class _PageLinks(msgspec.Struct):
     next: _Link | None = None
 
     @property
-    def start(self) -> str:
+    def next_cursor(self) -> str:
         """The id that the next page begins with; empty on the last one."""
         return "" if self.next is None else parse_qs(urlsplit(self.next.href).query).get("from", [""])[0]
 
@@ -254,7 +254,7 @@ class Mollie(HttpProvider):
     ) -> None:
         self._http = ProviderHttp("Mollie", url, {}, metrics, route)
 
-    async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
+    async def open(self, account: ProviderAccount, opening: CheckoutRequest) -> ProviderPayment:
         """Create a payment.
 
         Mollie rejects unreachable webhook URLs, so a private one is omitted and polling finds the result. As
@@ -262,7 +262,7 @@ class Mollie(HttpProvider):
         including bank transfers, which take longer than any hold.
         """
         body: dict[str, Any] = {
-            "amount": _amount(opening.amount_minor, opening.currency),
+            "amount": _format_amount(opening.amount_minor, opening.currency),
             "description": opening.title,
             "redirectUrl": opening.success_url,
             "cancelUrl": opening.cancel_url,
@@ -280,24 +280,26 @@ class Mollie(HttpProvider):
             )
 
         try:
-            return _payment(await open_with_methods(create, opening, account.methods, "creditcard"))
-        except Invalid:
+            return _to_payment(await open_with_methods(create, opening, account.methods, "creditcard"))
+        except InvalidRequest:
             if opening.only_method:
                 raise
-            return _payment(await create((), f"{opening_key(opening)}-any"))
+            return _to_payment(await create((), f"{opening_key(opening)}-any"))
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Fetch the payment's current state."""
-        return _payment(await self._http.request("GET", f"/v2/payments/{payment}", account.secret, _Payment))
+        return _to_payment(
+            await self._http.request("GET", f"/v2/payments/{payment}", account.secret, _Payment)
+        )
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Cancel the payment if its method allows that. Most do not, and stay open until they expire."""
         path = f"/v2/payments/{payment}"
         current = await self._http.request("GET", path, account.secret, _Payment)
         if not current.is_cancelable:
-            return _payment(current)
+            return _to_payment(current)
         try:
-            return _payment(await self._http.request("DELETE", path, account.secret, _Payment))
+            return _to_payment(await self._http.request("DELETE", path, account.secret, _Payment))
         except Rejected:
             return await self.look(account, payment)
 
@@ -309,27 +311,29 @@ class Mollie(HttpProvider):
             if refund.order == order.id:
                 return refund
         body = {
-            "amount": _amount(order.amount_minor, order.currency),
+            "amount": _format_amount(order.amount_minor, order.currency),
             "metadata": {"payment": order.payment, "refund": order.id},
         }
         key = refund_key(order)
         try:
-            return _refund(
+            return _to_refund(
                 await self._http.request("POST", path, account.secret, _Refund, key=key, json=body)
             )
         except Conflict as error:
             if same_amount_times_ms := [
                 refund.at_ms for refund in existing_refunds if refund.amount_minor == order.amount_minor
             ]:
-                raise RefundPostponed(str(error), max(same_amount_times_ms) + _EQUAL_REFUND_MS) from error
+                raise RefundPostponed(
+                    str(error), max(same_amount_times_ms) + _SAME_AMOUNT_REFUND_DELAY_MS
+                ) from error
             raise
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
         path, refunds, start = f"/v2/payments/{reference}/refunds", list[ProviderRefund](), ""
         while True:
-            page = await self._http.request("GET", path, account.secret, _Refunds, query=_page_from(start))
-            refunds += map(_refund, page.embedded.refunds)
-            if not (start := page.links.start):
+            page = await self._http.request("GET", path, account.secret, _Refunds, query=_page_query(start))
+            refunds += map(_to_refund, page.embedded.refunds)
+            if not (start := page.links.next_cursor):
                 return refunds
 
     async def cancel_refund(self, account: ProviderAccount, reference: str, refund: str) -> None:
@@ -337,7 +341,7 @@ class Mollie(HttpProvider):
             "DELETE", f"/v2/payments/{reference}/refunds/{refund}", account.secret, _Empty
         )
 
-    async def check(self, account: ProviderAccount) -> AccountFound:
+    async def check(self, account: ProviderAccount) -> VerifiedAccount:
         """Validate the API key and identify the account.
 
         Only an API key can read its own profile, and API keys have every permission. The profiles of an
@@ -345,7 +349,7 @@ class Mollie(HttpProvider):
         """
         profile = await self._http.request("GET", "/v2/profiles/me", account.secret, _Profile)
         organization = profile.links.dashboard and re.search(r"org_\w+", profile.links.dashboard.href)
-        return AccountFound(profile.name, _is_test(account), id=organization[0] if organization else "")
+        return VerifiedAccount(profile.name, _is_test(account), id=organization[0] if organization else "")
 
     async def probe(self, account: ProviderAccount, permission: Permission) -> None:
         """Test a permission, which only the access token can lack. Payouts also need payments and refunds."""
@@ -358,7 +362,7 @@ class Mollie(HttpProvider):
                 "GET", "/v2/settlements", _access_token(account), _Empty, query={"limit": 1}
             )
             for path in ("/v2/payments", "/v2/refunds"):
-                with suppress(Invalid):  # only a missing permission matters
+                with suppress(InvalidRequest):  # only a missing permission matters
                     await self._http.request("GET", path, account.books_secret, _Empty, query={"limit": 1})
 
     async def register_webhook(self, account: ProviderAccount, url: str) -> str:
@@ -377,16 +381,18 @@ class Mollie(HttpProvider):
 
     async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
         """List settlements, which Mollie shows only to an organization's access token."""
-        query, secret = _page_from(after), _access_token(account)
+        query, secret = _page_query(after), _access_token(account)
         if _is_test(account):  # the token would list live settlements
             return Page([])
         page = await self._http.request("GET", "/v2/settlements", secret, _Settlements, query=query)
-        return Page([_payout(settlement) for settlement in page.embedded.settlements], page.links.start)
+        return Page(
+            [_to_payout(settlement) for settlement in page.embedded.settlements], page.links.next_cursor
+        )
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
         """Fetch one settlement."""
         path = f"/v2/settlements/{payout}"
-        return _payout(await self._http.request("GET", path, _access_token(account), _Settlement))
+        return _to_payout(await self._http.request("GET", path, _access_token(account), _Settlement))
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
         """List a settlement's fees, payments, refunds and chargebacks. Fees are not linked to payments.
@@ -396,52 +402,64 @@ class Mollie(HttpProvider):
         path, secret, movements = f"/v2/settlements/{payout}", _access_token(account), list[Movement]()
         if not after:
             settlement = await self._http.request("GET", path, secret, _Settlement)
-            movements = list(_costs(settlement))
+            movements = list(_settlement_fees(settlement))
         part, _, start = (after or "payments/").partition("/")
         page = await self._http.request(
-            "GET", f"{path}/{part}", secret, _SettledPage, query=_page_from(start)
+            "GET", f"{path}/{part}", secret, _SettledPage, query=_page_query(start)
         )
         for item in page.embedded.get(part, ()):
             if item.settled is not None:
-                amount_minor, currency = _minor(item.settled), item.settled.currency
-                payment_id = _first_string(item.metadata, "payment") or await self._payment_of(
+                amount_minor, currency = _to_minor(item.settled), item.settled.currency
+                payment_id = _first_string(item.metadata, "payment") or await self._our_payment_id(
                     account, item.payment
                 )
                 movements.append(
-                    Movement(item.id, _KINDS[part], amount_minor, 0, currency, _ms(item.created), payment_id)
+                    Movement(
+                        item.id,
+                        _SETTLEMENT_PARTS[part],
+                        amount_minor,
+                        0,
+                        currency,
+                        _to_ms(item.created),
+                        payment_id,
+                    )
                 )
-        if page.links.start:
-            return Page(movements, f"{part}/{page.links.start}")
-        remaining_parts = list(_KINDS)[list(_KINDS).index(part) + 1 :]
+        if page.links.next_cursor:
+            return Page(movements, f"{part}/{page.links.next_cursor}")
+        remaining_parts = list(_SETTLEMENT_PARTS)[list(_SETTLEMENT_PARTS).index(part) + 1 :]
         return Page(movements, f"{remaining_parts[0]}/" if remaining_parts else "")
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:
         """Return the primary balance, including pending money."""
         balance = await self._http.request(
-            "GET", _BALANCE, _access_token(account), _Balance, query=_mode(account)
+            "GET", _BALANCE_PATH, _access_token(account), _Balance, query=_test_mode_query(account)
         )
         return {
-            balance.available_amount.currency: _minor(balance.available_amount)
-            + _minor(balance.pending_amount)
+            balance.available_amount.currency: _to_minor(balance.available_amount)
+            + _to_minor(balance.pending_amount)
         }
 
     async def transactions(self, account: ProviderAccount, since_ms: int, after: str = "") -> Page[Movement]:
         """List balance transactions. Each deduction other than a fee becomes a separate movement."""
-        path, movements = f"{_BALANCE}/transactions", list[Movement]()
-        query = _page_from(after) | {"limit": _TRANSACTIONS_PAGE_SIZE if after else 1} | _mode(account)
+        path, movements = f"{_BALANCE_PATH}/transactions", list[Movement]()
+        query = (
+            _page_query(after)
+            | {"limit": _TRANSACTIONS_PAGE_SIZE if after else 1}
+            | _test_mode_query(account)
+        )
         page = await self._http.request("GET", path, _access_token(account), _Transactions, query=query)
         for item in page.embedded.get("balance_transactions", ()):
-            if _ms(item.created_at) < since_ms:
+            if _to_ms(item.created_at) < since_ms:
                 return Page(movements)
             context = item.context or {}
             # Mollie documents the context both with and without a level that is named after the type.
-            payment_id = await self._payment_of(
+            payment_id = await self._our_payment_id(
                 account, _first_string(context.get(item.type, context), "paymentId")
             )
-            movements += _movements(item, payment_id)
-        return Page(movements, page.links.start)
+            movements += _to_movements(item, payment_id)
+        return Page(movements, page.links.next_cursor)
 
-    async def _payment_of(self, account: ProviderAccount, mollie_id: str) -> str:
+    async def _our_payment_id(self, account: ProviderAccount, mollie_id: str) -> str:
         """Return our id for a Mollie payment, or "" if Veltrix did not create it."""
         if not mollie_id:
             return ""
@@ -455,16 +473,16 @@ class Mollie(HttpProvider):
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
     ) -> Page[KnownPayment]:
         """List paid payments, newest first. Mollie has no date filter, so paging stops before `since_ms`."""
-        query = _page_from(after)
+        query = _page_query(after)
         page = await self._http.request("GET", "/v2/payments", account.secret, _Payments, query=query)
         listed = page.embedded.payments
         known = [
             _known_payment(payment)
             for payment in listed
-            if payment.status == "paid" and since_ms <= _ms(payment.created) <= until_ms
+            if payment.status == "paid" and since_ms <= _to_ms(payment.created) <= until_ms
         ]
-        is_last_page = not listed or _ms(listed[-1].created) < since_ms
-        return Page(known, "" if is_last_page else page.links.start)
+        is_last_page = not listed or _to_ms(listed[-1].created) < since_ms
+        return Page(known, "" if is_last_page else page.links.next_cursor)
 
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
         """Report the webhook as enabled if the URL is public. Mollie needs no other setup."""
@@ -475,21 +493,23 @@ def _is_test(account: ProviderAccount) -> bool:
     return account.secret.startswith("test_")
 
 
-def _mode(account: ProviderAccount) -> dict[str, str]:
+def _test_mode_query(account: ProviderAccount) -> dict[str, str]:
     """Return the query that selects test mode. Unlike an API key, an access token serves both modes."""
     return {"testmode": "true"} if _is_test(account) else {}
 
 
-def _movements(item: _Transaction, payment: str) -> list[Movement]:
+def _to_movements(item: _Transaction, payment: str) -> list[Movement]:
     kind = _TRANSACTION_KINDS.get(item.type, MovementKind.OTHER)
-    currency, at_ms = item.result_amount.currency, _ms(item.created_at)
+    currency, at_ms = item.result_amount.currency, _to_ms(item.created_at)
     deductions = [
-        Movement(f"{item.id}-{name}", MovementKind.OTHER, _minor(amount), 0, currency, at_ms, detour=detour)
+        Movement(
+            f"{item.id}-{name}", MovementKind.OTHER, _to_minor(amount), 0, currency, at_ms, detour=detour
+        )
         for name, detour in _OTHER_DEDUCTIONS.items()
-        if (amount := (item.deduction_details or {}).get(name)) and _minor(amount)
+        if (amount := (item.deduction_details or {}).get(name)) and _to_minor(amount)
     ]
-    amount_minor = 0 if kind is MovementKind.FEE else _minor(item.initial_amount)
-    fee_minor = amount_minor + sum(part.amount_minor for part in deductions) - _minor(item.result_amount)
+    amount_minor = 0 if kind is MovementKind.FEE else _to_minor(item.initial_amount)
+    fee_minor = amount_minor + sum(part.amount_minor for part in deductions) - _to_minor(item.result_amount)
     detour = Detour.RESERVE if "reserve" in item.type or "collateral" in item.type else None
     return [Movement(item.id, kind, amount_minor, fee_minor, currency, at_ms, payment, detour), *deductions]
 
@@ -502,21 +522,21 @@ def _is_public(url: str) -> bool:
         return "." in host and not host.endswith(_PRIVATE_DOMAINS)
 
 
-def _amount(amount_minor: int, currency: str) -> dict[str, str]:
+def _format_amount(amount_minor: int, currency: str) -> dict[str, str]:
     digits = MINOR_DIGITS[currency]
     return {"currency": currency, "value": f"{Decimal(amount_minor).scaleb(-digits):.{digits}f}"}
 
 
-def _minor(amount: _Amount) -> int:
+def _to_minor(amount: _Amount) -> int:
     return int(Decimal(amount.value).scaleb(minor_digits(amount.currency)))
 
 
-def _payment(payment: _Payment) -> ProviderPayment:
+def _to_payment(payment: _Payment) -> ProviderPayment:
     """Convert a Mollie payment. A dispute appears only as a chargeback, which is final unless reversed.
 
     A PayPal payment gets a movement without an amount, which marks that its money bypasses Mollie's balance.
     """
-    withdrawn_minor = 0 if payment.charged_back is None else _minor(payment.charged_back)
+    withdrawn_minor = 0 if payment.charged_back is None else _to_minor(payment.charged_back)
     state = _PAYMENT_STATES.get(payment.status, ProviderPaymentState.OPEN)
     paypal_marker = Movement(
         payment.id,
@@ -532,11 +552,11 @@ def _payment(payment: _Payment) -> ProviderPayment:
         state,
         payment.links.checkout.href if payment.links.checkout is not None else "",
         payment.id,
-        _minor(payment.amount) if state is ProviderPaymentState.PAID else 0,
+        _to_minor(payment.amount) if state is ProviderPaymentState.PAID else 0,
         disputed=withdrawn_minor > 0,
         withdrawn_minor=withdrawn_minor,
         dispute_status=DisputeStatus.LOST if withdrawn_minor else None,
-        refunded_minor=_minor(payment.refunded) if payment.refunded is not None else 0,
+        refunded_minor=_to_minor(payment.refunded) if payment.refunded is not None else 0,
         movements=(paypal_marker,) if payment.method == "paypal" else (),
         is_test=payment.mode == "test" if payment.mode else None,
         test_url=payment.links.change_state.href if payment.links.change_state else "",
@@ -555,39 +575,39 @@ def _access_token(account: ProviderAccount) -> str:
     return account.books_secret
 
 
-def _page_from(start: str) -> dict[str, Any]:
+def _page_query(start: str) -> dict[str, Any]:
     return {"limit": _PAGE_SIZE} | ({"from": start} if start else {})
 
 
-def _ms(at: datetime) -> int:
+def _to_ms(at: datetime) -> int:
     return round(at.timestamp() * 1000)
 
 
-def _payout(settlement: _Settlement) -> Payout:
+def _to_payout(settlement: _Settlement) -> Payout:
     state = _PAYOUT_STATES.get(settlement.status, PayoutState.ON_ITS_WAY)
-    at_ms = _ms(settlement.settled or settlement.created)
-    return Payout(settlement.id, state, _minor(settlement.amount), settlement.amount.currency, at_ms)
+    at_ms = _to_ms(settlement.settled or settlement.created)
+    return Payout(settlement.id, state, _to_minor(settlement.amount), settlement.amount.currency, at_ms)
 
 
-def _costs(settlement: _Settlement) -> Iterator[Movement]:
+def _settlement_fees(settlement: _Settlement) -> Iterator[Movement]:
     """Yield the fees of a settlement."""
     costs = [
         cost for months in settlement.periods.values() for month in months.values() for cost in month.costs
     ]
     for number, cost in enumerate(costs):
         name, currency = f"{settlement.id}-{number}", cost.gross.currency
-        yield Movement(name, MovementKind.FEE, 0, _minor(cost.gross), currency, _ms(settlement.created))
+        yield Movement(name, MovementKind.FEE, 0, _to_minor(cost.gross), currency, _to_ms(settlement.created))
 
 
 def _known_payment(payment: _Payment) -> KnownPayment:
-    status = _payment(payment)
+    status = _to_payment(payment)
     return KnownPayment(
         payment.id,
         _first_string(payment.metadata, "payment"),
         status.paid_minor,
         status.refunded_minor,
         payment.amount.currency,
-        _ms(payment.created),
+        _to_ms(payment.created),
         disputed=status.disputed,
         reference=status.reference,
         return_url=payment.return_url or "",
@@ -597,10 +617,12 @@ def _known_payment(payment: _Payment) -> KnownPayment:
     )
 
 
-def _refund(refund: _Refund) -> ProviderRefund:
+def _to_refund(refund: _Refund) -> ProviderRefund:
     state, our_refund_id = (
         _REFUND_STATES.get(refund.status, RefundState.ON_ITS_WAY),
         _first_string(refund.metadata, "refund"),
     )
-    amount_minor, is_queued = _minor(refund.amount), refund.status == "queued"
-    return ProviderRefund(refund.id, state, "", amount_minor, our_refund_id, _ms(refund.created), is_queued)
+    amount_minor, is_queued = _to_minor(refund.amount), refund.status == "queued"
+    return ProviderRefund(
+        refund.id, state, "", amount_minor, our_refund_id, _to_ms(refund.created), is_queued
+    )

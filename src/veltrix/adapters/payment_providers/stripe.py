@@ -19,7 +19,7 @@ import msgspec
 
 from veltrix.adapters.payment_providers.http import (
     HttpProvider,
-    Invalid,
+    InvalidRequest,
     ProviderHttp,
     ProviderMetrics,
     minor_digits,
@@ -32,20 +32,20 @@ from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_books import KnownPayment, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import (
-    AccountFound,
+    CheckoutRequest,
     Detour,
     DisputeStatus,
     Movement,
     MovementKind,
     NoticeEndpoint,
     NotPermitted,
-    Opening,
     ProviderAccount,
     ProviderPayment,
     ProviderPaymentState,
     ProviderRefund,
     RefundOrder,
     RefundState,
+    VerifiedAccount,
 )
 from veltrix.ports.payment_setup import Permission
 
@@ -55,20 +55,20 @@ versions take `allowed_payment_method_types` instead of `payment_method_types`. 
 only ids are read from them."""
 
 _URL: Final = "https://api.stripe.com"
-_DIGITS: Final = {"ISK": 2, "UGX": 2, "MGA": 0}
+_STRIPE_DECIMAL_PLACES: Final = {"ISK": 2, "UGX": 2, "MGA": 0}
 """Currencies whose amounts Stripe counts in other units than ISO 4217."""
 _LOCALES: Final = (
     "bg cs da de el en es et fi fil fr hr hu id it ja ko lt lv ms mt nb nl pl pt ro ru sk sl sv th tr vi zh "
     "fr-CA pt-BR zh-TW zh-HK"
 )
-_TOLERANCE_S: Final = 300
-_CHARGE: Final = "payment_intent.latest_charge.balance_transaction"
+_SIGNATURE_TOLERANCE_S: Final = 300
+_EXPAND_BALANCE_TRANSACTION: Final = "payment_intent.latest_charge.balance_transaction"
 _REFUND_STATES: Final = {
     "succeeded": RefundState.DONE,
     "failed": RefundState.FAILED,
     "canceled": RefundState.FAILED,
 }
-_UNANSWERED: Final = ("needs_response", "warning_needs_response")
+_UNANSWERED_DISPUTE_STATUSES: Final = ("needs_response", "warning_needs_response")
 _DISPUTE_STATUSES: Final = {
     "warning_needs_response": DisputeStatus.INQUIRY,
     "warning_under_review": DisputeStatus.UNDER_REVIEW,
@@ -94,7 +94,7 @@ _WRITE_PROBES: Final[dict[Permission, tuple[str, dict[str, str]]]] = {
 """Harmless requests that test write permissions on nonexistent objects: 403 means that the permission is
 missing.
 """
-_EVENTS: Final = (
+_WEBHOOK_EVENTS: Final = (
     "checkout.session.completed",
     "checkout.session.expired",
     "checkout.session.async_payment_succeeded",
@@ -107,7 +107,7 @@ _EVENTS: Final = (
     "charge.dispute.funds_withdrawn",
     "charge.dispute.funds_reinstated",
 )
-_RESERVES: Final = ("reserve", "payout_minimum_balance")
+_RESERVE_TYPE_MARKERS: Final = ("reserve", "payout_minimum_balance")
 """Substrings of the balance transaction types that withhold or release money."""
 _PAGE_SIZE: Final = 100
 _PAYOUT_STATES: Final = {
@@ -115,7 +115,7 @@ _PAYOUT_STATES: Final = {
     "failed": PayoutState.FAILED,
     "canceled": PayoutState.FAILED,
 }
-_KINDS: Final = {
+_MOVEMENT_KINDS: Final = {
     "charge": MovementKind.PAYMENT,
     "refund": MovementKind.REFUND,
     "refund_failure": MovementKind.REFUND,
@@ -276,7 +276,7 @@ class _Account(msgspec.Struct):
     business_profile: _Profile | None = None
 
 
-class _Anything(msgspec.Struct):
+class _IgnoredResponse(msgspec.Struct):
     """A response whose content is ignored."""
 
 
@@ -296,7 +296,7 @@ class Stripe(HttpProvider):
     ) -> None:
         self._http = ProviderHttp("Stripe", url, {"stripe-version": VERSION}, metrics, route)
 
-    async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
+    async def open(self, account: ProviderAccount, opening: CheckoutRequest) -> ProviderPayment:
         """Create a Checkout session.
 
         The parameters depend only on `opening`, because Stripe rejects a retry with different parameters.
@@ -323,25 +323,25 @@ class Stripe(HttpProvider):
             path = "/v1/checkout/sessions"
             return await self._http.request("POST", path, account.secret, _Session, key=key, form=fields)
 
-        return _payment(await open_with_methods(create, opening, account.methods, "card"))
+        return _to_payment(await open_with_methods(create, opening, account.methods, "card"))
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Fetch the session's current state, including the fee if the API key may read it."""
         path = f"/v1/checkout/sessions/{payment}"
         try:
             session = await self._http.request(
-                "GET", path, account.secret, _Session, query={"expand[]": _CHARGE}
+                "GET", path, account.secret, _Session, query={"expand[]": _EXPAND_BALANCE_TRANSACTION}
             )
         except Rejected:
             session = await self._http.request("GET", path, account.secret, _Session)
-        current = _payment(session)
+        current = _to_payment(session)
         return await self._with_dispute(account, current, session.currency) if current.disputed else current
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Expire the session. Stripe refuses that once it is complete."""
         path = f"/v1/checkout/sessions/{payment}/expire"
         try:
-            return _payment(await self._http.request("POST", path, account.secret, _Session, form={}))
+            return _to_payment(await self._http.request("POST", path, account.secret, _Session, form={}))
         except Rejected:
             return await self.look(account, payment)
 
@@ -358,32 +358,34 @@ class Stripe(HttpProvider):
         }
         key = refund_key(order)
         created = await self._http.request("POST", "/v1/refunds", account.secret, _Refund, key=key, form=form)
-        return _refund(created, order.currency)
+        return _to_refund(created, order.currency)
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
         refunds = list[ProviderRefund]()
         while True:
             query = {"payment_intent": reference} | _page_after(refunds[-1].id if refunds else "")
             page = await self._http.request("GET", "/v1/refunds", account.secret, _Refunds, query=query)
-            refunds += [_refund(refund, currency) for refund in page.data]
+            refunds += [_to_refund(refund, currency) for refund in page.data]
             if not (page.has_more and page.data):
                 return refunds
 
     async def cancel_refund(self, account: ProviderAccount, reference: str, refund: str) -> None:
         raise Rejected("Stripe cancels only refunds that wait for the payer")
 
-    async def check(self, account: ProviderAccount) -> AccountFound:
+    async def check(self, account: ProviderAccount) -> VerifiedAccount:
         """Test the key's required permissions and identify the account. Reading its name is optional."""
         for permission in _WRITE_PROBES:
             await self.probe(account, permission)
         owner, secret = await self._fetch_account(account), account.secret
         name = (owner.business_profile or _Profile()).name or ""
-        return AccountFound(name, secret.startswith(_TEST_KEY_PREFIXES), secret.startswith("rk_"), owner.id)
+        return VerifiedAccount(
+            name, secret.startswith(_TEST_KEY_PREFIXES), secret.startswith("rk_"), owner.id
+        )
 
     async def _fetch_account(self, account: ProviderAccount) -> _Account:
         try:
             return await self._http.request("GET", "/v1/account", account.secret, _Account)
-        except (NotPermitted, Invalid):
+        except (NotPermitted, InvalidRequest):
             return _Account()
 
     async def probe(self, account: ProviderAccount, permission: Permission) -> None:
@@ -394,11 +396,13 @@ class Stripe(HttpProvider):
             await self.balances(account)
             query["expand[]"] = "data.source"
         for resource in _READ_PROBES.get(permission, ()):
-            await self._http.request("GET", f"/v1/{resource}", account.secret, _Anything, query=query)
+            await self._http.request("GET", f"/v1/{resource}", account.secret, _IgnoredResponse, query=query)
         if permission in _WRITE_PROBES:
             path, form = _WRITE_PROBES[permission]
-            with suppress(Invalid, Unavailable, OutcomeUnknown):  # only 401 and 403 mean that the key fails
-                await self._http.request("POST", path, account.secret, _Anything, form=form)
+            with suppress(
+                InvalidRequest, Unavailable, OutcomeUnknown
+            ):  # only 401 and 403 mean that the key fails
+                await self._http.request("POST", path, account.secret, _IgnoredResponse, form=form)
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
@@ -410,32 +414,34 @@ class Stripe(HttpProvider):
             source = msgspec.json.decode(body, type=_Event).data.object
         except msgspec.DecodeError:
             raise Rejected("it is no event of Stripe") from None
-        return await self._payment_of(account, source) or None
+        return await self._our_payment_id(account, source) or None
 
     async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
         query = _page_after(after)
         page = await self._http.request("GET", "/v1/payouts", account.secret, _Payouts, query=query)
-        return Page([_payout(payout) for payout in page.data], page.data[-1].id if page.has_more else "")
+        return Page([_to_payout(payout) for payout in page.data], page.data[-1].id if page.has_more else "")
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
-        return _payout(await self._http.request("GET", f"/v1/payouts/{payout}", account.secret, _Payout))
+        return _to_payout(await self._http.request("GET", f"/v1/payouts/{payout}", account.secret, _Payout))
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
         """List the balance transactions in a payout, excluding the payout's own."""
-        return await self._transactions(account, _page_after(after) | {"payout": payout}, without="payout")
+        return await self._transactions(
+            account, _page_after(after) | {"payout": payout}, excluded_type="payout"
+        )
 
     async def transactions(self, account: ProviderAccount, since_ms: int, after: str = "") -> Page[Movement]:
         return await self._transactions(account, _page_after(after) | {"created[gte]": since_ms // 1000})
 
     async def _transactions(
-        self, account: ProviderAccount, query: dict[str, Any], without: str | None = None
+        self, account: ProviderAccount, query: dict[str, Any], excluded_type: str | None = None
     ) -> Page[Movement]:
         path, query = "/v1/balance_transactions", query | {"expand[]": "data.source"}
         page = await self._http.request("GET", path, account.secret, _BalanceTransactions, query=query)
         movements = [
-            _movement(item, await self._payment_of(account, item.source))
+            _to_movement(item, await self._our_payment_id(account, item.source))
             for item in page.data
-            if item.type != without
+            if item.type != excluded_type
         ]
         return Page(movements, page.data[-1].id if page.has_more else "")
 
@@ -469,7 +475,7 @@ class Stripe(HttpProvider):
         ]
         return Page(paid, page.data[-1].id if page.has_more else "")
 
-    async def _payment_of(self, account: ProviderAccount, source: _Source | str | None) -> str:
+    async def _our_payment_id(self, account: ProviderAccount, source: _Source | str | None) -> str:
         """Return our payment id for a Stripe object, or "" if it has none.
 
         Sessions have the id as their reference, and charges and our own refunds as metadata. Disputes and
@@ -492,14 +498,16 @@ class Stripe(HttpProvider):
             disputes = await self._http.request("GET", "/v1/disputes", account.secret, _Disputes, query=query)
         except Rejected:
             return replace(payment, dispute_status=DisputeStatus.UNKNOWN)
-        withdrawn = sum(_withdrawn(dispute, currency) for dispute in disputes.data)
+        withdrawn = sum(_withdrawn_amount(dispute, currency) for dispute in disputes.data)
         withdrawn_minor = from_stripe(withdrawn, currency.upper())
         movements = [movement for dispute in disputes.data for movement in dispute.balance_transactions]
         fees = sum(movement.fee for movement in movements if movement.currency == currency)
         dispute_fee_minor = from_stripe(fees, currency.upper())
         payment_fee_minor = payment.fee_minor
         deadlines_s = [
-            dispute.evidence_details.due_by for dispute in disputes.data if dispute.status in _UNANSWERED
+            dispute.evidence_details.due_by
+            for dispute in disputes.data
+            if dispute.status in _UNANSWERED_DISPUTE_STATUSES
         ]
         statuses = {
             _DISPUTE_STATUSES.get(dispute.status, DisputeStatus.NEEDS_RESPONSE) for dispute in disputes.data
@@ -509,7 +517,7 @@ class Stripe(HttpProvider):
             dispute_status=next((status for status in DisputeStatus if status in statuses), None),
             movements=(
                 *payment.movements,
-                *(_movement(item, default=MovementKind.DISPUTE) for item in movements),
+                *(_to_movement(item, default=MovementKind.DISPUTE) for item in movements),
             ),
             withdrawn_minor=withdrawn_minor,
             respond_by_ms=min(filter(None, deadlines_s), default=0) * 1000,
@@ -525,7 +533,7 @@ class Stripe(HttpProvider):
         matching = [endpoint for endpoint in listed.data if endpoint.url == url]
         enabled = [endpoint for endpoint in matching if endpoint.status == "enabled"]
         selected = {event for endpoint in enabled for event in endpoint.enabled_events}
-        missing = tuple(event for event in _EVENTS if selected.isdisjoint((event, "*")))
+        missing = tuple(event for event in _WEBHOOK_EVENTS if selected.isdisjoint((event, "*")))
         return NoticeEndpoint(bool(enabled), missing) if matching else None
 
     async def register_webhook(self, account: ProviderAccount, url: str) -> str:
@@ -537,7 +545,7 @@ class Stripe(HttpProvider):
         if await self.endpoint(account, url):
             return ""
         form = {"url": url, "description": "Veltrix"}
-        form |= {f"enabled_events[{number}]": event for number, event in enumerate(_EVENTS)}
+        form |= {f"enabled_events[{number}]": event for number, event in enumerate(_WEBHOOK_EVENTS)}
         return (
             await self._http.request("POST", "/v1/webhook_endpoints", account.secret, _Endpoint, form=form)
         ).secret
@@ -546,7 +554,7 @@ class Stripe(HttpProvider):
 def to_stripe(amount_minor: int, currency: str) -> int:
     """Convert minor units to Stripe's units. Raises `Rejected` if Stripe cannot represent the amount."""
     iso_digits = MINOR_DIGITS[currency]
-    stripe_digits = _DIGITS.get(currency, iso_digits)
+    stripe_digits = _STRIPE_DECIMAL_PLACES.get(currency, iso_digits)
     amount, remainder = divmod(amount_minor * int(10**stripe_digits), int(10**iso_digits))
     if remainder or (iso_digits == 3 and amount % 10):  # Stripe requires a third decimal place to be 0
         raise Rejected(f"Stripe cannot take {amount_minor} in the smallest unit of {currency}")
@@ -556,10 +564,10 @@ def to_stripe(amount_minor: int, currency: str) -> int:
 def from_stripe(amount: int, currency: str) -> int:
     """Convert Stripe's units to ISO 4217 minor units."""
     iso_digits = minor_digits(currency)
-    return amount * int(10**iso_digits) // int(10 ** _DIGITS.get(currency, iso_digits))
+    return amount * int(10**iso_digits) // int(10 ** _STRIPE_DECIMAL_PLACES.get(currency, iso_digits))
 
 
-def _payment(session: _Session) -> ProviderPayment:
+def _to_payment(session: _Session) -> ProviderPayment:
     state = ProviderPaymentState.OPEN
     if session.status == "expired":
         state = ProviderPaymentState.CLOSED
@@ -581,14 +589,14 @@ def _payment(session: _Session) -> ProviderPayment:
         fee_minor,
         isinstance(charge, _Charge) and charge.disputed,
         refunded_minor=from_stripe(charge.amount_refunded, currency) if isinstance(charge, _Charge) else None,
-        movements=(_movement(balance, default=MovementKind.PAYMENT),)
+        movements=(_to_movement(balance, default=MovementKind.PAYMENT),)
         if isinstance(balance, _BalanceTransaction)
         else (),
         is_test=None if session.livemode is None else not session.livemode,
     )
 
 
-def _withdrawn(dispute: _Dispute, currency: str) -> int:
+def _withdrawn_amount(dispute: _Dispute, currency: str) -> int:
     """Return the amount that a dispute has withdrawn, in the payment's currency.
 
     Amounts in another currency do not cancel out when a dispute is won, because the exchange rate has
@@ -605,7 +613,7 @@ def _page_after(after: str) -> dict[str, Any]:
     return {"limit": _PAGE_SIZE} | ({"starting_after": after} if after else {})
 
 
-def _payout(payout: _Payout) -> Payout:
+def _to_payout(payout: _Payout) -> Payout:
     currency = payout.currency.upper()
     state = _PAYOUT_STATES.get(payout.status, PayoutState.ON_ITS_WAY)
     amount_minor, is_itemized = (
@@ -615,14 +623,17 @@ def _payout(payout: _Payout) -> Payout:
     return Payout(payout.id, state, amount_minor, currency, payout.arrival_date * 1000, is_itemized)
 
 
-def _movement(
+def _to_movement(
     transaction: _BalanceTransaction, payment: str = "", default: MovementKind = MovementKind.OTHER
 ) -> Movement:
-    currency, kind = transaction.currency.upper(), _KINDS.get(transaction.reporting_category, default)
+    currency, kind = (
+        transaction.currency.upper(),
+        _MOVEMENT_KINDS.get(transaction.reporting_category, default),
+    )
     amount, fee = from_stripe(transaction.amount, currency), from_stripe(transaction.fee, currency)
     if kind is MovementKind.FEE:  # a fee that belongs to no payment
         amount, fee = 0, fee - amount
-    detour = Detour.RESERVE if any(part in transaction.type for part in _RESERVES) else None
+    detour = Detour.RESERVE if any(part in transaction.type for part in _RESERVE_TYPE_MARKERS) else None
     return Movement(transaction.id, kind, amount, fee, currency, transaction.created * 1000, payment, detour)
 
 
@@ -647,7 +658,7 @@ def _known_payment(session: _ListedSession) -> KnownPayment:
     )
 
 
-def _refund(refund: _Refund, currency: str) -> ProviderRefund:
+def _to_refund(refund: _Refund, currency: str) -> ProviderRefund:
     return ProviderRefund(
         refund.id,
         _REFUND_STATES.get(refund.status or "", RefundState.ON_ITS_WAY),
@@ -672,7 +683,12 @@ def _is_signed(secret: str, header: bytes, body: bytes, now_s: int) -> bool:
     """Return whether the header has a recent timestamp and a signature that matches the secret."""
     parts = [part.partition(b"=") for part in header.split(b",")]
     times = [value for name, _, value in parts if name.strip() == b"t"]
-    if not secret or len(times) != 1 or not times[0].isdigit() or abs(now_s - int(times[0])) > _TOLERANCE_S:
+    if (
+        not secret
+        or len(times) != 1
+        or not times[0].isdigit()
+        or abs(now_s - int(times[0])) > _SIGNATURE_TOLERANCE_S
+    ):
         return False
     expected = _hmac_hex(secret, times[0], body)
     return any(hmac.compare_digest(value, expected) for name, _, value in parts if name.strip() == b"v1")

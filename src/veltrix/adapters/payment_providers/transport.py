@@ -15,7 +15,7 @@ class Transport:
             None,
             route,
             timeout_s=limits.PROVIDER_TIMEOUT_S,
-            silence_s=limits.OUTBOUND_SILENCE_S,
+            read_timeout_s=limits.OUTBOUND_SILENCE_S,
             body_max_bytes=limits.PROVIDER_RESPONSE_MAX_BYTES,
         )
 

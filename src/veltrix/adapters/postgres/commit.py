@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from veltrix.adapters.postgres.rows import (
     decision_row,
-    encode_plain,
+    encode_json,
     event_row,
     registration_row,
     ticket_rows,
@@ -21,13 +21,16 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.wire import encode_fact
 from veltrix.ports.ledger import Changes
 
-_PARAMETERS: Final = 22
-COMMIT: Final = f"SELECT ledger.commit_batch({', '.join(f'${number + 1}' for number in range(_PARAMETERS))})"
+_PARAMETER_COUNT: Final = 22
+COMMIT: Final = (
+    f"SELECT ledger.commit_batch({', '.join(f'${number + 1}' for number in range(_PARAMETER_COUNT))})"
+)
 
 COMMIT_WITH_GUESTS: Final = f"""
 WITH added AS (
-    INSERT INTO ledger.guests SELECT * FROM unnest(${_PARAMETERS + 1}::text[], ${_PARAMETERS + 2}::text[],
-        ${_PARAMETERS + 3}::text[]) ON CONFLICT DO NOTHING
+    INSERT INTO ledger.guests
+    SELECT * FROM unnest(${_PARAMETER_COUNT + 1}::text[], ${_PARAMETER_COUNT + 2}::text[],
+        ${_PARAMETER_COUNT + 3}::text[]) ON CONFLICT DO NOTHING
 ) {COMMIT}
 """
 """`COMMIT` with the columns of `guests_of` as further parameters. A single statement is atomic."""
@@ -41,7 +44,7 @@ def with_reserved_seats(statement: str, parameter_count: int) -> str:
     )
 
 
-def parameters_of(changes: Changes, stored_events: Mapping[str, Event], now_ms: int | None) -> list[Any]:
+def commit_parameters(changes: Changes, stored_events: Mapping[str, Event], now_ms: int | None) -> list[Any]:
     """Return the parameters of `COMMIT` for a batch.
 
     `stored_events` caches events by id, so that unchanged events are not sent again. `now_ms` is the
@@ -52,7 +55,7 @@ def parameters_of(changes: Changes, stored_events: Mapping[str, Event], now_ms: 
     changed = [registration for registration in changes.registrations if registration.version > 1]
     one_per_email = _one_per_email_by_event(changes)
     # Facts embed the same snapshots, so each is encoded only once.
-    snapshots = {id(registration): encode_plain(registration) for registration in changes.registrations}
+    snapshots = {id(registration): encode_json(registration) for registration in changes.registrations}
     return [
         changes.partition,
         changes.term.epoch,
@@ -82,7 +85,7 @@ def parameters_of(changes: Changes, stored_events: Mapping[str, Event], now_ms: 
         _all_ticket_rows(changed),
         [event for event in one_per_email if event not in stored_events],
         [event_row(row.event) for row in changes.events if stored_events.get(row.event.id) is not row.event],
-        [(row.event.id, row.next_seat, encode_plain(row.code_uses)) for row in changes.events],
+        [(row.event.id, row.next_seat, encode_json(row.code_uses)) for row in changes.events],
         [(row.event, row.pool, row.capacity, row.taken) for row in changes.pools],
         [(event, pool, None, None) for event, pool in changes.pools_removed],
     ]

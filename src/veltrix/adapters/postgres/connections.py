@@ -34,11 +34,13 @@ _SERVER_STATE: Final = """
 SELECT pg_is_in_recovery(), {system}, CASE WHEN pg_is_in_recovery() THEN 0
     ELSE ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::bigint END
 """
-_WITH_SYSTEM: Final = _SERVER_STATE.format(system="(SELECT system_identifier FROM pg_control_system())")
-_WITHOUT_SYSTEM: Final = _SERVER_STATE.format(system="0")
+_STATE_WITH_SYSTEM_ID: Final = _SERVER_STATE.format(
+    system="(SELECT system_identifier FROM pg_control_system())"
+)
+_STATE_WITHOUT_SYSTEM_ID: Final = _SERVER_STATE.format(system="0")
 
 
-class Age(NamedTuple):
+class Recency(NamedTuple):
     """The recency of a primary.
 
     A lower value marks a former primary, such as one behind a network failure.
@@ -51,7 +53,7 @@ class Age(NamedTuple):
     timeline: int
 
 
-ANY_AGE: Final = Age(0, 0)
+ANY_RECENCY: Final = Recency(0, 0)
 
 
 class NotPrimary(Exception):
@@ -67,7 +69,7 @@ _TRANSIENT_ERRORS: Final = (
 """Errors that a retry may resolve, unlike a wrong password. (A `TimeoutError` is an `OSError`.)"""
 
 
-class QuietConnection(Connection):
+class NonCancellingConnection(Connection):
     """A connection that never sends a CancelRequest: to give up on it, close the socket."""
 
     __slots__ = ()
@@ -86,9 +88,9 @@ class Link:
 
     connection: Connection
     address: Address
-    age: Age
+    recency: Recency
     generation: int = 0
-    warned: str = ""
+    server_warning: str = ""
 
     def drop(self) -> None:
         """Close the socket at once, without asking the server to cancel what it is doing."""
@@ -97,10 +99,10 @@ class Link:
     def on_server_message(self, _: object, message: Any) -> None:
         """Store a warning that the server sent."""
         if (message.sqlstate or "").startswith(("01", "57")):  # warning, operator intervention
-            self.warned = str(message.message)
+            self.server_warning = str(message.message)
 
 
-async def connect(settings: PostgresSettings, session: str, address: Address, min_recency: Age) -> Link:
+async def connect(settings: PostgresSettings, session: str, address: Address, min_recency: Recency) -> Link:
     """Connect within `connect_timeout_s`, and check that the server is a primary of at least `min_recency`.
 
     `session` is the connection's `application_name`. Raises `NotPrimary`, `TimeoutError`, or errors of
@@ -122,7 +124,7 @@ async def open_link(settings: PostgresSettings, session: str, address: Address) 
     The timeouts are set by statements, because a pooler refuses or ignores them as startup parameters.
     """
     connection = await _connection(settings, session, address)
-    link = Link(connection, address, ANY_AGE)
+    link = Link(connection, address, ANY_RECENCY)
     try:
         _set_tcp_timeouts(connection, settings)
         connection.add_log_listener(link.on_server_message)
@@ -148,7 +150,7 @@ async def _connection(settings: PostgresSettings, session: str, address: Address
         timeout=settings.connect_timeout_s * 2,  # the caller's shorter timeout applies
         command_timeout=None,
         server_settings={"application_name": session},
-        connection_class=QuietConnection,
+        connection_class=NonCancellingConnection,
     )
 
 
@@ -174,25 +176,25 @@ async def _require_session_pooling(link: Link, settings: PostgresSettings, sessi
         other.terminate()
 
 
-async def require_primary(link: Link, min_recency: Age) -> None:
+async def require_primary(link: Link, min_recency: Recency) -> None:
     """Raise `NotPrimary` unless the server is a primary of at least `min_recency`."""
     try:
-        row = await link.connection.fetchrow(_WITH_SYSTEM)
+        row = await link.connection.fetchrow(_STATE_WITH_SYSTEM_ID)
     except asyncpg.InsufficientPrivilegeError:  # everybody may ask, unless an administrator changed that
-        row = await link.connection.fetchrow(_WITHOUT_SYSTEM)
+        row = await link.connection.fetchrow(_STATE_WITHOUT_SYSTEM_ID)
     assert row is not None
     in_recovery, system, timeline = row
     # PostgreSQL shows the unsigned identifier as a signed number. If unreadable, assume the same system.
-    link.age = Age(system % 2**64 or min_recency.system, timeline)
+    link.recency = Recency(system % 2**64 or min_recency.system, timeline)
     host = f"{link.address[0]}:{link.address[1]}"
     if in_recovery:
         raise NotPrimary(f"{host} is not the primary")
-    if link.age.system < min_recency.system:
+    if link.recency.system < min_recency.system:
         raise NotPrimary(
             f"{host} is not the primary, but a server from before the last upgrade or restore; if you went "
             "back to it on purpose, restart this process"
         )
-    if link.age < min_recency:
+    if link.recency < min_recency:
         raise NotPrimary(f"{host} is not the primary any more")
 
 
@@ -200,7 +202,7 @@ async def find_primary(
     settings: PostgresSettings,
     session: str,
     addresses: Sequence[Address],
-    oldest: Age = ANY_AGE,
+    min_recency: Recency = ANY_RECENCY,
     standbys: dict[Address, Link] | None = None,
 ) -> Link:
     """Ask all hosts at once, and repeat it for `connect_timeout_s`, because one may be promoted meanwhile.
@@ -211,7 +213,7 @@ async def find_primary(
     deadline_s = monotonic() + settings.connect_timeout_s
     probes = {
         asyncio.create_task(
-            _wait_until_primary(settings, session, address, oldest, deadline_s, standbys)
+            _wait_until_primary(settings, session, address, min_recency, deadline_s, standbys)
         ): address
         for address in dict.fromkeys(addresses)
     }
@@ -225,7 +227,7 @@ async def find_primary(
                 error = probe.exception()
                 if error is not None:
                     errors[f"{address[0]}:{address[1]}"] = error
-                elif best is None or best.age < probe.result().age:
+                elif best is None or best.recency < probe.result().recency:
                     best, other = probe.result(), best
                     if other is not None:
                         other.drop()
@@ -261,7 +263,7 @@ async def _wait_until_primary(
     settings: PostgresSettings,
     session: str,
     address: Address,
-    min_recency: Age,
+    min_recency: Recency,
     deadline_s: float,
     standbys: dict[Address, Link] | None,
 ) -> Link:

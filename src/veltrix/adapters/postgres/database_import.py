@@ -1,8 +1,8 @@
 """Copies rows from another store into an empty, migrated PostgreSQL database. Used by `veltrix move`.
 
-`mark` first sets the log id in `ledger.partitions` to a placeholder that begins with `MOVING`. No real log
-matches it, so no service can take over a partition, and an interrupted copy starts again from the beginning.
-`fill` and `compare` then copy and verify each table, and `complete` writes the real log id.
+`mark` first sets the log id in `ledger.partitions` to a placeholder that begins with `MOVING_TOPIC_PREFIX`.
+No real log matches it, so no service can take over a partition, and an interrupted copy starts again from the
+beginning. `fill` and `compare` then copy and verify each table, and `complete` writes the real log id.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from veltrix.adapters.postgres.errors import port_error
 from veltrix.adapters.postgres.migrator import pending_changes
 from veltrix.adapters.postgres.settings import PostgresSettings
 from veltrix.ports.errors import Mismatch, PortError
-from veltrix.ports.ledger import MOVING, Head
+from veltrix.ports.ledger import MOVING_TOPIC_PREFIX, PartitionHead
 from veltrix.ports.notification.notices import NoticeStatus
 
 Rows = list[tuple[Any, ...]]
@@ -86,7 +86,7 @@ _COLUMNS: Final[dict[str, tuple[str, int]]] = {
     "vault.keys": ("id key", 1),
 }
 # These tables always have one row. They count as empty unless that row matches the filter.
-_ONE_ROW: Final = {"notification.progress": "WHERE seq > 0 OR place > 0"}
+_SINGLE_ROW_FILTERS: Final = {"notification.progress": "WHERE seq > 0 OR place > 0"}
 _OWNER: Final = "veltrix move"
 _PAGE_ROWS: Final = 1_000
 
@@ -135,14 +135,16 @@ class DatabaseImport:
         return [
             name
             for name in self.tables
-            if await self._connection.fetchval(f"SELECT EXISTS (SELECT FROM {name} {_ONE_ROW.get(name, '')})")
+            if await self._connection.fetchval(
+                f"SELECT EXISTS (SELECT FROM {name} {_SINGLE_ROW_FILTERS.get(name, '')})"
+            )
         ]
 
     async def mark(self, source: str, log_partitions: int) -> None:
         """Record where the data comes from, so that no process takes a partition meanwhile."""
         rows = [
             # An empty partition: term (0, 0), offset 0, log time 0, rules version 1, next fact 1.
-            (partition, 0, 0, _OWNER, 0, 0, 1, 1, 0, "", MOVING + source, log_partitions, "")
+            (partition, 0, 0, _OWNER, 0, 0, 1, 1, 0, "", MOVING_TOPIC_PREFIX + source, log_partitions, "")
             for partition in range(log_partitions)
         ]
         async with self._connection.transaction():
@@ -191,7 +193,7 @@ class DatabaseImport:
                 return equal_rows, f"{table}: the copy has more rows"
         return equal_rows, ""
 
-    async def complete(self, heads: Sequence[Head], topic_id: str, log_partitions: int) -> None:
+    async def complete(self, heads: Sequence[PartitionHead], topic_id: str, log_partitions: int) -> None:
         """Set the counters and remove the mark. From then on the database is a working ledger."""
         statuses = [status.value for status in NoticeStatus]
         counts = ", ".join(

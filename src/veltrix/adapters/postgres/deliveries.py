@@ -25,8 +25,13 @@ from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.mail.budget import Usage
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
-from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
+from veltrix.ports.notification.admin_actions import (
+    REPLAYABLE_STATUSES,
+    AdminAction,
+    AdminActionKind,
+    Progress,
+)
+from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE
 from veltrix.ports.notification.notices import (
     EMAIL,
     FAILED,
@@ -52,10 +57,10 @@ _SET_THREADS: Final = """
 UPDATE notification.notices n SET thread = t.thread FROM unnest($1::text[], $2::text[]) AS t(id, thread)
 WHERE n.id = t.id AND n.thread = ''
 """
-_TARGET: Final = "(CASE channel WHEN 'webhook' THEN recipient ELSE channel END)"
-_WAITING: Final = "status IN ('pending', 'unknown')"
+_TARGET_EXPRESSION: Final = "(CASE channel WHEN 'webhook' THEN recipient ELSE channel END)"
+_IS_WAITING: Final = "status IN ('pending', 'unknown')"
 _IS_HELD: Final = "status = 'unknown' AND due_ms IS NULL"
-_DELIVERY: Final = f"place, status, attempts, detail, due_ms, tried_ms, planned_ms, {NOTICE_COLUMNS}"
+_DELIVERY_COLUMNS: Final = f"place, status, attempts, detail, due_ms, tried_ms, planned_ms, {NOTICE_COLUMNS}"
 _ATTEMPTS: Final = """
 SELECT a.number, a.started_ms, a.ended_ms, a.outcome, a.code, a.detail, a.excerpt
 FROM notification.attempts a JOIN notification.notices n ON n.place = a.place
@@ -75,10 +80,10 @@ WHERE organizer = $1 AND address > $2 ORDER BY address LIMIT $3
 """
 _HAS_FAILED: Final = "status IN ('refused', 'dead', 'expired', 'suppressed')"
 """The predicate of a partial index, which a query must repeat to use that index."""
-_CHANNEL: Final = "split_part(channel, ':', 1)"
+_CHANNEL_KIND: Final = "split_part(channel, ':', 1)"
 _IS_UNSENT: Final = f"detail = '{WRITTEN_TO_FILE}'"
 _UNSENT: Final = f"""
-SELECT {_DELIVERY} FROM notification.notices
+SELECT {_DELIVERY_COLUMNS} FROM notification.notices
 WHERE organizer = $1 AND {_IS_UNSENT} AND kind <> '{NoticeKind.MESSAGE}' AND place > $2 AND place < $3
 ORDER BY place DESC LIMIT $4
 """
@@ -86,7 +91,7 @@ _REROUTE: Final = f"""
 WITH moved AS (
     UPDATE notification.notices SET channel = $1 WHERE place IN (
         SELECT place FROM notification.notices n
-        WHERE ({_TARGET} = $2 AND {_WAITING} OR channel = $2 AND status = 'attempting')
+        WHERE ({_TARGET_EXPRESSION} = $2 AND {_IS_WAITING} OR channel = $2 AND status = 'attempting')
             AND organizer = $3 AND kind <> '{NoticeKind.SIGN_IN}' AND NOT EXISTS (
                 SELECT FROM notification.notices t
                 WHERE (t.partition, t.seq, t.recipient, t.channel, t.organizer)
@@ -97,10 +102,10 @@ WITH moved AS (
 ) SELECT count(*) FROM moved
 """
 _BACKLOG: Final = f"""
-SELECT {_TARGET}, min({_CHANNEL}), count(*),
+SELECT {_TARGET_EXPRESSION}, min({_CHANNEL_KIND}), count(*),
     min(created_ms) FILTER (WHERE NOT ({_IS_HELD} OR detail = '{OVER_BUDGET}' AND channel <> '{EMAIL}')),
     min(due_ms), count(*) FILTER (WHERE {_IS_HELD})
-FROM notification.notices WHERE {_WAITING} GROUP BY 1 ORDER BY 1
+FROM notification.notices WHERE {_IS_WAITING} GROUP BY 1 ORDER BY 1
 """
 
 _STATUSES: Final = """
@@ -110,10 +115,13 @@ _PUT_USAGE: Final = """
 INSERT INTO notification.mail_usage AS u VALUES ($1, $2, $3::bigint + 1)
 ON CONFLICT (target) DO UPDATE SET usage = $2, version = $3 + 1 WHERE u.version = $3 RETURNING 1
 """
-_PENDING: Final = f"FROM notification.notices WHERE {_TARGET} = $1 AND status = 'pending'"
+_FROM_PENDING_OF_TARGET: Final = (
+    f"FROM notification.notices WHERE {_TARGET_EXPRESSION} = $1 AND status = 'pending'"
+)
 _RESUME: Final = f"""
 UPDATE notification.notices SET due_ms = $2 WHERE place IN (
-    SELECT place {_PENDING} AND due_ms > $2 AND (fence > 0 OR partition > {FOLLOW_UPS}) FOR UPDATE SKIP LOCKED
+    SELECT place {_FROM_PENDING_OF_TARGET}
+        AND due_ms > $2 AND (fence > 0 OR partition > {FOLLOW_UP_PARTITION_BASE}) FOR UPDATE SKIP LOCKED
 )
 """
 _MARK_RETURNED: Final = """
@@ -144,9 +152,9 @@ class PostgresDeliveries:
         self._closed = False
 
     async def search(self, wanted: NoticeFilter, before: int | None, limit: int) -> list[Delivery]:
-        condition, values = _condition(wanted)
+        condition, values = _filter_to_sql(wanted)
         query = (
-            f"SELECT {_DELIVERY} FROM notification.notices WHERE ($1::bigint IS NULL OR place < $1) "
+            f"SELECT {_DELIVERY_COLUMNS} FROM notification.notices WHERE ($1::bigint IS NULL OR place < $1) "
             f"AND {condition} ORDER BY place DESC LIMIT $2"
         )
         return [_delivery(row) for row in await self._read(query, before, limit, *values)]
@@ -196,7 +204,7 @@ class PostgresDeliveries:
 
         The SQL function takes 20 values for the action and its filter, and then the new notices' columns.
         """
-        notice_filter = _selected_by(action)
+        notice_filter = _filter_of_action(action)
         values = (
             *(action.seq, at.seq, at.place, action.kind.value, now_ms, action.created_ms, limits.ACTION_PAGE),
             *(
@@ -244,17 +252,22 @@ class PostgresDeliveries:
 
     async def over_budget(self, target: str) -> int:
         return int(
-            (await self._read(f"SELECT count(*) {_PENDING} AND detail = $2", target, OVER_BUDGET))[0][0]
+            (
+                await self._read(
+                    f"SELECT count(*) {_FROM_PENDING_OF_TARGET} AND detail = $2", target, OVER_BUDGET
+                )
+            )[0][0]
         )
 
     async def pending_details(self, target: str, organizer: str) -> dict[str, int]:
-        query = f"SELECT detail, count(*) {_PENDING} AND organizer = $2 GROUP BY detail"
+        query = f"SELECT detail, count(*) {_FROM_PENDING_OF_TARGET} AND organizer = $2 GROUP BY detail"
         return {row[0]: row[1] for row in await self._read(query, target, organizer)}
 
     async def resume(self, target: str, now_ms: int) -> None:
         """Make the pending notices of a target due now, except for follow-ups that were never claimed.
 
-        Follow-ups are scheduled mails, such as payment reminders. Their partition is at most `FOLLOW_UPS`.
+        Follow-ups are scheduled mails, such as payment reminders. Their partition is at most
+        `FOLLOW_UP_PARTITION_BASE`.
         """
         await self._write(_RESUME, (target, now_ms))
 
@@ -320,18 +333,18 @@ def notice_row(notice: Notice) -> tuple[Any, ...]:
     )
 
 
-def _selected_by(action: AdminAction) -> NoticeFilter:
+def _filter_of_action(action: AdminAction) -> NoticeFilter:
     """Return the filter for the notices that an admin action may change."""
     notice_filter = replace(action.wanted or NoticeFilter(), organizer=action.organizer)
     if action.kind is not AdminActionKind.REPLAY:
         return replace(notice_filter, held=True)
     never_replayed = {NoticeStatus.SUPPRESSED, NoticeStatus.ATTEMPTING}
-    statuses = (notice_filter.statuses or REPLAYED) - never_replayed
+    statuses = (notice_filter.statuses or REPLAYABLE_STATUSES) - never_replayed
     # An empty set of statuses would match all of them. No notice has an empty id, so this matches none.
     return replace(notice_filter, statuses=statuses) if statuses else replace(notice_filter, ids=("",))
 
 
-def _condition(notice_filter: NoticeFilter) -> tuple[str, list[Any]]:
+def _filter_to_sql(notice_filter: NoticeFilter) -> tuple[str, list[Any]]:
     """Convert the filter to an SQL condition and its values, which start at $3."""
     parts: list[str] = []
     values: list[Any] = []
@@ -345,7 +358,7 @@ def _condition(notice_filter: NoticeFilter) -> tuple[str, list[Any]]:
         if value is not None:
             add(f"{column} = ?", value)
     if notice_filter.channel is not None:
-        add(f"{_CHANNEL} = ?", notice_filter.channel)
+        add(f"{_CHANNEL_KIND} = ?", notice_filter.channel)
     if notice_filter.ids:
         add("id = ANY (?::text[])", list(notice_filter.ids))
     if notice_filter.statuses:
@@ -353,7 +366,7 @@ def _condition(notice_filter: NoticeFilter) -> tuple[str, list[Any]]:
         if notice_filter.statuses <= FAILED:
             parts.append(_HAS_FAILED)
     if notice_filter.target is not None:
-        add(f"{_TARGET} = ?", notice_filter.target)
+        add(f"{_TARGET_EXPRESSION} = ?", notice_filter.target)
     if notice_filter.outcome is not None:
         attempts_query = "SELECT FROM notification.attempts a WHERE a.place = notices.place AND a.outcome = ?"
         add(f"EXISTS ({attempts_query})", notice_filter.outcome.value)

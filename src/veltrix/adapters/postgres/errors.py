@@ -34,13 +34,13 @@ _REJECTED_CLASSES: Final = ("21", "22", "23", "54")
 _AMBIGUOUS_STATES: Final = frozenset({"57014", "57P01", "57P02", "57P05"})
 # Errors that asyncpg raises itself, usually because the server closed an idle connection.
 _CLIENT_ERRORS: Final = (asyncpg.InterfaceError, asyncpg.InternalClientError)
-_PREPARE: Final = "has the database been prepared? Run: veltrix cluster prepare"
-_OTHER_ROLE: Final = (
+_PREPARE_HINT: Final = "has the database been prepared? Run: veltrix cluster prepare"
+_ROLE_HINT: Final = (
     "leave postgres.user out, so that each service takes its own role; or run: veltrix cluster prepare"
 )
 
 
-def is_lost(error: BaseException) -> bool:
+def is_connection_lost(error: BaseException) -> bool:
     """Whether the connection is unusable, and its server possibly no longer the primary."""
     if isinstance(error, asyncpg.PostgresConnectionError):
         return True
@@ -88,8 +88,8 @@ def _server_error(error: asyncpg.PostgresError, state: str, writing: bool) -> Po
     if writing and state in _AMBIGUOUS_STATES:
         return OutcomeUnknown(f"interrupted before the answer: {error}")
     if state == "42501":  # insufficient privilege
-        return Mismatch(f"{error}: {_OTHER_ROLE}")
+        return Mismatch(f"{error}: {_ROLE_HINT}")
     # A schema, table, function or column is missing, or is not defined as expected.
     if state == "3F000" or state.startswith(("42P", "428")) or state == "42703":
-        return Mismatch(f"{error}: {_PREPARE}")
+        return Mismatch(f"{error}: {_PREPARE_HINT}")
     return Unavailable(f"PostgreSQL refused: {error} ({state})")

@@ -14,7 +14,12 @@ from typing import Any, Final
 
 import asyncpg
 
-from veltrix.adapters.postgres.connections import TIMEOUT_MESSAGE, Address, Connection, QuietConnection
+from veltrix.adapters.postgres.connections import (
+    TIMEOUT_MESSAGE,
+    Address,
+    Connection,
+    NonCancellingConnection,
+)
 from veltrix.adapters.postgres.roles import OWNER, ROLES
 from veltrix.adapters.postgres.settings import PostgresSettings
 from veltrix.ports.errors import Rejected
@@ -76,8 +81,8 @@ class Role:
 
     name: str
     superuser: bool
-    powers: tuple[str, ...]
-    owns: bool
+    privileges: tuple[str, ...]
+    owns_schemas: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,8 +97,8 @@ class Server:
     primary: bool = False
     encrypted: bool = False
     settings: dict[str, str] = field(default_factory=dict)
-    role: Role = Role("", superuser=False, powers=(), owns=False)
-    of_roles: dict[str, dict[str, str]] = field(default_factory=dict)
+    role: Role = Role("", superuser=False, privileges=(), owns_schemas=False)
+    role_settings: dict[str, dict[str, str]] = field(default_factory=dict)
     """The settings made with ALTER ROLE, by role name."""
     standbys: tuple[str, ...] = ()
     """The names of the standbys that stream from this server."""
@@ -103,10 +108,10 @@ class Server:
     """The pg_hba.conf rules that use `trust` or `password` for remote hosts. None if they may not be read."""
     clock_ahead_s: float = 0.0
     """How far the server's clock is ahead of ours."""
-    clock_slack_s: float = 0.0
+    clock_error_s: float = 0.0
     """The measurement error of `clock_ahead_s`."""
 
-    def number(self, name: str) -> int:
+    def numeric_setting(self, name: str) -> int:
         """Return a numeric setting, or 0 if this version of PostgreSQL does not have it."""
         return int(self.settings.get(name, "0"))
 
@@ -156,7 +161,7 @@ async def _connect(settings: PostgresSettings, address: Address, database: str) 
         ssl=settings.ssl_context(),
         timeout=3600,  # the caller has a shorter time limit
         server_settings={"application_name": f"{settings.application} config check"},
-        connection_class=QuietConnection,
+        connection_class=NonCancellingConnection,
     )
 
 
@@ -179,7 +184,7 @@ async def _query_server(connection: Connection, server: Server) -> Server:
         encrypted=bool(await connection.fetchval("SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()")),
         settings={setting["name"]: setting["setting"] for setting in setting_rows},
         role=Role(row["rolname"], row["rolsuper"], tuple(privileges), row["owns"]),
-        of_roles=_by_role(await connection.fetch(_ROLE_SETTINGS, roles)),
+        role_settings=_by_role(await connection.fetch(_ROLE_SETTINGS, roles)),
         standbys=tuple(
             standby["application_name"]
             for standby in await connection.fetch("SELECT application_name FROM pg_stat_replication")
@@ -190,7 +195,7 @@ async def _query_server(connection: Connection, server: Server) -> Server:
         ),
         weak_rules=await _weak_rules(connection),
         clock_ahead_s=server_time_s - (began_s + ended_s) / 2,
-        clock_slack_s=(ended_s - began_s) / 2,
+        clock_error_s=(ended_s - began_s) / 2,
     )
 
 

@@ -11,14 +11,19 @@ import asyncio
 from collections.abc import Sequence
 from typing import Any, Final
 
-from veltrix.adapters.postgres.commit import COMMIT, COMMIT_WITH_GUESTS, parameters_of, with_reserved_seats
+from veltrix.adapters.postgres.commit import (
+    COMMIT,
+    COMMIT_WITH_GUESTS,
+    commit_parameters,
+    with_reserved_seats,
+)
 from veltrix.adapters.postgres.connections import Connection
 from veltrix.adapters.postgres.load import load_batch
 from veltrix.adapters.postgres.queries import PostgresQueries
 from veltrix.adapters.postgres.rows import (
     DECISION_COLUMNS,
+    HAS_UNUSED_KEY,
     HEAD_COLUMNS,
-    UNUSED,
     columns,
     decision_of,
     head_of,
@@ -28,14 +33,22 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import first_offset
 from veltrix.domain.outcomes import Decision, split_keys
-from veltrix.domain.state import Needs
+from veltrix.domain.state import RequiredKeys
 from veltrix.ports.errors import Rejected
-from veltrix.ports.ledger import Changes, Due, Head, Loaded, Term, guests_of, occupied_seat_rows
+from veltrix.ports.ledger import (
+    Changes,
+    DueItem,
+    LoadedState,
+    PartitionHead,
+    Term,
+    guests_of,
+    occupied_seat_rows,
+)
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
 
 _TAKE_OVER: Final = f"SELECT {HEAD_COLUMNS} FROM ledger.take_over($1, $2, $3, $4, $5, $6, $7)"
-_END_PREVIOUS: Final = "SELECT ledger.end_previous($1, $2, $3, $4, $5)"
+_END_PREVIOUS_SESSION: Final = "SELECT ledger.end_previous($1, $2, $3, $4, $5)"
 _REBIND: Final = f"SELECT {HEAD_COLUMNS} FROM ledger.rebind($1, $2, $3, $4, $5, $6, $7, $8)"
 _ERASURES: Final = """
 SELECT "offset", event, person FROM ledger.decisions
@@ -43,10 +56,10 @@ WHERE kind = 'erase_person' AND outcome = 'accepted' AND partition = $1 AND "off
     AND person IS NOT NULL
 ORDER BY "offset" LIMIT $3
 """
-_RELAYED: Final = "SELECT ledger.relayed($1, $2, $3, $4, $5, $6)"
+_MARK_PUBLISHED: Final = "SELECT ledger.relayed($1, $2, $3, $4, $5, $6)"
 _NOW_MS: Final = "coalesce($3::bigint, (extract(epoch FROM clock_timestamp()) * 1000)::bigint)"
 # A confirmed registration has a deadline while one of its add-ons is held. Each status has a partial index.
-_HOLDS: Final = "UNION ALL".join(
+_DUE_HOLDS: Final = "UNION ALL".join(
     f"""
 SELECT e.organizer, r.event, r.id, r.hold_number, r.hold_deadline_ms AS due_ms, false
 FROM ledger.registrations r JOIN ledger.events e ON e.id = r.event
@@ -60,7 +73,7 @@ WHERE $6 AND e.status IN ('open', 'closed') AND e.partition = $1 AND e.ends_ms <
     for status in ("held", "confirmed")
 )
 _DUE: Final = f"""
-{_HOLDS}
+{_DUE_HOLDS}
 UNION ALL
 SELECT organizer, id, '', 0, ends_ms, false FROM ledger.events
 WHERE status IN ('open', 'closed') AND partition = $1 AND ends_ms < $2
@@ -69,7 +82,8 @@ SELECT organizer, id, '', 0, remind_ms, true FROM ledger.events
 WHERE $5 AND remind_ms IS NOT NULL AND partition = $1 AND remind_ms < $2 AND starts_ms > $2
 ORDER BY due_ms, 2, 3 LIMIT $4
 """
-"""The query for `Due` rows. $1 to $6 are partition, before_ms, now_ms, limit, reminders and outlasting."""
+"""The query for `DueItem` rows. $1 to $6 are partition, before_ms, now_ms, limit, reminders and
+outlasting."""
 _CLOCK: Final = "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
 _HOLDS_AFTER: Final = "UNION ALL".join(
     f"""
@@ -80,13 +94,13 @@ WHERE r.status = '{status}' AND r.partition = $1 AND r.hold_deadline_ms > $2
 """
     for status in ("held", "confirmed")
 )
-_KEYS_OF: Final = """
+_KEY_IDS_OF_PERSON: Final = """
 SELECT key_id FROM ledger.decisions
 WHERE person = $1 AND event = $2 AND "offset" < $3 AND key_id IS NOT NULL ORDER BY partition, "offset"
 """
 _UNACCEPTED_WITH_KEYS: Final = f"""
 SELECT {DECISION_COLUMNS} FROM ledger.decisions d
-WHERE {UNUSED} AND partition = $1 AND "offset" > $2 AND log_time_ms < $3 ORDER BY "offset" LIMIT $4
+WHERE {HAS_UNUSED_KEY} AND partition = $1 AND "offset" > $2 AND log_time_ms < $3 ORDER BY "offset" LIMIT $4
 """
 
 
@@ -101,12 +115,12 @@ class PostgresLedger(PostgresQueries):
     def __init__(self, postgres: Postgres, *, clock: Clock | None = None) -> None:
         super().__init__(postgres)
         self._clock = clock
-        self._written: dict[str, Event] = {}
+        self._stored_events: dict[str, Event] = {}
 
-    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         """Become the owner of a partition under a term; ends the previous owner's session if that blocks."""
         self._check_open()
-        self._written.clear()
+        self._stored_events.clear()
         session = self._postgres.session
         backend_pids: list[int] = []
 
@@ -122,7 +136,9 @@ class PostgresLedger(PostgresQueries):
             await asyncio.sleep(self._postgres.settings.lock_timeout_s / 2)
             if backend_pids:
                 values = (partition, term.epoch, term.revision, session, backend_pids[-1])
-                await self._postgres.read(lambda connection: connection.fetchval(_END_PREVIOUS, *values))
+                await self._postgres.read(
+                    lambda connection: connection.fetchval(_END_PREVIOUS_SESSION, *values)
+                )
 
         end_session_task = asyncio.create_task(end_previous())
         try:
@@ -132,10 +148,10 @@ class PostgresLedger(PostgresQueries):
             # Best effort: if it fails, the take-over runs into its lock timeout.
             await asyncio.gather(end_session_task, return_exceptions=True)
 
-    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         """Take over a partition and attach it to `log`, which replaces a lost log."""
         self._check_open()
-        self._written.clear()
+        self._stored_events.clear()
         start_offset = first_offset(log.generation)
         values = (partition, term.epoch, term.revision, owner, log.topic_id, log.partitions, start_offset)
         session = self._postgres.session
@@ -143,18 +159,18 @@ class PostgresLedger(PostgresQueries):
         assert row is not None
         return head_of(tuple(row))
 
-    async def load(self, partition: int, needs: Needs) -> Loaded:
+    async def load(self, partition: int, needs: RequiredKeys) -> LoadedState:
         self._check_open()
         return await self._postgres.read(lambda connection: load_batch(connection, needs))
 
     async def commit(self, changes: Changes) -> None:
         self._check_open()
         try:
-            parameters = parameters_of(changes, self._written, self._now_ms())
+            parameters = commit_parameters(changes, self._stored_events, self._now_ms())
         except (OverflowError, TypeError, ValueError) as error:  # UnicodeError is a ValueError
             raise Rejected(f"PostgreSQL cannot store a value of the batch: {error}") from error
         for row in changes.events:
-            self._written.pop(row.event.id, None)  # until the commit's outcome is known
+            self._stored_events.pop(row.event.id, None)  # until the commit's outcome is known
         guests = guests_of(changes.registrations)
         statement = COMMIT_WITH_GUESTS if guests else COMMIT
         if guests:
@@ -171,7 +187,7 @@ class PostgresLedger(PostgresQueries):
         """Record that the facts (domain events) up to `seq` are published. `times` has (seq, time) pairs."""
         self._check_open()
         values = (partition, term.epoch, term.revision, seq, *columns(times, count=2))
-        await self._postgres.write(lambda connection: connection.fetchval(_RELAYED, *values))
+        await self._postgres.write(lambda connection: connection.fetchval(_MARK_PUBLISHED, *values))
 
     async def due(
         self,
@@ -181,25 +197,25 @@ class PostgresLedger(PostgresQueries):
         *,
         reminders: bool = True,
         outlasting: bool = False,
-    ) -> list[Due]:
+    ) -> list[DueItem]:
         """Return the hold deadlines, event ends and reminders that are due before `before_ms`.
 
         If `outlasting` is true, also return the holds whose event has ended before their deadline.
         """
         values = (partition, before_ms, self._now_ms(), limit, reminders, outlasting)
-        return [Due(*row) for row in await self._rows(_DUE, *values)]
+        return [DueItem(*row) for row in await self._rows(_DUE, *values)]
 
     async def now_ms(self) -> int:
         """Return the time of the primary's clock."""
         return int(await self._value(_CLOCK))
 
-    async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[Due]:
+    async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[DueItem]:
         query = f"{_HOLDS_AFTER} ORDER BY due_ms, 3 LIMIT $3"
-        return [Due(*row) for row in await self._rows(query, partition, after_ms, limit)]
+        return [DueItem(*row) for row in await self._rows(query, partition, after_ms, limit)]
 
     async def keys_of(self, event: str, person: str, before_offset: int) -> list[str]:
         """Return the ids of the encryption keys of a person's commands at an event."""
-        rows = await self._rows(_KEYS_OF, person, event, before_offset)
+        rows = await self._rows(_KEY_IDS_OF_PERSON, person, event, before_offset)
         return list(dict.fromkeys(key for (key_id,) in rows for key in split_keys(key_id)))
 
     async def erasures(self, partition: int, after_offset: int, limit: int) -> list[tuple[int, str, str]]:
@@ -222,6 +238,6 @@ class PostgresLedger(PostgresQueries):
     def _cache_written_events(self, changes: Changes) -> None:
         """Cache the committed events, so that later batches need not send unchanged events again."""
         for row in changes.events:
-            self._written[row.event.id] = row.event
-        while len(self._written) > limits.EVENTS_CACHED:
-            del self._written[next(iter(self._written))]
+            self._stored_events[row.event.id] = row.event
+        while len(self._stored_events) > limits.EVENTS_CACHED:
+            del self._stored_events[next(iter(self._stored_events))]

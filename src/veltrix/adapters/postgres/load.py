@@ -14,38 +14,38 @@ from typing import Final
 from veltrix.adapters.postgres.connections import Connection
 from veltrix.adapters.postgres.queries import SCAN_ROWS, TAKEN_SEATS
 from veltrix.adapters.postgres.rows import (
-    ACTIVE,
     DECISION_COLUMNS,
     EVENT_COLUMNS,
-    FIRST,
+    IS_ACTIVE,
+    IS_FIRST_DECISION,
     decision_of,
+    decode_code_uses,
     decode_registration,
-    decode_uses,
     event_of,
 )
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.slots.timetable import pool_capacities
-from veltrix.domain.state import EventState, Needs, Person, Pool
-from veltrix.ports.ledger import ADDON_WAITING, Loaded
+from veltrix.domain.state import EventState, Person, Pool, RequiredKeys
+from veltrix.ports.ledger import ADDON_WAITING, LoadedState
 
 _EVENTS: Final = f"""
 SELECT {EVENT_COLUMNS} FROM ledger.events e JOIN ledger.counters c ON c.event = e.id
 WHERE e.id = ANY ($1::text[])
 """
 _POOLS: Final = "SELECT event, pool, capacity, taken FROM ledger.pools WHERE event = ANY ($1::text[])"
-_WAITING: Final = """
+_WAITLIST_PAGE: Final = """
 SELECT arrival, snapshot FROM ledger.registrations
 WHERE event = $1 AND status = 'waitlisted' AND arrival > $2 ORDER BY arrival LIMIT $3
 """
-_ENTRIES: Final = """
+_DRAW_ENTRIES_PAGE: Final = """
 SELECT arrival, snapshot FROM ledger.registrations
 WHERE event = $1 AND status NOT IN ('unverified', 'refused') AND arrival > $2 ORDER BY arrival LIMIT $3
 """
-_NEWEST: Final = f"""
+_NEWEST_ACTIVE_PAGE: Final = f"""
 SELECT arrival, snapshot FROM ledger.registrations
-WHERE event = $1 AND arrival < $2 AND {ACTIVE} ORDER BY arrival DESC LIMIT $3
+WHERE event = $1 AND arrival < $2 AND {IS_ACTIVE} ORDER BY arrival DESC LIMIT $3
 """
-_LAST_ARRIVAL: Final = 2**63 - 1
+_MAX_ARRIVAL: Final = 2**63 - 1
 # Paged by registration id, which the index can contain several times.
 _WAITING_FOR_ADDONS: Final = f"""
 SELECT r.id, r.snapshot
@@ -58,7 +58,7 @@ SELECT e.organizer, e.slug, e.id FROM unnest($1::text[], $2::text[]) AS w(organi
 JOIN ledger.events e ON e.organizer = w.organizer AND e.slug = w.slug
 """
 _DECIDED: Final = f"""
-SELECT {DECISION_COLUMNS} FROM ledger.decisions d WHERE d.command = ANY ($1::text[]) AND {FIRST}
+SELECT {DECISION_COLUMNS} FROM ledger.decisions d WHERE d.command = ANY ($1::text[]) AND {IS_FIRST_DECISION}
 """
 # A person gets a registration only by a `register` or `transfer` command, so the decisions' index on `person`
 # finds all of the person's registrations.
@@ -67,11 +67,12 @@ SELECT DISTINCT r.id, r.event, r.person, r.active_seats
 FROM ledger.decisions d
 JOIN ledger.registrations r ON r.id = d.subject AND r.person = d.person
 WHERE d.person = ANY ($1::text[]) AND d.outcome = 'accepted' AND d.kind IN ('register', 'transfer')
-    AND r.{ACTIVE}
+    AND r.{IS_ACTIVE}
 """
 # Also returns the ids of already decided commands. Usually there are none, which saves the query `_DECIDED`.
 _PEOPLE_AND_DECIDED: Final = f"""({_PEOPLE}) UNION ALL
-SELECT d.command, NULL, NULL, 0 FROM ledger.decisions d WHERE d.command = ANY ($2::text[]) AND {FIRST}
+SELECT d.command, NULL, NULL, 0 FROM ledger.decisions d
+WHERE d.command = ANY ($2::text[]) AND {IS_FIRST_DECISION}
 """
 _TICKETS: Final = """
 SELECT s.event, s.number, s.registration FROM unnest($1::text[], $2::bigint[]) AS w(event, number)
@@ -80,9 +81,9 @@ JOIN ledger.seats s ON s.event = w.event AND s.number = w.number
 _REGISTRATIONS: Final = "SELECT id, snapshot FROM ledger.registrations WHERE id = ANY ($1::text[])"
 
 
-async def load_batch(connection: Connection, needs: Needs) -> Loaded:
+async def load_batch(connection: Connection, needs: RequiredKeys) -> LoadedState:
     """Load the rows that `needs` lists, and add them to the state of their event if that is loaded too."""
-    loaded = Loaded()
+    loaded = LoadedState()
     decided_command_ids = list(needs.commands)
     if needs.people:
         decided_command_ids = await _load_people(connection, needs, loaded)
@@ -112,7 +113,7 @@ async def load_batch(connection: Connection, needs: Needs) -> Loaded:
     return loaded
 
 
-async def _load_events(connection: Connection, event_ids: list[str], loaded: Loaded) -> None:
+async def _load_events(connection: Connection, event_ids: list[str], loaded: LoadedState) -> None:
     """Load events with their pools, counters and waitlists."""
     loaded.events.update(dict.fromkeys(event_ids))
     pools: dict[str, dict[str, Pool]] = {event: {} for event in event_ids}
@@ -122,15 +123,17 @@ async def _load_events(connection: Connection, event_ids: list[str], loaded: Loa
         event = event_of(tuple(row))
         event_pools = pools[event.id]
         ordered = {key: event_pools[key] for key in pool_capacities(event.spec) if key in event_pools}
-        state = EventState(event, ordered, row[11], decode_uses(row[12]))  # columns next_seat and code_uses
+        state = EventState(
+            event, ordered, row[11], decode_code_uses(row[12])
+        )  # columns next_seat and code_uses
         loaded.events[event.id] = state
         if event.spec.hall is not None:
-            state.occupy(seat for seat, _ in await connection.fetch(TAKEN_SEATS, event.id))
+            state.load_occupancy(seat for seat, _ in await connection.fetch(TAKEN_SEATS, event.id))
         # Always load the waitlist: its registrations remain after the organizer turns the waitlist off.
-        await _load_in_pages(connection, _WAITING, -1, state, state.load_waitlisted)
+        await _load_in_pages(connection, _WAITLIST_PAGE, -1, state, state.load_waitlisted)
         await _load_in_pages(connection, _WAITING_FOR_ADDONS, "", state, state.load_waiting_addons)
         if event.has_pending_draw:
-            await _load_in_pages(connection, _ENTRIES, -1, state, state.add_entries)
+            await _load_in_pages(connection, _DRAW_ENTRIES_PAGE, -1, state, state.add_entries)
         await _load_unpaid(connection, state)
 
 
@@ -139,9 +142,9 @@ async def _load_unpaid(connection: Connection, state: EventState) -> None:
 
     Unpaid registrations are mostly recent, so the scan starts at the newest and stops at the stored total.
     """
-    uncounted_tickets, before_arrival = state.counters.unpaid_tickets, _LAST_ARRIVAL
+    uncounted_tickets, before_arrival = state.counters.unpaid_tickets, _MAX_ARRIVAL
     while uncounted_tickets and (
-        page := await connection.fetch(_NEWEST, state.event.id, before_arrival, SCAN_ROWS)
+        page := await connection.fetch(_NEWEST_ACTIVE_PAGE, state.event.id, before_arrival, SCAN_ROWS)
     ):
         uncounted_tickets -= sum(state.count_unpaid(decode_registration(snapshot)) for _, snapshot in page)
         before_arrival = page[-1][0]
@@ -166,7 +169,7 @@ async def _load_in_pages(
         await asyncio.sleep(0)
 
 
-async def _load_people(connection: Connection, needs: Needs, loaded: Loaded) -> list[str]:
+async def _load_people(connection: Connection, needs: RequiredKeys, loaded: LoadedState) -> list[str]:
     """Count each person's active registrations and tickets into `loaded.people`.
 
     Return the ids in `needs.commands` that already have a decision, which the same query finds.

@@ -19,8 +19,8 @@ from veltrix.adapters.postgres.settings import PostgresSettings
 from veltrix.adapters.postgres.sql_files import SqlFile, sql_files, versions_file
 from veltrix.ports.errors import Unavailable
 
-_LOCK: Final = 0x56_4C_54_52_4C_4F_43_4B  # version 0.1.0 takes the same advisory lock
-_OTHER_MIGRATION_S: Final = 600
+_ADVISORY_LOCK_ID: Final = 0x56_4C_54_52_4C_4F_43_4B  # version 0.1.0 takes the same advisory lock
+_MIGRATION_LOCK_TIMEOUT_S: Final = 600
 """How long to wait for another process that is migrating."""
 _TABLE_S: Final = 2
 """Lock timeout for a table. It is short, because other sessions queue behind us. The migration is retried."""
@@ -58,14 +58,14 @@ class PendingChanges:
     schema: tuple[SqlFile, ...]
     migrations: tuple[SqlFile, ...]
     functions: tuple[SqlFile, ...]
-    newest: str
+    target_step: str
     privileges: tuple[SqlFile, ...] = ()
 
     @property
     def names(self) -> list[str]:
         """The descriptions of the pending changes, for messages."""
         if not self.step:
-            return [f"schema {self.newest}"]
+            return [f"schema {self.target_step}"]
         return [
             *(file.name for file in self.migrations),
             *(f"functions {file.name}" for file in self.functions),
@@ -82,13 +82,15 @@ async def migrate(settings: PostgresSettings, *, vault: bool) -> list[str]:
     link = await find_primary(settings, settings.application, settings.addresses())
     connection = link.connection
     try:
-        await connection.execute(f"SET statement_timeout = 0; SET lock_timeout = '{_OTHER_MIGRATION_S}s'")
+        await connection.execute(
+            f"SET statement_timeout = 0; SET lock_timeout = '{_MIGRATION_LOCK_TIMEOUT_S}s'"
+        )
         try:
-            await connection.execute("SELECT pg_advisory_lock($1)", _LOCK)
+            await connection.execute("SELECT pg_advisory_lock($1)", _ADVISORY_LOCK_ID)
         except asyncpg.LockNotAvailableError:
             raise Unavailable(
                 f"another process has been migrating the database {settings.database} for "
-                f"{_OTHER_MIGRATION_S} s; wait for it, or end it"
+                f"{_MIGRATION_LOCK_TIMEOUT_S} s; wait for it, or end it"
             ) from None
         await connection.execute(f"SET lock_timeout = '{_TABLE_S}s'")
         return await _apply_with_retries(connection, settings.database, vault=vault)
@@ -106,7 +108,7 @@ async def pending_changes(connection: Connection, *, vault: bool) -> PendingChan
     """
     files = sql_files(vault=vault)
     may_read = await connection.fetchval(_MAY_READ)  # None: the schema does not exist
-    step = files.released if may_read is False else None
+    step = files.baseline_step if may_read is False else None
     if may_read and await connection.fetchval(_HAS_VERSIONS):
         step = await connection.fetchval(_STEP)
     if step is None:
@@ -145,8 +147,8 @@ async def _apply(connection: Connection, *, vault: bool) -> list[str]:
         return []
     for file in (*pending.schema, *pending.migrations, *pending.functions, *pending.privileges):
         await connection.execute(file.text)
-    await connection.execute(_SET_STEP if pending.step else _ADD_STEP, pending.newest)
-    await connection.execute(_SET_OLDEST_STEP, pending.newest, sql_files(vault=vault).oldest_compatible)
+    await connection.execute(_SET_STEP if pending.step else _ADD_STEP, pending.target_step)
+    await connection.execute(_SET_OLDEST_STEP, pending.target_step, sql_files(vault=vault).oldest_compatible)
     for file in pending.functions:
         await connection.execute(_SET_FUNCTION, file.name, file.sha256)
     return pending.names

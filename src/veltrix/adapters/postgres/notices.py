@@ -25,13 +25,13 @@ from veltrix.ports.notification.notices import (
     HELD,
     HELD_UNKNOWN,
     LEASE_LOST,
-    Claimed,
+    ClaimedNotice,
     ConcurrencyLimit,
     ConcurrencyLimits,
     FanOut,
     Notice,
     NoticeStatus,
-    Planned,
+    PlannedNotices,
     Result,
 )
 
@@ -56,7 +56,7 @@ _FINISH: Final = f"SELECT {_function_call_sql('finish', parameters=12)}"
 _ADVANCE: Final = f"SELECT {_function_call_sql('advance', 4 + NOTICE_PARAMETERS)}"
 _HOLD: Final = f"SELECT {_function_call_sql('hold', parameters=3)}"
 _RELEASE: Final = f"SELECT {_function_call_sql('release', parameters=1)}"
-_HELD: Final = "SELECT count(*) FROM notification.notices WHERE status = 'unknown' AND due_ms IS NULL"
+_COUNT_HELD: Final = "SELECT count(*) FROM notification.notices WHERE status = 'unknown' AND due_ms IS NULL"
 _JOBS: Final = """
 SELECT partition, seq, organizer, event, kind, after_arrival, trace, expires_ms FROM notification.jobs
 ORDER BY place LIMIT $1
@@ -79,17 +79,19 @@ class PostgresNotices(PostgresDeliveries):
 
     def __init__(self, postgres: Postgres, ahead_s: Callable[[], int] = lambda: 0) -> None:
         super().__init__(postgres)
-        self._ahead_s = ahead_s
+        self._clock_ahead_s = ahead_s
 
     async def now_ms(self) -> int:
         """Return the primary's time, corrected by its known offset."""
-        return int((await self._read(_NOW))[0][0]) - self._ahead_s() * 1000
+        return int((await self._read(_NOW))[0][0]) - self._clock_ahead_s() * 1000
 
     async def position(self, partition: int) -> int:
         rows = await self._read(_POSITION, partition)
         return rows[0][0] if rows else 0
 
-    async def record(self, partition: int, after_seq: int, upto_seq: int, planned: Planned) -> list[str]:
+    async def record(
+        self, partition: int, after_seq: int, upto_seq: int, planned: PlannedNotices
+    ) -> list[str]:
         values = (
             *(partition, after_seq, upto_seq),
             *columns([notice_row(notice) for notice in planned.notices], NOTICE_PARAMETERS),
@@ -100,18 +102,18 @@ class PostgresNotices(PostgresDeliveries):
 
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
-    ) -> list[Claimed]:
+    ) -> list[ClaimedNotice]:
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         values = (
             *(now_ms, limit, lease_ms, LEASE_LOST, HELD_UNKNOWN, disabled_detail("")),  # texts for `detail`
             *columns(
-                [(name, *_limit_row(named_limit)) for name, named_limit in allowed.named.items()],
+                [(name, *_limit_row(named_limit)) for name, named_limit in allowed.by_target.items()],
                 _LIMIT_PARAMETERS,
             ),
-            *_limit_row(allowed.others),
+            *_limit_row(allowed.default),
         )
         return [
-            Claimed(Notice.from_row(fields), attempts + 1 - attempts_before_replay, fence + 1)
+            ClaimedNotice(Notice.from_row(fields), attempts + 1 - attempts_before_replay, fence + 1)
             for attempts, attempts_before_replay, fence, *fields in await self._write(_CLAIM, values)
         ]
 
@@ -165,7 +167,7 @@ class PostgresNotices(PostgresDeliveries):
         return int((await self._write(_RELEASE, (send,)))[0][0])
 
     async def held(self) -> int:
-        return int((await self._read(_HELD))[0][0])
+        return int((await self._read(_COUNT_HELD))[0][0])
 
     async def counts(self) -> dict[NoticeStatus, int]:
         (row,) = await self._read(f"{_COUNTS} FROM notification.tallies")
@@ -177,7 +179,7 @@ class PostgresNotices(PostgresDeliveries):
 
 
 def _limit_row(target_limit: ConcurrencyLimit) -> tuple[int, float, int, bool]:
-    return target_limit.most, target_limit.rate_per_s, target_limit.burst, target_limit.hold
+    return target_limit.max_concurrent, target_limit.rate_per_s, target_limit.burst, target_limit.hold
 
 
 def _job_row(job: FanOut) -> tuple[Any, ...]:

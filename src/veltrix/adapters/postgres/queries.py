@@ -12,14 +12,14 @@ from collections.abc import AsyncGenerator, Sequence
 from typing import Any, Final, TypeVar
 
 from veltrix.adapters.postgres.rows import (
+    ASSIGNS_HOLDER,
     DECISION_COLUMNS,
     EVENT_COLUMNS,
-    FIRST,
     HEAD_COLUMNS,
-    HOLDER,
+    IS_FIRST_DECISION,
     decision_of,
+    decode_code_uses,
     decode_registration,
-    decode_uses,
     event_of,
     head_of,
 )
@@ -27,11 +27,11 @@ from veltrix.adapters.postgres.server import Postgres
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.orders.registration import Entry, Registration, listed_among
+from veltrix.domain.orders.registration import Entry, Registration, listed_draw_entries
 from veltrix.domain.outcomes import Decision
 from veltrix.encoding.wire import PENDING_DRAW, decode_fact
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
-from veltrix.ports.ledger import ADDON_WAITING, Head
+from veltrix.ports.ledger import ADDON_WAITING, PartitionHead
 from veltrix.ports.queries import EventView, Filter, pool_views
 
 _Cached = TypeVar("_Cached")
@@ -57,7 +57,7 @@ JOIN ledger.partitions p ON p.partition = e.partition
 """The query for an event and its counts. It is one statement, so that all counts are from one snapshot."""
 _HEAD: Final = f"SELECT {HEAD_COLUMNS} FROM ledger.partitions WHERE partition = $1"
 _NEXT_OFFSET: Final = "SELECT next_offset FROM ledger.partitions WHERE partition = $1"
-_FACTS_OF: Final = """
+_FACTS_OF_ORGANIZER: Final = """
 SELECT (SELECT data FROM ledger.facts WHERE partition = $2 AND seq = wanted)
 FROM (
     SELECT first_seq, facts FROM ledger.decisions
@@ -74,9 +74,9 @@ SELECT (SELECT committed_ms FROM ledger.decisions WHERE partition = $1 AND "offs
 _DECISION: Final = f"""
 SELECT {DECISION_COLUMNS}, f.data FROM ledger.decisions d
 LEFT JOIN ledger.facts f ON f.partition = d.partition AND f.seq = d.own_seq
-WHERE d.command = $1 AND {FIRST}
+WHERE d.command = $1 AND {IS_FIRST_DECISION}
 """
-_PAGE: Final = f"""
+_REGISTRATION_PAGE: Final = f"""
 SELECT snapshot FROM ledger.registrations
 WHERE event = $1 AND arrival > $2 AND {_NOT_DELETED} ORDER BY arrival LIMIT $3
 """
@@ -88,25 +88,25 @@ _PAGE_OF_STATUS: Final = """
 SELECT snapshot FROM ledger.registrations
 WHERE event = $1 AND arrival > $2 AND status = ANY ($4::text[]) ORDER BY arrival LIMIT $3
 """
-_OF_PERSON: Final = f"""
+_REGISTRATIONS_OF_PERSON: Final = f"""
 SELECT r.snapshot
-FROM (SELECT DISTINCT subject FROM ledger.decisions WHERE person = $2 AND {HOLDER}) d
+FROM (SELECT DISTINCT subject FROM ledger.decisions WHERE person = $2 AND {ASSIGNS_HOLDER}) d
 JOIN ledger.registrations r ON r.id = d.subject
 WHERE r.event = $1 AND r.person = $2 AND r.arrival > $3 AND r.{_NOT_DELETED}
     AND ($4::text[] IS NULL OR r.status = ANY ($4)) ORDER BY r.arrival LIMIT $5
 """
 # These queries have no limit, because their rows are then filtered by their tickets.
-_PAGE_WAITING: Final = f"""
+_WITH_WAITING_ADDONS: Final = f"""
 SELECT snapshot FROM ledger.registrations
 WHERE id IN (SELECT registration FROM ledger.seats WHERE event = $1 AND status = '{ADDON_WAITING}')
     AND arrival > $2 AND ($3::text[] IS NULL OR status = ANY ($3)) ORDER BY arrival
 """
-_OF_GUEST: Final = """
+_REGISTRATIONS_OF_GUEST: Final = """
 SELECT r.snapshot FROM ledger.guests g JOIN ledger.registrations r ON r.id = g.registration
 WHERE g.event = $1 AND g.person = $4 AND r.arrival > $2 AND ($3::text[] IS NULL OR r.status = ANY ($3))
 ORDER BY r.arrival
 """
-_ALL: Final = """
+_ALL_REGISTRATIONS: Final = """
 SELECT snapshot FROM ledger.registrations
 WHERE event = $1 AND arrival > $2 AND ($3::text[] IS NULL OR status = ANY ($3)) ORDER BY arrival
 """
@@ -116,12 +116,12 @@ LEFT JOIN ledger.facts f ON f.partition = d.partition AND f.seq = d.own_seq
 WHERE d.person = $1 AND d.event = $2 AND d."offset" > $3 ORDER BY d."offset" LIMIT $4
 """
 TAKEN_SEATS: Final = "SELECT spot, seat FROM ledger.spots WHERE event = $1"
-_EARLIER: Final = f"""
+_EARLIER_REGISTRATIONS: Final = f"""
 SELECT a.id, e.id
 FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[]) AS a (id, event, person, arrival)
 CROSS JOIN LATERAL (
     SELECT r.id FROM (
-        SELECT subject FROM ledger.decisions WHERE person = a.person AND {HOLDER}
+        SELECT subject FROM ledger.decisions WHERE person = a.person AND {ASSIGNS_HOLDER}
         LIMIT {limits.EARLIER_SCANNED}
     ) d JOIN ledger.registrations r ON r.id = d.subject
     WHERE r.event = a.event AND r.person = a.person AND r.arrival < a.arrival
@@ -129,8 +129,8 @@ CROSS JOIN LATERAL (
     ORDER BY r.arrival LIMIT 1
 ) e
 """
-_ENTRIES: Final = "SELECT snapshot FROM ledger.registrations WHERE event = $1 AND status <> 'unverified'"
-_AHEAD: Final = """
+_DRAW_ENTRIES: Final = "SELECT snapshot FROM ledger.registrations WHERE event = $1 AND status <> 'unverified'"
+_COUNT_AHEAD_ON_WAITLIST: Final = """
 SELECT count(*) FROM ledger.registrations WHERE event = $1 AND status = 'waitlisted' AND arrival < $2
 """
 _QUARANTINED: Final = """
@@ -140,7 +140,7 @@ SELECT "offset", detail FROM ledger.decisions WHERE partition = $1 AND outcome =
 # grows. (A transaction that only gets an id would not wait.)
 _BARRIER: Final = "SELECT pg_logical_emit_message(true, 'veltrix barrier', '')"
 # Rows for comparison with other stores: every adapter returns tables and keys in this order.
-_ROWS: Final[tuple[tuple[str, str], ...]] = (
+_CANONICAL_ROW_QUERIES: Final[tuple[tuple[str, str], ...]] = (
     (
         "partitions",
         "SELECT partition, topic_id, next_offset, log_time_ms, rules_version, next_seq, last_hash "
@@ -222,13 +222,15 @@ class PostgresQueries:
     async def registrations(self, wanted: Filter, after: int, limit: int) -> list[Registration]:
         statuses = None if wanted.statuses is None else sorted(status.value for status in wanted.statuses)
         if wanted.reads_tickets:
-            return await self._matching(wanted, after, statuses, limit)
+            return await self._scan_registrations(wanted, after, statuses, limit)
         if wanted.person is not None:
-            rows = await self._rows(_OF_PERSON, wanted.event, wanted.person, after, statuses, limit)
+            rows = await self._rows(
+                _REGISTRATIONS_OF_PERSON, wanted.event, wanted.person, after, statuses, limit
+            )
         elif statuses is not None:
             rows = await self._rows(_PAGE_OF_STATUS, wanted.event, after, limit, statuses)
         else:
-            rows = await self._rows(_PAGE, wanted.event, after, limit)
+            rows = await self._rows(_REGISTRATION_PAGE, wanted.event, after, limit)
         return [decode_registration(snapshot) for (snapshot,) in rows]
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
@@ -236,16 +238,16 @@ class PostgresQueries:
         listed: dict[str, Entry] = {}
         self._check_open()
         async with self._postgres.snapshot() as link:
-            cursor = await self._postgres.with_timeout(link, link.connection.cursor(_ENTRIES, event))
+            cursor = await self._postgres.with_timeout(link, link.connection.cursor(_DRAW_ENTRIES, event))
             while page := await self._postgres.with_timeout(link, cursor.fetch(SCAN_ROWS)):
-                listed |= listed_among(decode_registration(snapshot) for (snapshot,) in page)
+                listed |= listed_draw_entries(decode_registration(snapshot) for (snapshot,) in page)
         return listed
 
     async def taken_seats(self, event: str) -> dict[str, int]:
         return dict(await self._rows(TAKEN_SEATS, event))
 
     async def waiting_ahead(self, registration: Registration) -> int:
-        ahead: int = await self._value(_AHEAD, registration.event, registration.arrival)
+        ahead: int = await self._value(_COUNT_AHEAD_ON_WAITLIST, registration.event, registration.arrival)
         return ahead
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
@@ -255,7 +257,7 @@ class PostgresQueries:
             for registration in registrations
         ]
         columns = [list(column) for column in zip(*keys, strict=True)] if keys else [[], [], [], []]
-        return dict(await self._rows(_EARLIER, *columns))
+        return dict(await self._rows(_EARLIER_REGISTRATIONS, *columns))
 
     async def decision(self, command: str) -> tuple[Decision, NumberedFact | None] | None:
         rows = await self._rows(_DECISION, command)
@@ -270,11 +272,11 @@ class PostgresQueries:
         rows = await self._rows(_HISTORY, person, event, after, limit)
         return [(decision_of(fields), None if data is None else decode_fact(data)) for *fields, data in rows]
 
-    async def head(self, partition: int) -> Head | None:
+    async def head(self, partition: int) -> PartitionHead | None:
         rows = await self._rows(_HEAD, partition)
         return head_of(rows[0]) if rows else None
 
-    async def heads(self) -> list[Head]:
+    async def heads(self) -> list[PartitionHead]:
         """Return the state of every partition that has had an owner."""
         return [head_of(row) for row in await self._rows(f"SELECT {HEAD_COLUMNS} FROM ledger.partitions")]
 
@@ -284,14 +286,14 @@ class PostgresQueries:
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int
     ) -> list[NumberedFact]:
-        rows = await self._rows(_FACTS_OF, organizer, partition, after_seq + 1, limit)
+        rows = await self._rows(_FACTS_OF_ORGANIZER, organizer, partition, after_seq + 1, limit)
         return [decode_fact(data) for (data,) in rows]
 
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:
         ((committed_ms, published_ms),) = await self._rows(_TIMES, partition, offset, seq)
         return committed_ms, published_ms
 
-    async def barrier(self) -> None:
+    async def sync_reads(self) -> None:
         """Confirm that the server is the primary by a commit, which a former primary cannot replicate."""
         self._check_open()
         try:
@@ -303,7 +305,7 @@ class PostgresQueries:
         """Yield every row in canonical form, from one snapshot, through a server-side cursor."""
         self._check_open()
         async with self._postgres.snapshot() as link:
-            for table, query in _ROWS:
+            for table, query in _CANONICAL_ROW_QUERIES:
                 cursor = await self._postgres.with_timeout(link, link.connection.cursor(query))
                 while page := await self._postgres.with_timeout(link, cursor.fetch(SCAN_ROWS)):
                     for row in page:
@@ -325,16 +327,16 @@ class PostgresQueries:
         self._check_open()
         return await self._postgres.read(lambda connection: connection.fetchval(query, *values))
 
-    async def _matching(
+    async def _scan_registrations(
         self, selection: Filter, after: int, statuses: list[str] | None, limit: int
     ) -> list[Registration]:
         """Read registrations through a cursor until enough of them match."""
         query, values = (
-            (_PAGE_WAITING if selection.waiting_addons else _ALL),
+            (_WITH_WAITING_ADDONS if selection.waiting_addons else _ALL_REGISTRATIONS),
             [selection.event, after, statuses],
         )
         if selection.guest is not None:
-            query, values = _OF_GUEST, [*values, selection.guest]
+            query, values = _REGISTRATIONS_OF_GUEST, [*values, selection.guest]
         matches: list[Registration] = []
         self._check_open()
         async with self._postgres.snapshot() as link:
@@ -357,7 +359,7 @@ class PostgresQueries:
         event = self._decode_event(row)
         next_offset, keys, capacities, taken, waiting, addons = row[14:20]
         pools, slots_taken = pool_views(event, zip(keys, capacities, taken, strict=True))
-        uses, waiting_addons = decode_uses(row[12]), json.loads(addons or "{}")
+        uses, waiting_addons = decode_code_uses(row[12]), json.loads(addons or "{}")
         view = EventView(event, pools, waiting, row[1], next_offset, uses, waiting_addons, slots_taken)
         _cache_put(self._views, event.id, view)
         return view

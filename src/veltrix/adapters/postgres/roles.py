@@ -30,10 +30,10 @@ PROCESSING: Final = "veltrix_processing"
 NOTIFICATION: Final = "veltrix_notification"
 AUDIT: Final = "veltrix_audit"
 ROLES: Final = (OWNER, REGISTRATION, PROCESSING, NOTIFICATION, AUDIT)
-_IN_VAULT: Final = (OWNER, REGISTRATION, PROCESSING, NOTIFICATION)
-_IN_PLATFORM: Final = ROLES
-_LOCK: Final = 0x56_4C_54_52_52_4F_4C_45
-_ITERATIONS: Final = 4096
+_VAULT_ROLES: Final = (OWNER, REGISTRATION, PROCESSING, NOTIFICATION)
+_PLATFORM_ROLES: Final = ROLES
+_ADVISORY_LOCK_ID: Final = 0x56_4C_54_52_52_4F_4C_45
+_SCRAM_ITERATIONS: Final = 4096
 _MAY_CREATE: Final = "SELECT has_database_privilege($1::text, $2::text, 'CREATE')"
 
 
@@ -55,8 +55,8 @@ async def create_roles(
     if unknown:
         raise Rejected(f"passwords for unknown roles: {', '.join(sorted(unknown))}")
     vault = vault_settings or replace(settings, database="veltrix_vault")
-    changes = await _prepare(settings, ROLES, passwords, _IN_PLATFORM)
-    return changes + await _prepare(vault, _IN_VAULT, passwords, _IN_VAULT)
+    changes = await _prepare(settings, ROLES, passwords, _PLATFORM_ROLES)
+    return changes + await _prepare(vault, _VAULT_ROLES, passwords, _VAULT_ROLES)
 
 
 async def _prepare(
@@ -71,28 +71,28 @@ async def _prepare(
     connection, changes = link.connection, []
     try:
         await connection.execute("SET lock_timeout = 0")
-        await connection.execute("SELECT pg_advisory_lock($1)", _LOCK)
+        await connection.execute("SELECT pg_advisory_lock($1)", _ADVISORY_LOCK_ID)
         for role in roles:
             changes += await _ensure_role(connection, role, passwords.get(role))
         if not await connection.fetchval(
             "SELECT pg_has_role($1::name, 'USAGE')", OWNER
         ):  # superusers have it
-            await _run(connection, "GRANT %I TO %I", OWNER, settings.user)
+            await _execute_formatted(connection, "GRANT %I TO %I", OWNER, settings.user)
         name = settings.database
         if not await connection.fetchval("SELECT count(*) FROM pg_database WHERE datname = $1", name):
             await connection.execute("SET statement_timeout = 0")
-            await _run(
+            await _execute_formatted(
                 connection, "CREATE DATABASE %I OWNER %I TEMPLATE template0 ENCODING 'UTF8'", name, OWNER
             )
             changes.append(f"database {name}")
         elif not await connection.fetchval(_MAY_CREATE, OWNER, name):
-            await _run(connection, "ALTER DATABASE %I OWNER TO %I", name, OWNER)
+            await _execute_formatted(connection, "ALTER DATABASE %I OWNER TO %I", name, OWNER)
             changes.append(f"owner of the database {name}")
         if await transfer_ownership(OWNER, settings):
             changes.append(f"owner of everything in {name}")
-        await _run(connection, "REVOKE ALL ON DATABASE %I FROM PUBLIC", name)
+        await _execute_formatted(connection, "REVOKE ALL ON DATABASE %I FROM PUBLIC", name)
         for role in allowed_roles:
-            await _run(connection, "GRANT CONNECT ON DATABASE %I TO %I", name, role)
+            await _execute_formatted(connection, "GRANT CONNECT ON DATABASE %I TO %I", name, role)
     except asyncpg.InsufficientPrivilegeError as error:
         raise Mismatch(
             f"{settings.user} may not prepare PostgreSQL ({error}); set postgres.user to an administrator "
@@ -109,17 +109,19 @@ async def _ensure_role(connection: Connection, role: str, password: str | None) 
     changes = []
     if not await connection.fetchval("SELECT count(*) FROM pg_roles WHERE rolname = $1", role):
         try:
-            await _run(connection, "CREATE ROLE %I LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOINHERIT", role)
+            await _execute_formatted(
+                connection, "CREATE ROLE %I LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOINHERIT", role
+            )
             changes.append(f"role {role}")
         except asyncpg.DuplicateObjectError:
             pass
     if password is not None:
-        await _run(connection, "ALTER ROLE %I PASSWORD %L", role, scram_verifier(password))
+        await _execute_formatted(connection, "ALTER ROLE %I PASSWORD %L", role, scram_verifier(password))
         changes.append(f"password of {role}")
     return changes
 
 
-async def _run(connection: Connection, statement: str, *names: str) -> None:
+async def _execute_formatted(connection: Connection, statement: str, *names: str) -> None:
     """Run a statement that allows no parameters; the server quotes its names and literals."""
     placeholders = ", ".join(f"${number}::text" for number in range(2, len(names) + 2))
     await connection.execute(
@@ -133,8 +135,8 @@ def scram_verifier(password: str) -> str:
     Computing it here keeps the password out of server logs.
     """
     salt = os.urandom(16)
-    salted = hashlib.pbkdf2_hmac("sha256", normalized(password).encode(), salt, _ITERATIONS)
+    salted = hashlib.pbkdf2_hmac("sha256", normalized(password).encode(), salt, _SCRAM_ITERATIONS)
     stored = hashlib.sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()
     server = hmac.digest(salted, b"Server Key", "sha256")
     salt64, stored64, server64 = (base64.b64encode(part).decode() for part in (salt, stored, server))
-    return f"SCRAM-SHA-256${_ITERATIONS}:{salt64}${stored64}:{server64}"
+    return f"SCRAM-SHA-256${_SCRAM_ITERATIONS}:{salt64}${stored64}:{server64}"

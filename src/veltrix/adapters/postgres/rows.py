@@ -16,16 +16,16 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.encoding.wire import decode_stored_spec, encode_stored_spec
-from veltrix.ports.ledger import TICKET_ROW_STATUSES, Head, Term, ticket_row_status
+from veltrix.ports.ledger import TICKET_ROW_STATUSES, PartitionHead, Term, ticket_row_status
 
-ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')"
+IS_ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')"
 
 # The conditions of partial indexes. PostgreSQL uses such an index only if the query implies its condition.
-FIRST: Final = "original IS NULL AND command <> ''"
+IS_FIRST_DECISION: Final = "original IS NULL AND command <> ''"
 """Selects the first decision on each command, and not the decisions on its duplicates."""
-HOLDER: Final = "person IS NOT NULL AND outcome = 'accepted' AND kind IN ('register', 'transfer')"
+ASSIGNS_HOLDER: Final = "person IS NOT NULL AND outcome = 'accepted' AND kind IN ('register', 'transfer')"
 """Selects the decisions that gave a registration to a person."""
-UNUSED: Final = "key_id IS NOT NULL AND outcome <> 'accepted'"
+HAS_UNUSED_KEY: Final = "key_id IS NOT NULL AND outcome <> 'accepted'"
 """Selects the decisions on commands that have an encryption key but were not accepted."""
 
 EVENT_COLUMNS: Final = (
@@ -47,9 +47,9 @@ _OUTCOMES: Final = {outcome.value: outcome for outcome in Outcome}
 _REFUSALS: Final[dict[str | None, Refusal | None]] = {refusal.value: refusal for refusal in Refusal}
 _REFUSALS[None] = None
 
-encode_plain = _encoder.encode
+encode_json = _encoder.encode
 decode_registration: Final[Callable[[bytes], Registration]] = msgspec.json.Decoder(Registration).decode
-decode_uses: Final[Callable[[bytes], dict[str, int]]] = msgspec.json.Decoder(dict[str, int]).decode
+decode_code_uses: Final[Callable[[bytes], dict[str, int]]] = msgspec.json.Decoder(dict[str, int]).decode
 
 
 def columns(rows: Sequence[tuple[Any, ...]], count: int) -> list[Sequence[Any]]:
@@ -184,7 +184,7 @@ def decision_of(row: Sequence[Any]) -> Decision:
     )
 
 
-def head_of(row: Sequence[Any]) -> Head:
+def head_of(row: Sequence[Any]) -> PartitionHead:
     """Decode a partition's head from a row of `HEAD_COLUMNS`."""
     partition, epoch, revision, *rest = row
-    return Head(partition, Term(epoch, revision), *rest)
+    return PartitionHead(partition, Term(epoch, revision), *rest)

@@ -26,14 +26,14 @@ SELECT e.spec,
         WHERE event = e.id AND status IN ('held', 'confirmed') GROUP BY category) AS taken)
 FROM ledger.events e WHERE e.id = $1
 """
-_RUN: Final = """
+_COUNT_AND_RANGE: Final = """
 SELECT count(t.{number}), coalesce(min(t.{number}), 0), coalesce(max(t.{number}), 0), p.{next_number}
 FROM ledger.partitions p
 LEFT JOIN ledger.{table} t ON t.partition = p.partition AND t.{number} >= p.{next_number} - $2
 WHERE p.partition = $1 GROUP BY p.{next_number}
 """
-_DECISIONS: Final = _RUN.format(table="decisions", number='"offset"', next_number="next_offset")
-_FACTS: Final = _RUN.format(table="facts", number="seq", next_number="next_seq")
+_DECISIONS: Final = _COUNT_AND_RANGE.format(table="decisions", number='"offset"', next_number="next_offset")
+_FACTS: Final = _COUNT_AND_RANGE.format(table="facts", number="seq", next_number="next_seq")
 
 
 class PostgresSamples:
@@ -55,11 +55,11 @@ class PostgresSamples:
         return Balance(event, pools, json.loads(row[2] or "{}"), pools_by_type)
 
     async def decisions(self, partition: int, most: int) -> Run | None:
-        return await self._run(_DECISIONS, partition, most)
+        return await self._count_and_range(_DECISIONS, partition, most)
 
     async def facts(self, partition: int, most: int) -> Run | None:
-        return await self._run(_FACTS, partition, most)
+        return await self._count_and_range(_FACTS, partition, most)
 
-    async def _run(self, query: str, partition: int, limit: int) -> Run | None:
+    async def _count_and_range(self, query: str, partition: int, limit: int) -> Run | None:
         row: Any = await self._postgres.read(lambda connection: connection.fetchrow(query, partition, limit))
         return None if row is None else Run(*row)

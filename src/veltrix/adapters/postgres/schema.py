@@ -12,19 +12,19 @@ from veltrix.adapters.postgres.settings import PostgresSettings
 
 # With these constraints and indexes, no bug can oversell, give a ticket (`seat`) to two registrations, give a
 # reserved seat (`spot`) to two tickets, or decide a command twice.
-CONSTRAINTS: Final = (
+REQUIRED_CONSTRAINTS: Final = (
     "never_oversold",
     "no_negative_capacity",
     "one_owner_a_seat",
     "one_fact_a_number",
     "one_ticket_a_spot",
 )
-INDEXES: Final = ("one_first_decision", "one_per_email")
-_CONSTRAINTS: Final = """
+REQUIRED_INDEXES: Final = ("one_first_decision", "one_per_email")
+_SELECT_CONSTRAINTS: Final = """
 SELECT conname FROM pg_constraint c JOIN pg_namespace n ON n.oid = c.connamespace
 WHERE n.nspname = 'ledger' AND c.convalidated
 """
-_INDEXES: Final = """
+_SELECT_INDEXES: Final = """
 SELECT c.relname FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
 JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE n.nspname = 'ledger' AND i.indisunique AND i.indisvalid
@@ -37,9 +37,9 @@ class Schema:
 
     step: str
     """The last applied migration, or "" for a new database."""
-    steps: tuple[str, ...]
+    pending_changes: tuple[str, ...]
     """The names of the pending changes."""
-    constraints: tuple[str, ...]
+    missing_constraints: tuple[str, ...]
     """The required constraints and unique indexes that are missing or invalid."""
 
 
@@ -51,8 +51,12 @@ async def examine_schema(settings: PostgresSettings, *, vault: bool) -> Schema:
         changes = await pending_changes(connection, vault=vault)
         missing: set[str] = set()
         if not vault:
-            present = {row[0] for query in (_CONSTRAINTS, _INDEXES) for row in await connection.fetch(query)}
-            missing = {*CONSTRAINTS, *INDEXES} - present
+            present = {
+                row[0]
+                for query in (_SELECT_CONSTRAINTS, _SELECT_INDEXES)
+                for row in await connection.fetch(query)
+            }
+            missing = {*REQUIRED_CONSTRAINTS, *REQUIRED_INDEXES} - present
             pending_sql = "".join(migration.text for migration in changes.migrations)
             missing = {name for name in missing if f"CONSTRAINT {name} " not in pending_sql}
     except Exception as error:

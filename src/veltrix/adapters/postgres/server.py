@@ -17,7 +17,7 @@ from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, TypeVar
 
 from veltrix.adapters.postgres.connections import (
-    ANY_AGE,
+    ANY_RECENCY,
     TIMEOUT_MESSAGE,
     Address,
     Connection,
@@ -27,9 +27,9 @@ from veltrix.adapters.postgres.connections import (
     connect,
     find_primary,
 )
-from veltrix.adapters.postgres.errors import is_lost, port_error
+from veltrix.adapters.postgres.errors import is_connection_lost, port_error
 from veltrix.adapters.postgres.meters import NullMeters, PostgresMeters
-from veltrix.adapters.postgres.settings import NAME_MAX_CHARS, PostgresSettings
+from veltrix.adapters.postgres.settings import APPLICATION_NAME_MAX_CHARS, PostgresSettings
 from veltrix.ports.client_statistics import PoolFigures
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
@@ -50,7 +50,7 @@ class Postgres:
 
     def __init__(self, settings: PostgresSettings, meters: PostgresMeters) -> None:
         self.settings = settings
-        self.session = f"{settings.application[:NAME_MAX_CHARS]}:{os.urandom(6).hex()}"
+        self.session = f"{settings.application[:APPLICATION_NAME_MAX_CHARS]}:{os.urandom(6).hex()}"
         self._meters = meters
         self._addresses = settings.addresses()
         self._slots = asyncio.Semaphore(settings.pool_max)
@@ -58,15 +58,15 @@ class Postgres:
         self._links: list[Link] = []
         self._standbys: dict[Address, Link] = {}
         self._primary: Address | None = None
-        self._age = ANY_AGE
+        self._recency = ANY_RECENCY
         self._generation = 0
-        self._connecting = asyncio.Lock()
+        self._connect_lock = asyncio.Lock()
         self._waiting = 0
         self._failovers = 0
         self._last_primary: Address | None = None
-        self._attempts = 0
-        self._failures = 0
-        self._failure = ""
+        self._failed_searches = 0
+        self._consecutive_failures = 0
+        self._last_search_error = ""
         self._tasks: set[asyncio.Task[Any]] = set()
         self._closed = False
 
@@ -97,7 +97,7 @@ class Postgres:
 
     async def read(self, work: Work[T]) -> T:
         """Run a call that only reads. It continues in the background if the caller is cancelled."""
-        future, _ = self._begin(work, writing=False)
+        future, _ = self._submit(work, writing=False)
         return await future
 
     async def write(self, work: Work[T]) -> T:
@@ -105,7 +105,7 @@ class Postgres:
 
         Raises `OutcomeUnknown` when it may or may not have happened, or happened only on the primary.
         """
-        future, task = self._begin(work, writing=True)
+        future, task = self._submit(work, writing=True)
         try:
             return await future
         except asyncio.CancelledError:
@@ -117,7 +117,7 @@ class Postgres:
     @asynccontextmanager
     async def snapshot(self) -> AsyncIterator[Link]:
         """Yield a connection in a read-only snapshot, for a long scan. Use `with_timeout` for its queries."""
-        link = await self._start(self._acquire())
+        link = await self._spawn(self._acquire())
         try:
             try:
                 async with link.connection.transaction(isolation="repeatable_read", readonly=True):
@@ -146,18 +146,18 @@ class Postgres:
         if self._tasks:
             await asyncio.wait(list(self._tasks))
         for link in list(self._links):
-            self._forget(link)
+            self._discard(link)
         self._idle.clear()
         self._drop_standbys()
 
-    def _begin(self, work: Work[T], *, writing: bool) -> tuple[asyncio.Future[T], asyncio.Task[None]]:
+    def _submit(self, work: Work[T], *, writing: bool) -> tuple[asyncio.Future[T], asyncio.Task[None]]:
         """Run `work` in a task, and return a future for its result together with the task.
 
         Cancelling the future does not cancel the task. `asyncio.shield` does the same, but takes twice as
         long.
         """
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
-        return future, self._start(self._run_into_future(future, work, writing=writing))
+        return future, self._spawn(self._run_into_future(future, work, writing=writing))
 
     async def _run_into_future(self, future: asyncio.Future[T], work: Work[T], *, writing: bool) -> None:
         try:
@@ -172,7 +172,7 @@ class Postgres:
             if not future.done():
                 future.set_result(result)
 
-    def _start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def _spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -185,7 +185,7 @@ class Postgres:
         except Unavailable:
             self._meters.call_failed(unknown=False)
             raise
-        link.warned, waited_s = "", stopwatch.seconds()
+        link.server_warning, waited_s = "", stopwatch.seconds()
         timer = asyncio.get_running_loop().call_later(self.settings.answer_timeout_s, link.drop)
         try:
             result = await work(link.connection)
@@ -198,14 +198,14 @@ class Postgres:
             timer.cancel()
             self._release(link)
             self._meters.called(writing, waited_s, stopwatch.seconds() - waited_s)
-        if writing and link.warned:
+        if writing and link.server_warning:
             self._meters.call_failed(unknown=True)
-            raise OutcomeUnknown(f"committed only on the primary: {link.warned}")
+            raise OutcomeUnknown(f"committed only on the primary: {link.server_warning}")
         return result
 
     def _handle_error(self, link: Link, error: Exception, *, writing: bool) -> Exception:
         """Translate an error to a `PortError`, and invalidate the pool if the connection was lost."""
-        if is_lost(error) or link.connection.is_closed():
+        if is_connection_lost(error) or link.connection.is_closed():
             link.drop()
             self._invalidate_pool(link)
             if isinstance(error, AttributeError):  # asyncpg, if dropped between the round trips of one query
@@ -215,8 +215,8 @@ class Postgres:
     async def _acquire(self) -> Link:
         """Return an idle connection or a new one. Raises `Unavailable`."""
         if self._slots.locked():
-            if self._failures:  # the primary is missing, so a queue would only delay the error
-                raise Unavailable(self._failure)
+            if self._consecutive_failures:  # the primary is missing, so a queue would only delay the error
+                raise Unavailable(self._last_search_error)
             await self._wait_for_slot()
         else:
             await self._slots.acquire()  # usually free; a timeout here would cost more than all the rest
@@ -233,7 +233,7 @@ class Postgres:
             link = self._idle.pop()
             if link.generation == self._generation and not link.connection.is_closed():
                 return link
-            self._forget(link)
+            self._discard(link)
         return None
 
     def _drop_standbys(self) -> None:
@@ -254,11 +254,11 @@ class Postgres:
         self._slots.release()
         stale = link.generation != self._generation or self._closed
         if stale or link.connection.is_closed() or link.connection.is_in_transaction():
-            self._forget(link)
+            self._discard(link)
         else:
             self._idle.append(link)
 
-    def _forget(self, link: Link) -> None:
+    def _discard(self, link: Link) -> None:
         if link in self._links:
             self._links.remove(link)
         link.drop()
@@ -269,7 +269,7 @@ class Postgres:
             self._generation += 1
             self._primary = None
             for idle in self._idle:
-                self._forget(idle)
+                self._discard(idle)
             self._idle.clear()
 
     async def _open_connection(self) -> Link:
@@ -278,14 +278,14 @@ class Postgres:
         Connections are opened one at a time, because a burst of logins would stall a new primary. If another
         caller's search for the primary fails while this caller waits, both get the same error.
         """
-        stopwatch, failed_searches_before = Stopwatch(), self._attempts
-        async with self._connecting:
+        stopwatch, failed_searches_before = Stopwatch(), self._failed_searches
+        async with self._connect_lock:
             if idle := self._take_idle():
                 return idle
             link = await self._connect_to_known_primary()
-            if link is None and self._attempts != failed_searches_before:
-                raise Unavailable(self._failure)
-            link = link or await self._find()
+            if link is None and self._failed_searches != failed_searches_before:
+                raise Unavailable(self._last_search_error)
+            link = link or await self._search_primary()
         self._meters.connected(stopwatch.seconds())
         link.generation = self._generation
         self._links.append(link)
@@ -297,7 +297,7 @@ class Postgres:
         if primary is None:
             return None
         try:
-            return await connect(self.settings, self.session, primary, self._age)
+            return await connect(self.settings, self.session, primary, self._recency)
         except Exception as error:
             if isinstance(error, TimeoutError):
                 self._meters.connection_failed(timed_out=True)
@@ -307,28 +307,32 @@ class Postgres:
             self._primary = None
         return None
 
-    async def _find(self) -> Link:
+    async def _search_primary(self) -> Link:
         """Search for the primary. After failures it pauses first, for a random time."""
-        if self._failures:
-            pause_s = min(BACKOFF_MAX_S, BACKOFF_MIN_S * 2.0 ** min(self._failures, 10))
+        if self._consecutive_failures:
+            pause_s = min(BACKOFF_MAX_S, BACKOFF_MIN_S * 2.0 ** min(self._consecutive_failures, 10))
             await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))  # noqa: S311 - jitter needs no secure randomness
         try:
-            link = await find_primary(self.settings, self.session, self._addresses, self._age, self._standbys)
+            link = await find_primary(
+                self.settings, self.session, self._addresses, self._recency, self._standbys
+            )
         except Unavailable as error:
-            self._failures += 1
-            self._attempts += 1
-            self._failure = str(error)
-            self._meters.connection_failed(TIMEOUT_MESSAGE in self._failure)
+            self._consecutive_failures += 1
+            self._failed_searches += 1
+            self._last_search_error = str(error)
+            self._meters.connection_failed(TIMEOUT_MESSAGE in self._last_search_error)
             raise
-        self._failures = 0
+        self._consecutive_failures = 0
         self._drop_standbys()
-        self._follow(link)
+        self._record_primary(link)
         return link
 
-    def _follow(self, link: Link) -> None:
+    def _record_primary(self, link: Link) -> None:
         """Remember the primary. If it is another one than before, log a failover."""
-        if self._last_primary is not None and link.age > self._age:
+        if self._last_primary is not None and link.recency > self._recency:
             self._failovers += 1
-            _log.warning("failover: the primary is %s:%d, on time line %d", *link.address, link.age.timeline)
+            _log.warning(
+                "failover: the primary is %s:%d, on time line %d", *link.address, link.recency.timeline
+            )
         self._last_primary = link.address
-        self._primary, self._age = link.address, max(self._age, link.age)
+        self._primary, self._recency = link.address, max(self._recency, link.recency)

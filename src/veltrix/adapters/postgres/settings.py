@@ -10,9 +10,9 @@ from typing import Final, Literal
 
 from veltrix.ports.errors import Rejected
 
-PORT: Final = 5432
-ANSWER_SLACK_S: Final = 1.0
-NAME_MAX_CHARS: Final = 40
+DEFAULT_PORT: Final = 5432
+RESPONSE_MARGIN_S: Final = 1.0
+APPLICATION_NAME_MAX_CHARS: Final = 40
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,11 +40,11 @@ class PostgresSettings:
     @property
     def answer_timeout_s(self) -> float:
         """How long a call may take before its connection is closed."""
-        return self.statement_timeout_s + ANSWER_SLACK_S
+        return self.statement_timeout_s + RESPONSE_MARGIN_S
 
     def addresses(self) -> list[tuple[str, int]]:
         """Return the host and port of each server. Raises `Rejected` for an invalid address."""
-        return [_address(host) for host in self.hosts]
+        return [_parse_address(host) for host in self.hosts]
 
     def session_settings(self) -> dict[str, str]:
         """Return the server settings that are applied to each connection."""
@@ -99,10 +99,10 @@ def _context(
     return context
 
 
-def _address(host: str) -> tuple[str, int]:
+def _parse_address(host: str) -> tuple[str, int]:
     name, colon, port = host.rpartition(":")
     if not colon or (":" in name and not name.endswith("]")):
-        return host.strip("[]"), PORT
+        return host.strip("[]"), DEFAULT_PORT
     if not port.isdecimal():
         raise Rejected(f"{host!r} is not a valid host:port")
     return name.strip("[]"), int(port)

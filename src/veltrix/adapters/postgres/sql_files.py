@@ -16,7 +16,7 @@ from typing import Final
 from veltrix.ports.errors import Mismatch
 
 # The schema versions of version 0.1.0, which used Alembic. No migration here leads to them.
-_RELEASED: Final = {"platform": "p0016", "vault": "v0001"}
+_BASELINE_STEPS: Final = {"platform": "p0016", "vault": "v0001"}
 # The schema has only had additions since these steps. A removal raises its database's entry.
 _OLDEST_COMPATIBLE: Final = {"platform": "p0022", "vault": "v0001"}
 _GRANT: Final = re.compile(r"^(?:GRANT|REVOKE)\b[^;]*;", re.MULTILINE)
@@ -44,7 +44,7 @@ class SqlFile:
 class SqlFiles:
     """All files of one database. Each group is in the order in which it is applied."""
 
-    released: str
+    baseline_step: str
     """The migration step of release 0.1.0, from which `migrations` start."""
     oldest_compatible: str
     """The oldest migration step whose release can still run on the current schema."""
@@ -55,7 +55,7 @@ class SqlFiles:
     @property
     def newest(self) -> str:
         """The migration step of a database of this version."""
-        return self.migrations[-1].step if self.migrations else self.released
+        return self.migrations[-1].step if self.migrations else self.baseline_step
 
     @property
     def privileges(self) -> tuple[SqlFile, ...]:
@@ -64,13 +64,14 @@ class SqlFiles:
 
     def migrations_after(self, step: str) -> tuple[SqlFile, ...]:
         """Return the migrations after this step. Raises `Mismatch` for an unknown step."""
-        steps = [self.released, *(file.step for file in self.migrations)]
+        steps = [self.baseline_step, *(file.step for file in self.migrations)]
         if step in steps:
             return self.migrations[steps.index(step) :]
-        if step < self.released:
+        if step < self.baseline_step:
             raise Mismatch(
                 f"the database is at step {step!r}, from before the first release; "
-                f"run `veltrix cluster prepare` of version 0.1.0 first, which brings it to {self.released}"
+                "run `veltrix cluster prepare` of version 0.1.0 first, which brings it to "
+                f"{self.baseline_step}"
             )
         raise Mismatch(
             f"the database is at step {step!r}, which this version of Veltrix does not know; "
@@ -84,7 +85,7 @@ def sql_files(*, vault: bool) -> SqlFiles:
     database = "vault" if vault else "platform"
     directory = _root() / database
     return SqlFiles(
-        _RELEASED[database],
+        _BASELINE_STEPS[database],
         _OLDEST_COMPATIBLE[database],
         *(_read(directory / kind) for kind in ("schema", "functions", "migrations")),
     )

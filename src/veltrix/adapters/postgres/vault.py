@@ -39,7 +39,7 @@ FROM generate_series(0, $3::integer - 1) AS number
 _KEYS: Final = "SELECT id, key FROM vault.keys WHERE id = ANY ($1::uuid[])"
 _EXISTING: Final = "SELECT id FROM vault.keys WHERE id = ANY ($1::uuid[])"
 _DESTROY: Final = "DELETE FROM vault.keys WHERE id = ANY ($1::uuid[])"
-_RELEASE: Final = "SELECT vault.release($1, $2)"
+_DESTROY_OWN_KEYS: Final = "SELECT vault.release($1, $2)"
 _RECOVER: Final = """
 INSERT INTO vault.keys (id, key) SELECT * FROM unnest($1::uuid[], $2::bytea[])
 ON CONFLICT DO NOTHING RETURNING id
@@ -53,15 +53,15 @@ class PostgresVault:
         self._postgres = postgres
         self._secret = os.urandom(KEY_BYTES)
         self._prefix = hashlib.sha256(self._secret).hexdigest()[:16]
-        self._reserved = 0
+        self._reserved_count = 0
         self._closed = False
 
     async def reserve(self, count: int) -> list[tuple[str, bytes]]:
         self._check_open()
         if not count:
             return []
-        prefix, first, key_bytes = self._prefix, self._reserved, os.urandom(count * KEY_BYTES)
-        self._reserved += count
+        prefix, first, key_bytes = self._prefix, self._reserved_count, os.urandom(count * KEY_BYTES)
+        self._reserved_count += count
         await self._postgres.write(
             lambda connection: connection.execute(_RESERVE, prefix, key_bytes, count, first)
         )
@@ -98,7 +98,9 @@ class PostgresVault:
         if not ids:
             return
         if all(key_id.hex.startswith(self._prefix) for key_id in ids):
-            await self._postgres.write(lambda connection: connection.execute(_RELEASE, self._secret, ids))
+            await self._postgres.write(
+                lambda connection: connection.execute(_DESTROY_OWN_KEYS, self._secret, ids)
+            )
         else:
             await self._postgres.write(lambda connection: connection.execute(_DESTROY, ids))
 

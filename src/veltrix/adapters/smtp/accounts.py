@@ -22,7 +22,7 @@ from veltrix.ports.notification.accounts import (
     MailSecurity,
     MicrosoftApp,
 )
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 
 Connect = Callable[[str, int, bool], Awaitable[socket.socket]]
 """Connects to a host and port, if that is allowed for an encrypted (True) or plain connection."""
@@ -38,21 +38,21 @@ class AccountServers:
         tls_context: ssl.SSLContext | None = None,
     ) -> None:
         self._connect = connect
-        self._microsoft = microsoft
+        self._create_microsoft_tokens = microsoft
         self._tls_context = tls_context
         self._channels: OrderedDict[MailAccount, SmtpChannel] = OrderedDict()
 
     async def send(self, account: MailAccount, mail: Mail) -> Attempt:
         channel = self._channels.get(account)
         if channel is None:
-            channel = self._channels[account] = self._channel(account, limits.SEND_TIMEOUT_S)
+            channel = self._channels[account] = self._create_channel(account, limits.SEND_TIMEOUT_S)
         self._channels.move_to_end(account)
         if len(self._channels) > limits.MAIL_ACCOUNTS_CONNECTED_MAX:
             await self._channels.popitem(last=False)[1].close()
         return await channel.send(mail)
 
     async def check(self, account: MailAccount, mail: Mail | None = None) -> AccountFault | None:
-        channel = self._channel(account, limits.MAIL_ACCOUNT_CHECK_S)
+        channel = self._create_channel(account, limits.MAIL_ACCOUNT_CHECK_S)
         try:
             fault = await channel.log_in()
             if fault is not None or mail is None:
@@ -60,13 +60,13 @@ class AccountServers:
             attempt = await channel.send(mail)
         finally:
             await channel.close()
-        if attempt.sent is Sent.ACCEPTED:
+        if attempt.sent is SendOutcome.ACCEPTED:
             return None
-        if attempt.code is None and attempt.sent is not Sent.REFUSED:
+        if attempt.code is None and attempt.sent is not SendOutcome.REFUSED:
             return AccountFault.UNREACHABLE
         if attempt.code in TEMPORARY:
             return AccountFault.DEFERRED
-        return AccountFault.SENDER if attempt.unreached else AccountFault.MESSAGE
+        return AccountFault.SENDER if attempt.is_server_unavailable else AccountFault.MESSAGE
 
     async def read_reports(
         self, account: MailAccount, after: InboxPosition | None
@@ -90,9 +90,11 @@ class AccountServers:
         return self._tls_context
 
     def _tokens(self, account: MailAccount) -> AccessTokens | None:
-        return self._microsoft(account.microsoft, account.password) if account.microsoft else None
+        return (
+            self._create_microsoft_tokens(account.microsoft, account.password) if account.microsoft else None
+        )
 
-    def _channel(self, account: MailAccount, timeout_s: float) -> SmtpChannel:
+    def _create_channel(self, account: MailAccount, timeout_s: float) -> SmtpChannel:
         is_encrypted = account.security is not MailSecurity.NONE
         return SmtpChannel(
             account.host,

@@ -11,8 +11,8 @@ import re
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.mail.bounces import ENHANCED, Cause, cause_of
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.domain.mail.bounces import ENHANCED_STATUS, Cause, cause_of
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 
 OK: Final = range(200, 300)
 TEMPORARY: Final = range(400, 500)
@@ -31,7 +31,7 @@ _MAILBOX_FULL: Final = "2.2"
 _ADDRESS_CODES: Final = frozenset({501, 556})  # bad syntax; the domain accepts no mail (RFC 7504)
 _MAILBOX_CODES: Final = frozenset({550, 551, 553})
 _TOO_LARGE: Final = 552
-_WAIT: Final = re.compile(r"\b(\d{1,5}) ?(s|sec|secs|seconds?|m|min|mins|minutes?)\b", re.IGNORECASE)
+_RETRY_DELAY: Final = re.compile(r"\b(\d{1,5}) ?(s|sec|secs|seconds?|m|min|mins|minutes?)\b", re.IGNORECASE)
 
 
 class SmtpReply(NamedTuple):
@@ -51,21 +51,21 @@ class SmtpReply(NamedTuple):
         return self.code in OK
 
     @property
-    def enhanced(self) -> str:
+    def enhanced_code(self) -> str:
         """The enhanced status code at the start of the text, or "" if there is none."""
-        match = ENHANCED.match(self.text)
+        match = ENHANCED_STATUS.match(self.text)
         return match.group() if match else ""
 
 
-def refusal(step: str, reply: SmtpReply, mail: Mail) -> Attempt:
+def classify_refusal(step: str, reply: SmtpReply, mail: Mail) -> Attempt:
     """Return the result of an attempt that was refused at `step`: MAIL, RCPT, DATA or content."""
     detail, wait_s = detail_of(step, reply), retry_after_s(reply)
     if _is_about_account(step, reply):
-        return Attempt(Sent.NOT_SENT, detail, wait_s, reply.code, unreached=True)
+        return Attempt(SendOutcome.NOT_SENT, detail, wait_s, reply.code, is_server_unavailable=True)
     is_permanent = 500 <= reply.code < 600
     is_mail_at_fault = _is_about_mail(step, reply, mail)
     return Attempt(
-        Sent.REFUSED if is_permanent else Sent.NOT_SENT,
+        SendOutcome.REFUSED if is_permanent else SendOutcome.NOT_SENT,
         detail,
         wait_s,
         reply.code,
@@ -77,7 +77,7 @@ def refusal(step: str, reply: SmtpReply, mail: Mail) -> Attempt:
 
 def retry_after_s(reply: SmtpReply) -> float | None:
     """Return the delay that a temporary refusal asks for, as in greylisting, or None if it names none."""
-    match = _WAIT.search(reply.text)
+    match = _RETRY_DELAY.search(reply.text)
     if match is None or reply.code not in TEMPORARY:
         return None
     unit_s = 60.0 if match.group(2).lower().startswith("m") else 1.0
@@ -86,7 +86,7 @@ def retry_after_s(reply: SmtpReply) -> float | None:
 
 def detail_of(step: str, reply: SmtpReply) -> str:
     """Format the step and the reply's codes as the detail of an attempt."""
-    return f"{step}: {reply.code} {reply.enhanced}".rstrip()
+    return f"{step}: {reply.code} {reply.enhanced_code}".rstrip()
 
 
 def _is_about_account(step: str, reply: SmtpReply) -> bool:
@@ -94,17 +94,17 @@ def _is_about_account(step: str, reply: SmtpReply) -> bool:
 
     At MAIL the server knows no recipient yet, so that holds unless size or encoding is the reason.
     """
-    subject = reply.enhanced[2:]
+    subject = reply.enhanced_code[2:]
     if reply.code in _ACCOUNT_CODES or subject in _ACCOUNT_SUBJECTS:
         return True
     # Ignore the text, which may come from the recipient's server.
-    if cause_of(reply.enhanced) is Cause.SENDING_LIMIT:
+    if cause_of(reply.enhanced_code) is Cause.SENDING_LIMIT:
         return True
     return step == "MAIL" and subject not in _MESSAGE_SUBJECTS and reply.code != _TOO_LARGE
 
 
 def _is_mailbox_missing(reply: SmtpReply) -> bool:
-    is_about_mailbox = reply.code in _MAILBOX_CODES or cause_of(reply.enhanced) is Cause.NO_MAILBOX
+    is_about_mailbox = reply.code in _MAILBOX_CODES or cause_of(reply.enhanced_code) is Cause.NO_MAILBOX
     return is_about_mailbox and cause_of(reply.text) is Cause.NO_MAILBOX
 
 
@@ -114,7 +114,7 @@ def _is_about_mail(step: str, reply: SmtpReply, mail: Mail) -> bool:
     Many servers check the sender only at RCPT, and then call that user unknown. After RCPT, a full or
     disabled mailbox may be the sender's.
     """
-    subject, text = reply.enhanced[2:], reply.text.lower().replace(f"<{mail.recipient.lower()}>", "")
+    subject, text = reply.enhanced_code[2:], reply.text.lower().replace(f"<{mail.recipient.lower()}>", "")
     if subject in _MESSAGE_SUBJECTS:
         return True
     if f"<{mail.sender.lower()}>" in text or "sender" in text.split():

@@ -21,25 +21,32 @@ from typing import Final, cast
 
 from aiosmtplib.errors import SMTPAuthenticationError, SMTPException, SMTPResponseException
 
-from veltrix.adapters.smtp.answers import CLOSING, START_MAIL_INPUT, TEMPORARY, SmtpReply, detail_of, refusal
+from veltrix.adapters.smtp.answers import (
+    CLOSING,
+    START_MAIL_INPUT,
+    TEMPORARY,
+    SmtpReply,
+    classify_refusal,
+    detail_of,
+)
 from veltrix.adapters.smtp.conversation import Conversation, ReplyTimeout, SmtpConnectionLost
-from veltrix.adapters.smtp.hello import Client, full_name
+from veltrix.adapters.smtp.hello import Client, default_hello_name
 from veltrix.domain import limits
 from veltrix.ports.notification.accounts import AccessTokens, AccountFault, NoToken
 from veltrix.ports.notification.accounts import MailSecurity as Security
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 from veltrix.ports.notification.notices import EMAIL
 from veltrix.ports.tls_errors import ca_remedy
 
 _MAILS_PER_CONNECTION: Final = 500
 _FORBIDDEN_IN_ADDRESS: Final = re.compile(r"[\x00-\x20\x7f<>]")
-_NO_LINE_END: Final = bytes(set(range(256)) - {10, 13})
+_ALL_BYTES_EXCEPT_CR_LF: Final = bytes(set(range(256)) - {10, 13})
 _LOCAL_PART_MAX_BYTES: Final = 64  # RFC 5321, 4.5.3.1.1
 _PASSWORD_LOGIN_DISABLED: Final = (" 5.7.30", " 5.7.139")  # Microsoft's codes
 _STEPS: Final = ("MAIL", "RCPT", "DATA")
 
 
-class _Failed(Exception):
+class _AttemptFailed(Exception):
     """The attempt failed. `reusable` says whether the connection can be used for another mail."""
 
     def __init__(self, attempt: Attempt, *, reusable: bool = False) -> None:
@@ -48,7 +55,7 @@ class _Failed(Exception):
         self.reusable = reusable
 
 
-class _Stale(Exception):
+class _StaleConnection(Exception):
     """The connection was closed while it was idle, before the server got anything of this mail."""
 
 
@@ -57,11 +64,11 @@ class _Connection:
     """An open connection, with flags for the server's extensions PIPELINING, SIZE, 8BITMIME and SMTPUTF8."""
 
     conversation: Conversation
-    pipelining: bool
-    size: bool
-    eight_bit: bool
-    international: bool
-    mails: int = 0
+    has_pipelining: bool
+    has_size: bool
+    has_8bitmime: bool
+    has_smtputf8: bool
+    mail_count: int = 0
     idle_since_s: float = 0.0
 
 
@@ -91,14 +98,14 @@ class SmtpChannel:
         self._password = password if isinstance(password, str) else None
         self._tokens = None if isinstance(password, str) else password
         self._timeout_s = timeout_s
-        self._free = connections
+        self._free_slots = connections
         self._waiters: deque[asyncio.Future[bool]] = deque()
         self._idle: list[_Connection] = []
         self._closed = False
         if tls_context is None and security is not Security.NONE:
             tls_context = ssl.create_default_context()
         self._tls_context = tls_context
-        self._hello_name = hello_name or full_name()
+        self._hello_name = hello_name or default_hello_name()
 
     @property
     def name(self) -> str:
@@ -108,16 +115,21 @@ class SmtpChannel:
         """Send the mail. The time-out includes the wait for a free connection."""
         problem = validation_error(mail)
         if problem:
-            return Attempt(Sent.REFUSED, problem, own_fault=True)
+            return Attempt(SendOutcome.REFUSED, problem, own_fault=True)
         deadline_s = asyncio.get_running_loop().time() + self._timeout_s
-        if self._free:
-            self._free -= 1
+        if self._free_slots:
+            self._free_slots -= 1
         elif not await self._wait_for_slot(deadline_s - self._timeout_s / 2):
             # With little time left the server might accept the mail, but answer too late.
-            return Attempt(Sent.NOT_SENT, "every connection stayed busy", own_fault=True, unreached=True)
+            return Attempt(
+                SendOutcome.NOT_SENT,
+                "every connection stayed busy",
+                own_fault=True,
+                is_server_unavailable=True,
+            )
         try:
             if self._closed:
-                return Attempt(Sent.NOT_SENT, "the channel is closed", own_fault=True)
+                return Attempt(SendOutcome.NOT_SENT, "the channel is closed", own_fault=True)
             return await self._send(mail, deadline_s)
         finally:
             self._release_slot()
@@ -126,7 +138,7 @@ class SmtpChannel:
         """Test connecting and logging in. Return the error message, or "" on success."""
         try:
             connection = await self._connect(asyncio.get_running_loop().time() + self._timeout_s)
-        except _Failed as failed:
+        except _AttemptFailed as failed:
             return failed.attempt.detail
         connection.conversation.send_and_close(b"QUIT\r\n")
         return ""
@@ -138,7 +150,7 @@ class SmtpChannel:
         """
         try:
             connection = await self._connect(asyncio.get_running_loop().time() + self._timeout_s)
-        except _Failed as failed:
+        except _AttemptFailed as failed:
             fault = fault_of(failed.__cause__)
             if fault is AccountFault.LOGIN and failed.attempt.code in TEMPORARY:
                 return AccountFault.DEFERRED
@@ -186,27 +198,27 @@ class SmtpChannel:
             if not waiter.done():
                 waiter.set_result(True)
                 return
-        self._free += 1
+        self._free_slots += 1
 
     async def _send(self, mail: Mail, deadline_s: float) -> Attempt:
         reused = self._take_idle()
         while True:
             try:
                 connection = reused or await self._connect(deadline_s)
-            except _Failed as failed:
+            except _AttemptFailed as failed:
                 return failed.attempt
             try:
                 attempt = await _transmit(connection, mail, deadline_s)
-            except _Failed as failed:
+            except _AttemptFailed as failed:
                 hit_session_limit = reused is not None and _may_be_session_limit(failed.attempt)
                 self._return_connection(connection, keep=failed.reusable and not hit_session_limit)
                 if not hit_session_limit:
                     return failed.attempt
                 reused = None
                 continue
-            except _Stale:
+            except _StaleConnection:
                 if reused is None:
-                    return Attempt(Sent.NOT_SENT, "the server closed the connection")
+                    return Attempt(SendOutcome.NOT_SENT, "the server closed the connection")
                 reused = self._take_idle()
                 continue
             except BaseException:
@@ -250,15 +262,22 @@ class SmtpChannel:
             if self._tokens is not None:
                 self._tokens.discard()
             reply = SmtpReply(error.code, error.message.encode("utf-8", "replace"))
-            attempt = Attempt(Sent.NOT_SENT, detail_of("connect", reply), code=_code(reply), unreached=True)
-            raise _Failed(attempt) from error
+            attempt = Attempt(
+                SendOutcome.NOT_SENT,
+                detail_of("connect", reply),
+                code=_code(reply),
+                is_server_unavailable=True,
+            )
+            raise _AttemptFailed(attempt) from error
         except (SMTPException, OSError, TimeoutError) as error:
             client.close()
-            reason = f"cannot connect: {_reason(error)}"
-            raise _Failed(Attempt(Sent.NOT_SENT, reason, unreached=True)) from error
+            reason = f"cannot connect: {_describe_connect_error(error)}"
+            raise _AttemptFailed(Attempt(SendOutcome.NOT_SENT, reason, is_server_unavailable=True)) from error
         transport = client.transport
         if transport is None or transport.is_closing():
-            raise _Failed(Attempt(Sent.NOT_SENT, "the server closed the connection", unreached=True))
+            raise _AttemptFailed(
+                Attempt(SendOutcome.NOT_SENT, "the server closed the connection", is_server_unavailable=True)
+            )
         offers = client.supports_extension
         return _Connection(
             Conversation(cast("asyncio.Transport", transport)),  # uvloop's transport is duck-typed
@@ -272,7 +291,7 @@ class SmtpChannel:
         conversation = connection.conversation
         if not keep:
             conversation.abort()
-        elif self._closed or connection.mails >= _MAILS_PER_CONNECTION:
+        elif self._closed or connection.mail_count >= _MAILS_PER_CONNECTION:
             conversation.send_and_close(b"QUIT\r\n")
         elif conversation.usable:
             connection.idle_since_s = asyncio.get_running_loop().time()
@@ -282,7 +301,7 @@ class SmtpChannel:
 def _may_be_session_limit(attempt: Attempt) -> bool:
     """Return whether a refusal may be a limit on mails per connection, so that reconnecting could help."""
     is_refusal = attempt.code is not None and attempt.retry_after_s is None
-    return is_refusal and (attempt.unreached or attempt.ambiguous)
+    return is_refusal and (attempt.is_server_unavailable or attempt.ambiguous)
 
 
 def fault_of(error: BaseException | None) -> AccountFault:
@@ -320,7 +339,7 @@ def validation_error(mail: Mail) -> str:
             return f"the {whose} address has more than {limits.EMAIL_MAX_CHARS} bytes"
         if len(address.rpartition("@")[0].encode()) > _LOCAL_PART_MAX_BYTES:
             return f"the {whose} address has more than {_LOCAL_PART_MAX_BYTES} bytes before the @"
-    line_ends = mail.content.translate(None, _NO_LINE_END)
+    line_ends = mail.content.translate(None, _ALL_BYTES_EXCEPT_CR_LF)
     if line_ends != b"\r\n" * (len(line_ends) // 2):
         return "the message holds a line end that is not CR LF"
     return ""
@@ -331,38 +350,38 @@ async def _transmit(connection: _Connection, mail: Mail, deadline_s: float) -> A
     conversation, began_s = connection.conversation, time.monotonic()
     commands = _envelope(connection, mail)
     try:
-        if connection.pipelining:
+        if connection.has_pipelining:
             replies = await conversation.exchange(b"".join(commands), len(commands), deadline_s)
         else:
-            replies = await _one_by_one(conversation, commands, deadline_s)
+            replies = await _send_without_pipelining(conversation, commands, deadline_s)
     except ReplyTimeout as timeout:
-        raise _Failed(Attempt(Sent.NOT_SENT, str(timeout))) from timeout
+        raise _AttemptFailed(Attempt(SendOutcome.NOT_SENT, str(timeout))) from timeout
     except SmtpConnectionLost as lost:
         if str(lost) == "the server does not speak SMTP":
-            raise _Failed(Attempt(Sent.NOT_SENT, str(lost))) from lost
-        raise _Stale from lost
+            raise _AttemptFailed(Attempt(SendOutcome.NOT_SENT, str(lost))) from lost
+        raise _StaleConnection from lost
     if replies[-1].code != START_MAIL_INPUT or not all(reply.ok for reply in replies[:-1]):
         await _reset_and_fail(conversation, mail, replies, deadline_s)
-    connection.mails += 1
+    connection.mail_count += 1
     reply = await _send_content(conversation, mail.content, deadline_s)
     if reply.ok:
-        return Attempt(Sent.ACCEPTED, code=reply.code, latency_s=time.monotonic() - began_s)
-    raise _Failed(refusal("content", reply, mail), reusable=reply.code != CLOSING)
+        return Attempt(SendOutcome.ACCEPTED, code=reply.code, latency_s=time.monotonic() - began_s)
+    raise _AttemptFailed(classify_refusal("content", reply, mail), reusable=reply.code != CLOSING)
 
 
 def _envelope(connection: _Connection, mail: Mail) -> list[bytes]:
     """Build the MAIL, RCPT and DATA commands. Raises `_AttemptFailed` if the server lacks an extension."""
     options = b""
     if _needs_smtputf8(mail):
-        if not connection.international:
-            raise _Failed(_no_smtputf8(mail), reusable=True)
+        if not connection.has_smtputf8:
+            raise _AttemptFailed(_no_smtputf8(mail), reusable=True)
         options += b" SMTPUTF8"
     if not mail.content.isascii():
-        if not connection.eight_bit:
+        if not connection.has_8bitmime:
             reason = "the server takes no mail beyond ASCII (8BITMIME)"
-            raise _Failed(Attempt(Sent.REFUSED, reason, own_fault=True), reusable=True)
+            raise _AttemptFailed(Attempt(SendOutcome.REFUSED, reason, own_fault=True), reusable=True)
         options += b" BODY=8BITMIME"
-    if connection.size:
+    if connection.has_size:
         options += b" SIZE=%d" % len(mail.content)
     return [
         b"MAIL FROM:<" + mail.sender.encode() + b">" + options + b"\r\n",
@@ -386,12 +405,12 @@ def _no_smtputf8(mail: Mail) -> Attempt:
     """
     if mail.recipient.isascii():
         reason = "the sender or reply_to has letters beyond ASCII before the @, and the server no SMTPUTF8"
-        return Attempt(Sent.NOT_SENT, reason, unreached=True)
+        return Attempt(SendOutcome.NOT_SENT, reason, is_server_unavailable=True)
     reason = "the mail server takes no address with letters beyond ASCII before the @ (SMTPUTF8)"
-    return Attempt(Sent.REFUSED, reason, own_fault=True)
+    return Attempt(SendOutcome.REFUSED, reason, own_fault=True)
 
 
-async def _one_by_one(
+async def _send_without_pipelining(
     conversation: Conversation, commands: list[bytes], deadline_s: float
 ) -> list[SmtpReply]:
     """Send each command after the answer to the previous one, for servers without PIPELINING."""
@@ -412,7 +431,7 @@ async def _reset_and_fail(
         for step, reply in zip(_STEPS, replies, strict=False)
         if not (reply.ok or (step == "DATA" and reply.code == START_MAIL_INPUT))
     )
-    failed = _Failed(refusal(step, reply, mail), reusable=reply.code != CLOSING)
+    failed = _AttemptFailed(classify_refusal(step, reply, mail), reusable=reply.code != CLOSING)
     if failed.reusable:
         # After 354 the server waits for a message even without recipients (RFC 2920, 3.1): send an empty one.
         empty_message = (
@@ -439,13 +458,15 @@ async def _send_content(conversation: Conversation, content: bytes, deadline_s: 
         )
     except SmtpConnectionLost as lost:
         if not lost.flushed:
-            raise _Failed(Attempt(Sent.NOT_SENT, f"{lost}, before the whole message had left")) from lost
+            raise _AttemptFailed(
+                Attempt(SendOutcome.NOT_SENT, f"{lost}, before the whole message had left")
+            ) from lost
         reason = f"transmitted, but the answer was lost: {lost}"
-        raise _Failed(Attempt(Sent.UNKNOWN, reason)) from lost
+        raise _AttemptFailed(Attempt(SendOutcome.UNKNOWN, reason)) from lost
     return reply
 
 
-def _reason(error: Exception) -> str:
+def _describe_connect_error(error: Exception) -> str:
     """Describe a connection error. The text has no personal data, because none was sent yet."""
     cause = error.__cause__ if isinstance(error.__cause__, OSError) else error
     reason = (str(cause) or type(error).__name__)[: limits.DETAIL_MAX_CHARS // 2]

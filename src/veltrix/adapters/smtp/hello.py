@@ -40,7 +40,7 @@ class Client(SMTP):
             await self.helo()
 
 
-def full_name() -> str:
+def default_hello_name() -> str:
     """Return this host's name if fully qualified, else a placeholder that `Client` replaces with its address.
 
     No DNS lookup is made, because it could be slow.

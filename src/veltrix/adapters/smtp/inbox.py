@@ -86,7 +86,9 @@ async def read_inbox(
     thread = ThreadPoolExecutor(1, "imap")
     with sock:
         try:
-            return await asyncio.wrap_future(thread.submit(_session, sock.dup(), tls, account, token, after))
+            return await asyncio.wrap_future(
+                thread.submit(_run_session, sock.dup(), tls, account, token, after)
+            )
         except (imaplib.IMAP4.error, ValueError) as error:
             if isinstance(error, OSError):  # a certificate error is both a ValueError and an OSError
                 raise
@@ -97,7 +99,7 @@ async def read_inbox(
                 sock.shutdown(socket.SHUT_RDWR)  # ends the thread after a timeout
 
 
-def _session(
+def _run_session(
     sock: socket.socket,
     tls: ssl.SSLContext,
     account: MailAccount,
@@ -128,7 +130,7 @@ def _session(
         if after is None:
             return InboxPage([], start, has_more=False)
         # A changed UIDVALIDITY means that the server has renumbered its mails, so start over.
-        return _page(client, after if after.validity == start.validity else start)
+        return _read_page(client, after if after.validity == start.validity else start)
 
 
 def _log_in(client: _Client, account: MailAccount, token: str) -> None:
@@ -141,7 +143,7 @@ def _log_in(client: _Client, account: MailAccount, token: str) -> None:
         client.login(f'"{quote(account.username)}"', account.password)
 
 
-def _page(client: _Client, after: InboxPosition) -> InboxPage:
+def _read_page(client: _Client, after: InboxPosition) -> InboxPage:
     # IMAP expects a date such as 01-Jan-2030.
     since = "-".join(formatdate(time.time() - limits.IMAP_HISTORY_DAYS * 86_400).split()[1:4])
     search_result = client.run_uid_command("SEARCH", f"UID {after.uid + 1}:* SINCE {since}")[0] or b""

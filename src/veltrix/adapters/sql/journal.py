@@ -30,7 +30,7 @@ from veltrix.ports.journal import (
 T = TypeVar("T")
 
 _ROWS_PER_STATEMENT: Final = 50
-_POSITION: Final = "at_ms, partition, seq, number"
+_POSITION_COLUMNS: Final = "at_ms, partition, seq, number"
 _ROW_COLUMNS: Final = (
     "organizer, event, registration, currency, partition, seq, number, at_ms, kind, content, device"
 )
@@ -75,7 +75,7 @@ _PUT_STATES: Final = """
 INSERT INTO registration.journal_states (partition, subject, content) VALUES {}
 ON CONFLICT (partition, subject) DO UPDATE SET content = excluded.content
 """
-_OF_SUBJECTS: Final = "FROM registration.journal_states WHERE partition = $1 AND subject IN {}"
+_FROM_STATES_OF_SUBJECTS: Final = "FROM registration.journal_states WHERE partition = $1 AND subject IN {}"
 # The condition `other_payer <> ''` lets the partial index be used.
 _REGISTRATIONS: Final = """
 SELECT registration FROM (
@@ -103,8 +103,8 @@ class SqlJournal:
         return {partition: Cursor(seq, mark) for partition, seq, mark in rows}
 
     async def append(self, partition: int, before: Cursor, after: Cursor, batch: JournalBatch) -> bool:
-        rows = [_cells(row) for row in batch.rows]
-        totals = _total_cells(batch.rows)
+        rows = [_encode_row(row) for row in batch.rows]
+        totals = _monthly_total_values(batch.rows)
         states = [(partition, subject, state) for subject, state in batch.states.items() if state is not None]
         deleted = [subject for subject, state in batch.states.items() if state is None]
 
@@ -121,7 +121,9 @@ class SqlJournal:
             await _insert(run, _PUT_STATES, states)
             for chunk in _chunks(deleted):
                 await run(
-                    f"DELETE {_OF_SUBJECTS.format(placeholders(len(chunk), after=1))}", partition, *chunk
+                    f"DELETE {_FROM_STATES_OF_SUBJECTS.format(placeholders(len(chunk), after=1))}",
+                    partition,
+                    *chunk,
                 )
             return True
 
@@ -140,7 +142,10 @@ class SqlJournal:
     async def states(self, partition: int, subjects: Collection[str]) -> dict[str, bytes]:
         states: dict[str, bytes] = {}
         for chunk in _chunks(list(subjects)):
-            query = f"SELECT subject, content {_OF_SUBJECTS.format(placeholders(len(chunk), after=1))}"
+            query = (
+                "SELECT subject, content "
+                f"{_FROM_STATES_OF_SUBJECTS.format(placeholders(len(chunk), after=1))}"
+            )
             states |= {row[0]: row[1] for row in await self._tables.read(query, partition, *chunk)}
         return states
 
@@ -153,10 +158,10 @@ class SqlJournal:
             ("event IN", sorted(selection.events)),
             ("day >=", [selection.first_day]),
             ("day <=", [selection.last_day]),
-            (f"({_POSITION}) >", after or ()),
+            (f"({_POSITION_COLUMNS}) >", after or ()),
         )
-        rows = await self._tables.read(f"{query} ORDER BY {_POSITION} LIMIT $2", *values)
-        return [_row(cells) for cells in rows]
+        rows = await self._tables.read(f"{query} ORDER BY {_POSITION_COLUMNS} LIMIT $2", *values)
+        return [_decode_row(cells) for cells in rows]
 
     async def cash_rows(
         self, selection: MonthFilter, before: CashPosition | None, limit: int
@@ -167,9 +172,11 @@ class SqlJournal:
             ("event IN", sorted(selection.events)),
             ("day >=", [selection.month]),
             ("day <=", [selection.month and f"{selection.month}-31"]),
-            (f"(day, {_POSITION}) <", (before.day, *before.position) if before else ()),
+            (f"(day, {_POSITION_COLUMNS}) <", (before.day, *before.position) if before else ()),
         )
-        return [_row(cells) for cells in await self._tables.read(_CASH_ROWS.format(conditions), *values)]
+        return [
+            _decode_row(cells) for cells in await self._tables.read(_CASH_ROWS.format(conditions), *values)
+        ]
 
     async def totals(self, selection: MonthFilter) -> dict[tuple[str, str], Totals]:
         values: list[Any] = [selection.organizer, f"{selection.month}%"]
@@ -194,7 +201,7 @@ def _conditions(values: list[Any], *conditions: tuple[str, Sequence[Any]]) -> st
     return text
 
 
-def _total_cells(rows: Sequence[JournalRow]) -> list[tuple[Any, ...]]:
+def _monthly_total_values(rows: Sequence[JournalRow]) -> list[tuple[Any, ...]]:
     totals = defaultdict[tuple[str, str, str, str, int], Totals](Totals)
     for row in rows:
         key = row.organizer, row.event, row.currency, row.row.day[: len("YYYY-MM")], row.partition
@@ -211,7 +218,7 @@ async def _insert(run: Run, statement: str, rows: Sequence[tuple[Any, ...]]) -> 
         await run(statement.format(row_placeholders(len(chunk), len(chunk[0]))), *chain.from_iterable(chunk))
 
 
-def _cells(stored: JournalRow) -> tuple[Any, ...]:
+def _encode_row(stored: JournalRow) -> tuple[Any, ...]:
     """Convert a journal row to the values of `_ADD_ROWS`.
 
     `other_payer` is "" if the payer is the row's own order.
@@ -226,7 +233,7 @@ def _cells(stored: JournalRow) -> tuple[Any, ...]:
     )
 
 
-def _row(cells: Any) -> JournalRow:
+def _decode_row(cells: Any) -> JournalRow:
     organizer, event, registration, currency, partition, seq, index, at_ms, kind, content, device = cells
     row = _DECODERS[kind].decode(content)
     return JournalRow(organizer, event, registration, currency, partition, seq, index, at_ms, row, device)

@@ -32,7 +32,7 @@ from veltrix.ports.notification.settings import (
     WebhookFormat,
 )
 
-_ENDPOINT: Final = """
+_SELECT_ENDPOINTS: Final = """
 SELECT id, organizer, url, kinds, ordered, on_unknown, description, enabled, created_ms, changed_ms,
     rate_per_s, format
 FROM outreach.endpoints
@@ -51,7 +51,7 @@ _SELECT_SIGNING_KEYS: Final = """
 SELECT id, endpoint, scheme, sealed, created_ms, ends_ms FROM outreach.secrets
 WHERE endpoint IN {endpoints} ORDER BY created_ms DESC, id
 """
-_END_OTHERS: Final = """
+_EXPIRE_OTHER_SIGNING_KEYS: Final = """
 UPDATE outreach.secrets SET ends_ms = $1
 WHERE endpoint = $2 AND scheme = $3 AND (ends_ms IS NULL OR ends_ms > $1)
 """
@@ -59,41 +59,45 @@ _ADD_SIGNING_KEY: Final = """
 INSERT INTO outreach.secrets (id, endpoint, scheme, sealed, created_ms, ends_ms)
 VALUES ($1, $2, $3, $4, $5, $6)
 """
-_SUPPRESSION: Final = "organizer, address, category, reason, created_ms, detail"
+_SUPPRESSION_COLUMNS: Final = "organizer, address, category, reason, created_ms, detail"
 # $1 is a JSON object whose values are [organizer, address] pairs. It is not an array, because PostgreSQL's
 # `json_each` only accepts objects.
-_SUPPRESSED: Final = """
+_SELECT_SUPPRESSED: Final = """
 WITH asked AS MATERIALIZED (
     SELECT value ->> 0 AS organizer, value ->> 1 AS address FROM json_each($1)
 )
 SELECT found.organizer, found.address, found.category FROM asked JOIN outreach.suppressions found
 ON found.organizer = asked.organizer AND found.address = asked.address
 """
-_SUPPRESSIONS: Final = f"""
-SELECT {_SUPPRESSION} FROM outreach.suppressions
+_LIST_SUPPRESSIONS: Final = f"""
+SELECT {_SUPPRESSION_COLUMNS} FROM outreach.suppressions
 WHERE organizer = $1 AND (address, category) > ($2, $3) ORDER BY address, category LIMIT $4
 """
-_TEMPLATE: Final = "organizer, kind, locale, version, subject, text, html, created_ms"
+_TEMPLATE_COLUMNS: Final = "organizer, kind, locale, version, subject, text, html, created_ms"
 _ONE_TEMPLATE: Final = f"""
-SELECT {_TEMPLATE} FROM outreach.templates
+SELECT {_TEMPLATE_COLUMNS} FROM outreach.templates
 WHERE organizer = $1 AND kind = $2 AND locale = $3 AND version = coalesce($4, version)
 ORDER BY version DESC LIMIT 1
 """
-_LAST_TEMPLATES: Final = f"""
-SELECT {_TEMPLATE} FROM outreach.templates
+_LATEST_TEMPLATES: Final = f"""
+SELECT {_TEMPLATE_COLUMNS} FROM outreach.templates
 WHERE organizer = coalesce($1, organizer) AND version = (
     SELECT max(version) FROM outreach.templates every WHERE every.organizer = templates.organizer
         AND every.kind = templates.kind AND every.locale = templates.locale
 ) ORDER BY organizer, kind, locale
 """
-_ADD_TEMPLATE: Final = f"INSERT INTO outreach.templates ({_TEMPLATE}) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)"
-_ACTION: Final = "kind, organizer, created_ms, wanted, target, addresses, payload, given_by, request, seq"
+_ADD_TEMPLATE: Final = (
+    f"INSERT INTO outreach.templates ({_TEMPLATE_COLUMNS}) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)"
+)
+_ACTION_COLUMNS: Final = (
+    "kind, organizer, created_ms, wanted, target, addresses, payload, given_by, request, seq"
+)
 _ADD_ACTION: Final = f"""
-INSERT INTO outreach.orders ({_ACTION}) VALUES (
+INSERT INTO outreach.orders ({_ACTION_COLUMNS}) VALUES (
     $1, $2, $3, $4, $5, $6, $7, $8, $9, (SELECT coalesce(max(seq), 0) + 1 FROM outreach.orders)
 ) RETURNING seq
 """
-_MAILS_OF: Final = """
+_DIRECT_MAIL_CONDITION: Final = """
 organizer = $2 AND kind = 'test_mail' AND payload <> $1 AND (
     (addresses IN {addresses} AND (addresses <> '' OR target = ''))
     OR (given_by IN {addresses} AND given_by <> '')
@@ -104,7 +108,7 @@ payload.
 
 The address "" matches mails that have neither `addresses` nor a `target`.
 """
-_COUNTED: Final = ("endpoints", "secrets", "suppressions", "templates", "orders")
+_COUNTED_TABLES: Final = ("endpoints", "secrets", "suppressions", "templates", "orders")
 _filter_decoder: Final = msgspec.json.Decoder(NoticeFilter)
 T = TypeVar("T")
 
@@ -133,12 +137,12 @@ class SqlNotificationSettings:
         await self._change(put)
 
     async def endpoint(self, endpoint: str) -> Endpoint | None:
-        rows = await self._tables.read(f"{_ENDPOINT} WHERE id = $1", endpoint)
-        return _endpoint(rows[0]) if rows else None
+        rows = await self._tables.read(f"{_SELECT_ENDPOINTS} WHERE id = $1", endpoint)
+        return _endpoint_from_row(rows[0]) if rows else None
 
     async def endpoints(self, organizer: str | None = None) -> list[Endpoint]:
-        query = f"{_ENDPOINT} WHERE organizer = coalesce($1, organizer) ORDER BY id"
-        return [_endpoint(row) for row in await self._tables.read(query, organizer)]
+        query = f"{_SELECT_ENDPOINTS} WHERE organizer = coalesce($1, organizer) ORDER BY id"
+        return [_endpoint_from_row(row) for row in await self._tables.read(query, organizer)]
 
     async def remove_endpoint(self, endpoint: str) -> bool:
         async def remove(run: Run) -> bool:
@@ -157,7 +161,7 @@ class SqlNotificationSettings:
             if len(existing) >= limits.WEBHOOK_SECRETS_MAX:
                 raise Rejected(f"an endpoint can have at most {limits.WEBHOOK_SECRETS_MAX} secrets")
             if others_end_ms is not None:
-                await run(_END_OTHERS, others_end_ms, secret.endpoint, secret.scheme.value)
+                await run(_EXPIRE_OTHER_SIGNING_KEYS, others_end_ms, secret.endpoint, secret.scheme.value)
             values = (secret.id, secret.endpoint, secret.scheme.value, secret.sealed)
             await run(_ADD_SIGNING_KEY, *values, secret.created_ms, secret.ends_ms)
 
@@ -183,7 +187,8 @@ class SqlNotificationSettings:
             for item in suppressions
         ]
         query = (
-            f"INSERT INTO outreach.suppressions ({_SUPPRESSION}) VALUES {row_placeholders(len(rows), 6)} "
+            f"INSERT INTO outreach.suppressions ({_SUPPRESSION_COLUMNS}) VALUES "
+            f"{row_placeholders(len(rows), 6)} "
             "ON CONFLICT DO NOTHING RETURNING category"
         )
         return len(await self._tables.write(query, *chain.from_iterable(rows)))
@@ -196,14 +201,14 @@ class SqlNotificationSettings:
     async def suppressed(self, asked: Sequence[tuple[str, str]]) -> dict[tuple[str, str], frozenset[str]]:
         pairs = msgspec.json.encode(dict(enumerate(asked))).decode()
         by_address: dict[tuple[str, str], set[str]] = {}
-        for organizer, address, category in await self._tables.read(_SUPPRESSED, pairs):
+        for organizer, address, category in await self._tables.read(_SELECT_SUPPRESSED, pairs):
             by_address.setdefault((organizer, address), set()).add(category)
         return {key: frozenset(categories) for key, categories in by_address.items()}
 
     async def suppressions(
         self, organizer: str, after: tuple[str, str] | None, limit: int
     ) -> list[Suppression]:
-        rows = await self._tables.read(_SUPPRESSIONS, organizer, *(after or ("", "")), limit)
+        rows = await self._tables.read(_LIST_SUPPRESSIONS, organizer, *(after or ("", "")), limit)
         return [Suppression(row[0], row[1], row[2], Reason(row[3]), row[4], row[5]) for row in rows]
 
     async def save_template(self, template: NoticeTemplate) -> None:
@@ -226,7 +231,7 @@ class SqlNotificationSettings:
         return NoticeTemplate(*rows[0]) if rows else None
 
     async def templates(self, organizer: str | None = None) -> list[NoticeTemplate]:
-        return [NoticeTemplate(*row) for row in await self._tables.read(_LAST_TEMPLATES, organizer)]
+        return [NoticeTemplate(*row) for row in await self._tables.read(_LATEST_TEMPLATES, organizer)]
 
     async def drop_template(self, organizer: str, kind: str, locale: str) -> bool:
         where = "organizer = $1 AND kind = $2 AND locale = $3"
@@ -247,19 +252,19 @@ class SqlNotificationSettings:
         return await self._tables.transaction(add)
 
     async def actions(self, after_seq: int, limit: int) -> list[AdminAction]:
-        query = f"SELECT {_ACTION} FROM outreach.orders WHERE seq > $1 ORDER BY seq LIMIT $2"
-        return [_action(row) for row in await self._tables.read(query, after_seq, limit)]
+        query = f"SELECT {_ACTION_COLUMNS} FROM outreach.orders WHERE seq > $1 ORDER BY seq LIMIT $2"
+        return [_action_from_row(row) for row in await self._tables.read(query, after_seq, limit)]
 
     async def direct_mails(self, organizer: str, addresses: Sequence[str]) -> list[AdminAction]:
         if not addresses:
             return []
-        condition = _MAILS_OF.format(addresses=placeholders(len(addresses), after=2))
-        query = f"SELECT {_ACTION} FROM outreach.orders WHERE {condition} ORDER BY seq"
-        return [_action(row) for row in await self._tables.read(query, b"", organizer, *addresses)]
+        condition = _DIRECT_MAIL_CONDITION.format(addresses=placeholders(len(addresses), after=2))
+        query = f"SELECT {_ACTION_COLUMNS} FROM outreach.orders WHERE {condition} ORDER BY seq"
+        return [_action_from_row(row) for row in await self._tables.read(query, b"", organizer, *addresses)]
 
     async def forget_mails(self, organizer: str, addresses: Sequence[str]) -> None:
         if addresses:
-            condition = _MAILS_OF.format(addresses=placeholders(len(addresses), after=2))
+            condition = _DIRECT_MAIL_CONDITION.format(addresses=placeholders(len(addresses), after=2))
             query = f"UPDATE outreach.orders SET payload = $1 WHERE {condition}"
             await self._tables.write(query, b"", organizer, *addresses)
 
@@ -271,9 +276,9 @@ class SqlNotificationSettings:
         return int(revision)
 
     async def counts(self) -> Mapping[str, int]:
-        counts = ", ".join(f"(SELECT count(*) FROM outreach.{name})" for name in _COUNTED)
+        counts = ", ".join(f"(SELECT count(*) FROM outreach.{name})" for name in _COUNTED_TABLES)
         (row,) = await self._tables.read(f"SELECT {counts}")
-        return dict(zip(_COUNTED, row, strict=True))
+        return dict(zip(_COUNTED_TABLES, row, strict=True))
 
     async def close(self) -> None:
         await self._tables.close()
@@ -303,7 +308,7 @@ def _endpoint_row(endpoint: Endpoint) -> tuple[Any, ...]:
     )
 
 
-def _endpoint(row: Any) -> Endpoint:
+def _endpoint_from_row(row: Any) -> Endpoint:
     id_, organizer, url, kinds, ordered, on_unknown, description, enabled, *rest = row
     created_ms, changed_ms, rate_per_s, format_ = rest
     options = (frozenset(kinds.split()), bool(ordered), OnUnknown(on_unknown))
@@ -329,7 +334,7 @@ def _action_row(action: AdminAction) -> tuple[Any, ...]:
     )
 
 
-def _action(row: Any) -> AdminAction:
+def _action_from_row(row: Any) -> AdminAction:
     kind, organizer, created_ms, filter_json, target, addresses, payload, author, request, seq = row
     notice_filter = None if filter_json is None else _filter_decoder.decode(filter_json)
     address_hashes = tuple(addresses.split())

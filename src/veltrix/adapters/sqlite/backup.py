@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from veltrix.adapters.sqlite.database import BUSY_TIMEOUT_MS
-from veltrix.adapters.sqlite.faults import DAMAGED, unusable
+from veltrix.adapters.sqlite.faults import CORRUPTION_CODES, file_error
 from veltrix.ports.errors import PortError
 
 _PAGES_PER_STEP: Final = 1_000
@@ -55,14 +55,14 @@ def _snapshot(path: Path) -> sqlite3.Connection:
             "SELECT count(*) FROM sqlite_master"
         ).fetchone()  # the first read takes the snapshot
     except (sqlite3.Error, MemoryError) as error:
-        raise unusable(path, error) from error
+        raise file_error(path, error) from error
     return connection
 
 
 def _copy_error(source: Path, target: Path, error: Exception) -> PortError:
     """Return the error for a failed copy. Corruption is attributed to the source, all else to the target."""
-    is_corrupt = getattr(error, "sqlite_errorcode", 0) & 0xFF in DAMAGED
-    return unusable(source if is_corrupt else target, error)
+    is_corrupt = getattr(error, "sqlite_errorcode", 0) & 0xFF in CORRUPTION_CODES
+    return file_error(source if is_corrupt else target, error)
 
 
 def _copy(source: sqlite3.Connection, path: Path, progress: Callable[[int, int, int], None]) -> None:

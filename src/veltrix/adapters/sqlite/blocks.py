@@ -10,10 +10,10 @@ from __future__ import annotations
 import sqlite3
 from typing import Final
 
-from veltrix.adapters.sqlite.schema import BLOCK_SHIFT, key_of
+from veltrix.adapters.sqlite.schema import BLOCK_SHIFT, row_id_of
 
 _PARTITIONS: Final = "SELECT partition, next_offset FROM partitions ORDER BY partition"
-_BEFORE: Final = f"SELECT max(id) >> {BLOCK_SHIFT} FROM decisions WHERE id >= ? AND id < ?"
+_LAST_BLOCK_IN_RANGE: Final = f"SELECT max(id) >> {BLOCK_SHIFT} FROM decisions WHERE id >= ? AND id < ?"
 
 
 class Blocks:
@@ -31,7 +31,7 @@ class Blocks:
             newest = (next_offset - 1) >> BLOCK_SHIFT
             if next_offset and self._newest.get(partition) != newest:
                 self._newest[partition] = newest
-                self._extend(connection, partition, key_of(partition, next_offset))
+                self._extend(connection, partition, row_id_of(partition, next_offset))
                 changed = True
         if changed:
             self._json = str([block for blocks in self._blocks.values() for block in blocks])
@@ -42,9 +42,9 @@ class Blocks:
         (exclusive).
         """
         cached_blocks = self._blocks.setdefault(partition, [])
-        first_id = (cached_blocks[0] + 1) << BLOCK_SHIFT if cached_blocks else key_of(partition, 0)
+        first_id = (cached_blocks[0] + 1) << BLOCK_SHIFT if cached_blocks else row_id_of(partition, 0)
         new_blocks: list[int] = []
-        while (block := connection.execute(_BEFORE, (first_id, end)).fetchone()[0]) is not None:
+        while (block := connection.execute(_LAST_BLOCK_IN_RANGE, (first_id, end)).fetchone()[0]) is not None:
             new_blocks.append(block)
             end = block << BLOCK_SHIFT
         cached_blocks[:0] = new_blocks

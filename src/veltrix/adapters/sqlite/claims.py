@@ -26,17 +26,17 @@ from veltrix.adapters.sqlite.notice_schema import (
     json_of,
     notice_of,
 )
-from veltrix.adapters.sqlite.writer import NONE, Work, rows_statements
+from veltrix.adapters.sqlite.writer import NONE, Work, bulk_inserts
 from veltrix.domain import limits
-from veltrix.domain.circuit_breakers import TargetState, disabled_detail, paced, send_allowance
+from veltrix.domain.circuit_breakers import TargetState, advance_pacing, disabled_detail, send_allowance
 from veltrix.domain.mail.budget import ANNOUNCEMENTS
-from veltrix.ports.notification.channel import Sent
-from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
+from veltrix.ports.notification.channel import SendOutcome
+from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE
 from veltrix.ports.notification.notices import (
     HELD_UNKNOWN,
     LEASE_LOST,
     OVER_BUDGET,
-    Claimed,
+    ClaimedNotice,
     ConcurrencyLimit,
     ConcurrencyLimits,
     Result,
@@ -95,15 +95,15 @@ SELECT count(*) FROM (
 )
 """
 _CLEAR_DUE: Final = "UPDATE notices SET due_ms = NULL WHERE place = ?"
-_TAKE: Final = """
+_CLAIM: Final = """
 UPDATE notices SET status = 'attempting', due_ms = ?, tried_ms = ?, attempts = attempts + 1, fence = fence + 1
 WHERE place IN (SELECT value FROM json_each(?))
 """
-_PACE: Final = """
+_UPDATE_RATE_LIMITER: Final = """
 INSERT INTO targets VALUES (?1, 'closed', ?2, '', 0, 0, 0, 1, ?3)
 ON CONFLICT DO UPDATE SET paced_ms = ?3
 """
-_PROBE: Final = """
+_START_TRIAL: Final = """
 UPDATE targets SET state = 'half_open', blocked_until_ms = ?, version = version + 1
 WHERE name = ? AND state IN ('open', 'half_open')
 """
@@ -112,33 +112,36 @@ _CORRECT_NOTICE_TIMES: Final = f"""
 UPDATE notices
 SET due_ms = CASE WHEN attempts = coalesce(tried_before, 0) THEN ?1 ELSE ?1 + max(0, due_ms - tried_ms) END,
     tried_ms = min(tried_ms, ?1), created_ms = min(created_ms, ?1)
-WHERE due_ms > ?1 AND ((attempts = coalesce(tried_before, 0) AND partition > {FOLLOW_UPS}) OR tried_ms > ?1)
+WHERE due_ms > ?1
+    AND ((attempts = coalesce(tried_before, 0) AND partition > {FOLLOW_UP_PARTITION_BASE}) OR tried_ms > ?1)
     AND """
 """Moves future times back to now (?1), keeping retry delays. The caller appends a status condition.
 
 `tried_before` is the attempt count when the notice was last reopened. Scheduled mails, whose partition is at
-most `FOLLOW_UPS`, are meant to be due in the future.
+most `FOLLOW_UP_PARTITION_BASE`, are meant to be due in the future.
 """
 _CORRECT_TARGET_TIMES: Final = """
 UPDATE targets SET since_ms = min(since_ms, ?1), blocked_until_ms = 0, version = version + 1
 WHERE since_ms > ?1 OR blocked_until_ms > ?1 + ?2
 """
 _CORRECT_PACING: Final = "UPDATE targets SET paced_ms = ?1 WHERE paced_ms > ?1"
-_OPEN_STATES: Final = """
+_SELECT_UNFINISHED: Final = """
 SELECT n.id, n.place, n.status, n.fence, n.attempts, n.ordered
 FROM (SELECT value AS wanted FROM json_each(?)) CROSS JOIN notices n ON n.id = wanted
 WHERE n.status IN ('pending', 'attempting', 'unknown')
 """
-_FINISH: Final = f"""
+_SAVE_RESULTS_PREFIX: Final = f"""
 UPDATE notices
 SET status = column2, due_ms = nullif(column3, {NONE}), detail = column4, tried_ms = column5,
     attempts = column6, fence = fence + 1
 FROM (
 """
-_FINISHED: Final = ") WHERE place = column1"
-_ATTEMPT: Final = f"column1, column2, column3, column4, column5, nullif(column6, {NONE}), column7, column8"
-_TRIM: Final = "DELETE FROM attempts WHERE place = ? AND number <= ?"
-_BOUNCED: Final = """
+_SAVE_RESULTS_SUFFIX: Final = ") WHERE place = column1"
+_ATTEMPT_VALUES: Final = (
+    f"column1, column2, column3, column4, column5, nullif(column6, {NONE}), column7, column8"
+)
+_DELETE_OLD_ATTEMPTS: Final = "DELETE FROM attempts WHERE place = ? AND number <= ?"
+_INSERT_BOUNCE: Final = """
 INSERT INTO bounces SELECT organizer, ?, ?, ? FROM notices WHERE place = ? ON CONFLICT DO NOTHING
 """
 _QUEUE_OF: Final = f"SELECT {TARGET}, event FROM notices WHERE place = ?"
@@ -161,7 +164,7 @@ def claim(
     allowed: ConcurrencyLimits,
     deltas: StatusDeltas,
     defer: Defer,
-) -> tuple[list[Claimed], bool]:
+) -> tuple[list[ClaimedNotice], bool]:
     """Claim up to `limit` due notices. Return them, and whether anything was written."""
     wrote = _expire_leases(connection, now_ms, allowed, deltas)
     wrote |= _expire(connection, now_ms, deltas)
@@ -183,33 +186,42 @@ def claim(
             continue
         max_count = _claim_limit(allowed.of(target), limit, state, paced_ms, now_ms)
         if max_count > 0:
-            due, postponed = _due(connection, target, now_ms, max_count)
+            due, postponed = _due_notices(connection, target, now_ms, max_count)
             candidates += due
             wrote |= postponed
     candidates.sort(key=lambda row: row[:2])  # by (due_ms, place)
     selected = candidates[:limit]
     if not selected:
         return [], wrote
-    claimed: list[Claimed] = []
+    claimed: list[ClaimedNotice] = []
     for _, _, status, attempts, fence, attempts_before_reopening, *fields in selected:
         deltas[status] -= 1
-        claimed.append(Claimed(notice_of(fields), attempts + 1 - (attempts_before_reopening or 0), fence + 1))
+        claimed.append(
+            ClaimedNotice(notice_of(fields), attempts + 1 - (attempts_before_reopening or 0), fence + 1)
+        )
     deltas["attempting"] += len(selected)
     places = json_of([row[1] for row in selected])
-    defer(lambda connection: connection.execute(_TAKE, (now_ms + lease_ms, now_ms, places)))
+    defer(lambda connection: connection.execute(_CLAIM, (now_ms + lease_ms, now_ms, places)))
     for name, count in Counter(item.notice.target for item in claimed).items():
         state, _, _, paced_ms = targets.get(name, ("closed", "", 0, 0.0))
         target_limit = allowed.of(name)
         if target_limit.rate_per_s:
-            connection.execute(_PACE, (name, now_ms, paced(paced_ms, now_ms, target_limit.rate_per_s, count)))
+            connection.execute(
+                _UPDATE_RATE_LIMITER,
+                (name, now_ms, advance_pacing(paced_ms, now_ms, target_limit.rate_per_s, count)),
+            )
         if state != TargetState.CLOSED:
-            connection.execute(_PROBE, (now_ms + lease_ms, name))
+            connection.execute(_START_TRIAL, (now_ms + lease_ms, name))
     return claimed, True
 
 
 def _claim_limit(target_limit: ConcurrencyLimit, limit: int, state: str, paced_ms: float, now_ms: int) -> int:
     """Return how many notices a target may be sent now. A failing target gets at most one, as a trial."""
-    max_count = min(target_limit.most, limit) if state == TargetState.CLOSED else min(target_limit.most, 1)
+    max_count = (
+        min(target_limit.max_concurrent, limit)
+        if state == TargetState.CLOSED
+        else min(target_limit.max_concurrent, 1)
+    )
     if target_limit.rate_per_s:
         max_count = min(
             max_count, send_allowance(paced_ms, now_ms, target_limit.rate_per_s, target_limit.burst)
@@ -217,7 +229,7 @@ def _claim_limit(target_limit: ConcurrencyLimit, limit: int, state: str, paced_m
     return max_count
 
 
-def _due(
+def _due_notices(
     connection: sqlite3.Connection, target: str, now_ms: int, max_count: int
 ) -> tuple[list[tuple[Any, ...]], bool]:
     """Return a target's due notices, and whether any were postponed behind an earlier open notice."""
@@ -258,12 +270,14 @@ def _expire_leases(
     attempt_rows = []
     for place, target, attempts, tried_ms in expired:
         started_ms = now_ms if tried_ms is None else tried_ms
-        attempt_rows.append((place, attempts, started_ms, now_ms, Sent.UNKNOWN.value, NONE, LEASE_LOST, ""))
+        attempt_rows.append(
+            (place, attempts, started_ms, now_ms, SendOutcome.UNKNOWN.value, NONE, LEASE_LOST, "")
+        )
         if allowed.of(target).hold:
             connection.execute(_MARK_UNKNOWN_AND_HOLD, (HELD_UNKNOWN, place))
         else:
             connection.execute(_MARK_UNKNOWN, (place,))
-    _keep_attempts(connection, attempt_rows)
+    _save_attempts(connection, attempt_rows)
     deltas["attempting"] -= len(expired)
     deltas["unknown"] += len(expired)
     return bool(expired)
@@ -311,7 +325,7 @@ def finish(
 ) -> int:
     """Record the results whose `fence` still matches their notice's, and return how many were recorded."""
     ids = json_of([result.notice for result in results])
-    states = {row[0]: row[1:] for row in connection.execute(_OPEN_STATES, (ids,))}
+    states = {row[0]: row[1:] for row in connection.execute(_SELECT_UNFINISHED, (ids,))}
     notice_rows: list[tuple[Any, ...]] = []
     attempts: list[tuple[Any, ...]] = []
     finished_ordered: list[tuple[int, int]] = []
@@ -336,12 +350,12 @@ def finish(
         if ordered and new_status not in ("pending", "attempting", "unknown"):
             finished_ordered.append((place, at_ms))
         if result.bounced:
-            connection.execute(_BOUNCED, (result.bounced, at_ms, result.detail, place))
+            connection.execute(_INSERT_BOUNCE, (result.bounced, at_ms, result.detail, place))
 
     def record(connection: sqlite3.Connection) -> None:
-        for statement, values in rows_statements(_FINISH, notice_rows, _FINISHED):
+        for statement, values in bulk_inserts(_SAVE_RESULTS_PREFIX, notice_rows, _SAVE_RESULTS_SUFFIX):
             connection.execute(statement, values)
-        _keep_attempts(connection, attempts)
+        _save_attempts(connection, attempts)
 
     if finished_ordered:  # do not defer: `_advance_queue` reads the new statuses
         record(connection)
@@ -352,12 +366,12 @@ def finish(
     return len(notice_rows)
 
 
-def _keep_attempts(connection: sqlite3.Connection, rows: Sequence[tuple[Any, ...]]) -> None:
-    for statement, values in rows_statements("INSERT OR REPLACE INTO attempts", rows, columns=_ATTEMPT):
+def _save_attempts(connection: sqlite3.Connection, rows: Sequence[tuple[Any, ...]]) -> None:
+    for statement, values in bulk_inserts("INSERT OR REPLACE INTO attempts", rows, columns=_ATTEMPT_VALUES):
         connection.execute(statement, values)
     for place, number, *_ in rows:
         if number > limits.ATTEMPTS_KEPT_MAX:
-            connection.execute(_TRIM, (place, number - limits.ATTEMPTS_KEPT_MAX))
+            connection.execute(_DELETE_OLD_ATTEMPTS, (place, number - limits.ATTEMPTS_KEPT_MAX))
 
 
 def advance_queues(connection: sqlite3.Connection, now_ms: int) -> None:

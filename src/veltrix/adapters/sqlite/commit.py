@@ -27,14 +27,14 @@ from typing import Any, Final
 
 from msgspec import UNSET
 
-from veltrix.adapters.sqlite.compression import packed
+from veltrix.adapters.sqlite.compression import compress_json
 from veltrix.adapters.sqlite.schema import (
-    encode_plain,
-    encode_plain_into,
+    encode_json,
+    encode_json_into,
     event_row,
-    key_of,
+    row_id_of,
 )
-from veltrix.adapters.sqlite.writer import NONE, Statement, rows_statements
+from veltrix.adapters.sqlite.writer import NONE, Statement, bulk_inserts
 from veltrix.domain.events.event import Event
 from veltrix.encoding.wire import decode_spec, encode_fact
 from veltrix.ports.errors import Fenced, PortError, Rejected
@@ -46,7 +46,7 @@ from veltrix.ports.ledger import (
     ticket_row_status,
 )
 
-_FENCE: Final = """
+_CHECK_FENCE: Final = """
 SELECT RAISE(ABORT, 'fenced') WHERE NOT EXISTS (
     SELECT 1 FROM partitions WHERE partition = NEW.head ->> 'partition' AND epoch = NEW.head ->> 'epoch'
         AND revision = NEW.head ->> 'revision' AND next_offset = NEW.head ->> 'old_offset');
@@ -59,7 +59,7 @@ SELECT RAISE(ABORT, 'gap') WHERE changes() <> 1;
 SELECT RAISE(ABORT, 'fault') WHERE NEW.head ->> 'fault' <> '';
 SELECT RAISE(ABORT, 'decided') WHERE NEW.head ->> 'repeats';
 """
-_EVENTS: Final = """
+_WRITE_EVENTS: Final = """
 INSERT INTO events (id, partition, organizer, slug, status, version, hash_key, created_ms, changed_ms,
                     ends_ms, starts_ms, remind_ms, reminded_ms, spec)
 SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7,
@@ -79,7 +79,7 @@ WHERE NOT EXISTS (SELECT 1 FROM events WHERE id = value);
 # A pool is a capacity that ticket types share. Its ceiling is the limit for `taken`: the capacity, or what
 # was already taken when the capacity was lowered.
 # No upsert here: its CHECK would see the row to be inserted, which does not have the final ceiling.
-_POOLS: Final = """
+_WRITE_POOLS: Final = """
 SELECT RAISE(ABORT, 'pool_in_use')
 FROM json_each(NEW.head, '$.pools_removed') JOIN pools ON event = value ->> 0 AND pool = value ->> 1
 WHERE taken > 0;
@@ -102,29 +102,31 @@ UPDATE registrations SET exclusive = 3
 WHERE exclusive = 1 AND id IN (SELECT value FROM json_each(NEW.head, '$.updated'));
 """
 
-_DECISION: Final = (
+_DECISION_COLUMNS: Final = (
     "id, outcome, log_time_ms, rules_version, command, kind, refusal, detail, organizer, event, subject, "
     "person, key_id, fingerprint, first_seq, facts, own_seq, original, committed_ms"
 )
-_FACT: Final = "id, data"
-_REGISTRATION: Final = (
+_FACT_COLUMNS: Final = "id, data"
+_REGISTRATION_COLUMNS: Final = (
     "id, partition, event, arrival, status, person, active_seats, hold_number, hold_deadline_ms, "
     "hold_ends_ms, exclusive, snapshot"
 )
-_TICKET: Final = "event, number, registration, status, category, price_minor, currency, holder, checked_in_ms"
+_TICKET_COLUMNS: Final = (
+    "event, number, registration, status, category, price_minor, currency, holder, checked_in_ms"
+)
 _NULLABLE: Final = frozenset(
     {"refusal", "person", "key_id", "own_seq", "original"}
     | {"hold_deadline_ms", "hold_ends_ms", "checked_in_ms"}
 )
 
 
-def _names(prefix: str, columns: str) -> list[str]:
+def _prefixed_columns(prefix: str, columns: str) -> list[str]:
     return [f"{prefix}_{column}" for column in columns.split(", ")]
 
 
 def _insert(table: str, prefix: str, columns: str) -> str:
     """Return the INSERT that fills one table from its columns of the batch table."""
-    names, values = _names(prefix, columns), []
+    names, values = _prefixed_columns(prefix, columns), []
     for column, name in zip(columns.split(", "), names, strict=True):
         value = name
         if column in _NULLABLE:
@@ -134,9 +136,9 @@ def _insert(table: str, prefix: str, columns: str) -> str:
 
 
 _ROWS: Final = f"""
-{_insert("decisions", "d", _DECISION)};
-{_insert("facts", "f", _FACT)};
-{_insert("registrations", "r", _REGISTRATION)}
+{_insert("decisions", "d", _DECISION_COLUMNS)};
+{_insert("facts", "f", _FACT_COLUMNS)};
+{_insert("registrations", "r", _REGISTRATION_COLUMNS)}
 ON CONFLICT (id) DO UPDATE SET
     status = excluded.status, person = excluded.person, active_seats = excluded.active_seats,
     hold_number = excluded.hold_number, hold_deadline_ms = excluded.hold_deadline_ms,
@@ -149,7 +151,7 @@ ON CONFLICT (id) DO UPDATE SET
 WHERE event = excluded.event
     AND (arrival = excluded.arrival OR status IN ('applied', 'declined', 'unverified', 'entered'));
 SELECT RAISE(ABORT, 'moved') WHERE changes() <> NEW.head ->> 'registrations';
-{_insert("seats", "s", _TICKET)}
+{_insert("seats", "s", _TICKET_COLUMNS)}
 ON CONFLICT (event, number) DO UPDATE SET
     status = excluded.status, category = excluded.category, price_minor = excluded.price_minor,
     currency = excluded.currency, holder = excluded.holder, checked_in_ms = excluded.checked_in_ms
@@ -164,16 +166,22 @@ INSERT INTO spots (event, spot, seat)
 SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_each(NEW.head, '$.spots')
 WHERE value ->> 1 IS NOT NULL;
 """
-_PARTS: Final = (("d", _DECISION), ("f", _FACT), ("r", _REGISTRATION), ("s", _TICKET))
+_PARTS: Final = (
+    ("d", _DECISION_COLUMNS),
+    ("f", _FACT_COLUMNS),
+    ("r", _REGISTRATION_COLUMNS),
+    ("s", _TICKET_COLUMNS),
+)
 """The column prefix and the columns of each part of a row in the table `batch`."""
 _FILLERS: Final = tuple((NONE,) * len(columns.split(", ")) for _, columns in _PARTS)
-_COLUMNS: Final = ", ".join(chain.from_iterable(_names(*part) for part in _PARTS))
-_EMPTY: Final = "INSERT INTO batch (id) VALUES (0);"
+_COLUMNS: Final = ", ".join(chain.from_iterable(_prefixed_columns(*part) for part in _PARTS))
+_INSERT_ROW_ZERO: Final = "INSERT INTO batch (id) VALUES (0);"
 _PREPARE: Final = (
     f"CREATE TEMP TABLE batch (id INTEGER PRIMARY KEY, head, {_COLUMNS})",
-    _EMPTY,
+    _INSERT_ROW_ZERO,
     "CREATE TEMP TRIGGER commit_batch AFTER UPDATE ON batch "
-    f"BEGIN {_FENCE}{_EVENTS}{_POOLS}{_UNINDEX_CHANGED}{_ROWS}DELETE FROM batch; {_EMPTY} END",
+    f"BEGIN {_CHECK_FENCE}{_WRITE_EVENTS}{_WRITE_POOLS}{_UNINDEX_CHANGED}{_ROWS}DELETE FROM "
+    f"batch; {_INSERT_ROW_ZERO} END",
 )
 _ERROR_MESSAGES: Final = {
     "gap": "the partition's facts have a gap",
@@ -191,7 +199,7 @@ def prepare(connection: sqlite3.Connection) -> None:
         connection.execute(statement)
 
 
-def statements_of(
+def batch_statements(
     connection: sqlite3.Connection,
     changes: Changes,
     stored_events: Mapping[str, Event],
@@ -208,10 +216,10 @@ def statements_of(
     one_per_email_events = _one_per_email_event_ids(connection, changes, stored_events)
     snapshots = _snapshots(changes)
     parts = (
-        _decisions(changes, now_ms),
-        _facts(changes, snapshots),
-        _registrations(changes, snapshots, one_per_email_events, steady_ms),
-        _tickets(changes),
+        _decision_rows(changes, now_ms),
+        _fact_rows(changes, snapshots),
+        _registration_rows(changes, snapshots, one_per_email_events, steady_ms),
+        _ticket_rows(changes),
     )
     row_count = max(map(len, parts))
     padded = [part + [filler] * (row_count - len(part)) for part, filler in zip(parts, _FILLERS, strict=True)]
@@ -219,11 +227,11 @@ def statements_of(
         (id_, NONE, *decision, *fact, *registration, *ticket)
         for id_, (decision, fact, registration, ticket) in enumerate(zip(*padded, strict=True), 1)
     ]
-    rows.append((0, _head(changes, stored_events, has_duplicate), *chain.from_iterable(_FILLERS)))
-    return rows_statements("INSERT INTO batch", rows, "ON CONFLICT (id) DO UPDATE SET head = excluded.head")
+    rows.append((0, _header_json(changes, stored_events, has_duplicate), *chain.from_iterable(_FILLERS)))
+    return bulk_inserts("INSERT INTO batch", rows, "ON CONFLICT (id) DO UPDATE SET head = excluded.head")
 
 
-def refusal_of(message: str, changes: Changes) -> PortError:
+def commit_error(message: str, changes: Changes) -> PortError:
     """Translate the message of a trigger's RAISE or of a constraint to a `PortError`."""
     if message == "fenced":
         return Fenced(
@@ -231,13 +239,13 @@ def refusal_of(message: str, changes: Changes) -> PortError:
             f"{tuple(changes.term)}"
         )
     return Rejected(
-        fault_of(changes)
+        find_inconsistency(changes)
         if message == "fault"
         else f"the ledger refuses the batch: {_ERROR_MESSAGES.get(message, message)}"
     )
 
 
-def _head(changes: Changes, stored_events: Mapping[str, Event], has_duplicate: bool) -> str:
+def _header_json(changes: Changes, stored_events: Mapping[str, Event], has_duplicate: bool) -> str:
     """Return the batch's common values as JSON."""
     changed = [row.event for row in changes.events if stored_events.get(row.event.id) is not row.event]
     head = {
@@ -251,7 +259,7 @@ def _head(changes: Changes, stored_events: Mapping[str, Event], has_duplicate: b
         "old_seq": changes.next_seq - len(changes.facts),
         "next_seq": changes.next_seq,
         "last_hash": changes.last_hash,
-        "fault": fault_of(changes),
+        "fault": find_inconsistency(changes),
         "events": [_event(changes.partition, event) for event in changed],
         "counters": [(row.event.id, row.next_seat, row.code_uses) for row in changes.events],
         "registrations": len(changes.registrations),
@@ -265,7 +273,7 @@ def _head(changes: Changes, stored_events: Mapping[str, Event], has_duplicate: b
         # The registrations that may be stored already; see `_UNINDEX_CHANGED`.
         "updated": [registration.id for registration in changes.registrations if registration.version > 1],
     }
-    return encode_plain(head).decode()
+    return encode_json(head).decode()
 
 
 def _event(partition: int, event: Event) -> tuple[Any, ...]:
@@ -273,10 +281,10 @@ def _event(partition: int, event: Event) -> tuple[Any, ...]:
     return *columns, spec.decode()
 
 
-def _decisions(changes: Changes, now_ms: int) -> list[tuple[Any, ...]]:
+def _decision_rows(changes: Changes, now_ms: int) -> list[tuple[Any, ...]]:
     return [
         (
-            key_of(decision.partition, decision.offset),
+            row_id_of(decision.partition, decision.offset),
             str(decision.outcome),
             decision.log_time_ms,
             decision.rules_version,
@@ -305,12 +313,12 @@ def _snapshots(changes: Changes) -> list[bytes]:
     buffer = bytearray()
     snapshots: list[bytes] = []
     for registration in changes.registrations:
-        encode_plain_into(registration, buffer)
+        encode_json_into(registration, buffer)
         snapshots.append(bytes(buffer))
     return snapshots
 
 
-def _facts(changes: Changes, snapshots: Sequence[bytes]) -> list[tuple[Any, ...]]:
+def _fact_rows(changes: Changes, snapshots: Sequence[bytes]) -> list[tuple[Any, ...]]:
     """Return the fact rows, reusing the encoded snapshot that a registration's last fact embeds."""
     by_identity = {
         id(registration): snapshot
@@ -318,14 +326,14 @@ def _facts(changes: Changes, snapshots: Sequence[bytes]) -> list[tuple[Any, ...]
     }
     return [
         (
-            key_of(numbered.partition, numbered.seq),
-            packed(encode_fact(numbered, by_identity.get(id(numbered.fact.registration), b""))),
+            row_id_of(numbered.partition, numbered.seq),
+            compress_json(encode_fact(numbered, by_identity.get(id(numbered.fact.registration), b""))),
         )
         for numbered in changes.facts
     ]
 
 
-def _registrations(
+def _registration_rows(
     changes: Changes, snapshots: Sequence[bytes], one_per_email_events: set[str], steady_ms: int
 ) -> list[tuple[Any, ...]]:
     rows: list[tuple[Any, ...]] = []
@@ -347,13 +355,13 @@ def _registrations(
                 NONE if deadline_ms is None else deadline_ms,
                 ends_ms,
                 int(registration.event in one_per_email_events),
-                packed(snapshot),
+                compress_json(snapshot),
             )
         )
     return rows
 
 
-def _tickets(changes: Changes) -> list[tuple[Any, ...]]:
+def _ticket_rows(changes: Changes) -> list[tuple[Any, ...]]:
     return [
         (
             registration.event,
@@ -373,7 +381,7 @@ def _tickets(changes: Changes) -> list[tuple[Any, ...]]:
     ]
 
 
-def fault_of(changes: Changes) -> str:
+def find_inconsistency(changes: Changes) -> str:
     """Return an error message if the batch is inconsistent, and otherwise "".
 
     A batch needs one decision per offset, facts without a gap, and one first decision per command. No

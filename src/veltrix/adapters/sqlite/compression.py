@@ -32,11 +32,11 @@ class _Codec(threading.local):
 _codec: Final = _Codec()
 
 
-def packed(data: bytes) -> bytes:
+def compress_json(data: bytes) -> bytes:
     """Compress a JSON object."""
     return _codec.compress(data)
 
 
-def unpacked(cell: bytes) -> bytes:
+def decompress_json(cell: bytes) -> bytes:
     """Return the JSON object in a cell, decompressing it if needed."""
     return cell if cell[0] == _BRACE else _codec.decompress(cell)

@@ -12,14 +12,14 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from veltrix.adapters.sqlite.database import Database, Kind, Synchronous
+from veltrix.adapters.sqlite.database import Database, DatabaseKind, Synchronous
 from veltrix.adapters.sqlite.writer import Writer
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Term
 
-KIND: Final = Kind("coordinator's store", 0x56_4C_54_06, 1, "coordinator")
+KIND: Final = DatabaseKind("coordinator's store", 0x56_4C_54_06, 1, "coordinator")
 
 
 class SqliteCoordinator:

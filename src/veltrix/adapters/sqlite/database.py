@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, Literal
 
-from veltrix.adapters.sqlite.compression import unpacked
-from veltrix.adapters.sqlite.faults import disk_fault, unusable
+from veltrix.adapters.sqlite.compression import decompress_json
+from veltrix.adapters.sqlite.faults import disk_fault, file_error
 from veltrix.adapters.sqlite.layout import Layout, compatibility_views, layout, upgrade_statements
 from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
@@ -71,7 +71,7 @@ def _try_to_write(directory: Path, size: int) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class DatabaseKind:
     """The description of one kind of database file, such as the log or the vault."""
 
     name: str
@@ -87,7 +87,7 @@ class Kind:
 
     They run after the additions of `layout.py`.
     """
-    replaced: Mapping[str, str] = field(default_factory=dict)
+    fallback_queries: Mapping[str, str] = field(default_factory=dict)
     """Queries that substitute for tables that an older file lacks when it is opened read-only, by table
     name.
     """
@@ -101,7 +101,7 @@ class Database:
     """
 
     def __init__(
-        self, path: Path, kind: Kind, *, synchronous: Synchronous = "FULL", read_only: bool = False
+        self, path: Path, kind: DatabaseKind, *, synchronous: Synchronous = "FULL", read_only: bool = False
     ) -> None:
         self.path = path
         self.kind = kind
@@ -136,7 +136,7 @@ class Database:
                 cached_statements=256,
             )
         except (sqlite3.Error, MemoryError) as error:
-            raise unusable(self.path, error) from error
+            raise file_error(self.path, error) from error
         try:
             connection.execute(f"PRAGMA secure_delete = {'ON' if self.kind.secure_delete else 'OFF'}")
             connection.execute(f"PRAGMA synchronous = {self._synchronous}")
@@ -149,7 +149,7 @@ class Database:
             connection.execute(f"PRAGMA journal_size_limit = {WAL_FILE_MAX_BYTES}")
             # Pages reach the WAL only at COMMIT, in the thread that also runs the checkpoints.
             connection.execute("PRAGMA cache_spill = OFF")
-            connection.create_function("unpacked", 1, unpacked, deterministic=True)
+            connection.create_function("unpacked", 1, decompress_json, deterministic=True)
             for statement in self._compatibility_views:
                 connection.execute(statement)
         except (sqlite3.Error, MemoryError) as error:
@@ -177,7 +177,7 @@ class Database:
             )
         expected = layout(self.kind.schema)
         if self.read_only:
-            self._compatibility_views = compatibility_views(connection, expected, self.kind.replaced)
+            self._compatibility_views = compatibility_views(connection, expected, self.kind.fallback_queries)
         elif version != self.kind.version or upgrade_statements(connection, expected):
             self._upgrade(connection, expected)
 
@@ -199,7 +199,7 @@ class Database:
 
     def _create(self, connection: sqlite3.Connection) -> None:
         if self.read_only:
-            raise _Empty(f"{self.path} is empty; start Veltrix on this data directory first")
+            raise _EmptyFile(f"{self.path} is empty; start Veltrix on this data directory first")
         connection.execute("PRAGMA journal_mode = WAL").fetchone()
         connection.executescript(f"""
             BEGIN IMMEDIATE;
@@ -213,23 +213,23 @@ class Database:
     def _open_error(self, error: Exception) -> PortError:
         if getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_NOTADB:
             return Mismatch(self._wrong_file_message())
-        return unusable(self.path, error)
+        return file_error(self.path, error)
 
     def _wrong_file_message(self) -> str:
         return f"{self.path} is not a Veltrix {self.kind.name}; move it away, or use another data directory"
 
 
-class _Empty(Unavailable):
+class _EmptyFile(Unavailable):
     """The file has no tables, because the process that created it was killed."""
 
 
-def rows_of(path: Path, kind: Kind, table: str, query: str) -> list[tuple[Any, ...]]:
+def query_file(path: Path, kind: DatabaseKind, table: str, query: str) -> list[tuple[Any, ...]]:
     """Run a query on a file. Return no rows if the file is missing or empty, or lacks the table."""
     if not path.is_file():
         return []
     try:
         connection = Database(path, kind, read_only=True).connect()
-    except _Empty:
+    except _EmptyFile:
         return []
     try:
         if not connection.execute("SELECT 1 FROM sqlite_master WHERE name = ?", (table,)).fetchone():
@@ -261,7 +261,7 @@ def single_row(path: Path, table: str) -> tuple[Any, ...] | None:
             exists = connection.execute("SELECT 1 FROM sqlite_master WHERE name = ?", (table,)).fetchall()
             return next(connection.execute(f"SELECT * FROM {table}"), None) if exists else None
     except (sqlite3.Error, MemoryError) as error:
-        raise unusable(path, error) from error
+        raise file_error(path, error) from error
 
 
 def _create_file(path: Path) -> None:
@@ -270,7 +270,7 @@ def _create_file(path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         os.close(os.open(path, os.O_RDWR | os.O_CREAT, 0o600))
     except OSError as error:
-        raise unusable(path, error) from error
+        raise file_error(path, error) from error
 
 
 def _sync_directory(path: Path) -> None:

@@ -4,8 +4,8 @@ A decision is the stored outcome of one command in the log. A person is identifi
 
 Both keys are random, so an ordinary index would dirty one page for nearly every row, which is more than all
 other writes of a registration. Instead, `decisions_by_command` and `decisions_by_person` are filled in sorted
-batches of `STEP` decisions, in the commit that advances `next_offset` past the batch. Each process caches the
-remaining, unindexed decisions on demand, so a crash needs no recovery.
+batches of `INDEX_BATCH_SIZE` decisions, in the commit that advances `next_offset` past the batch. Each
+process caches the remaining, unindexed decisions on demand, so a crash needs no recovery.
 
 The tables are sorted by block (a range of decision ids, see `blocks.py`) first, so a batch changes only the
 pages of the newest block. A lookup searches every block.
@@ -19,24 +19,32 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from veltrix.adapters.sqlite.schema import FILL_RANGE, FIRST, HOLDER, key_of
+from veltrix.adapters.sqlite.schema import (
+    ASSIGNS_HOLDER,
+    INDEX_RANGE_STATEMENTS,
+    IS_FIRST_DECISION,
+    row_id_of,
+)
 
-STEP: Final = 2_048
+INDEX_BATCH_SIZE: Final = 2_048
 """Decisions per batch. Smaller batches write more pages; larger ones take over 10 ms to commit."""
 
 _PARTITIONS: Final = "SELECT partition, next_offset FROM partitions"
-_SINCE: Final = f"SELECT id, {FIRST}, command, {HOLDER}, person FROM decisions WHERE id >= ? AND id < ?"
+_SELECT_RANGE: Final = (
+    f"SELECT id, {IS_FIRST_DECISION}, command, {ASSIGNS_HOLDER}, "
+    "person FROM decisions WHERE id >= ? AND id < ?"
+)
 
 
 def first_unindexed_id(partition: int, next_offset: int) -> int:
     """Return the partition's lowest decision id that the index tables do not cover yet."""
-    return key_of(partition, next_offset & ~(STEP - 1))
+    return row_id_of(partition, next_offset & ~(INDEX_BATCH_SIZE - 1))
 
 
 def index_statements(partition: int, old_offset: int, new_offset: int) -> list[tuple[str, tuple[int, int]]]:
     """Return the statements and parameters that index the batches completed by `new_offset`, if any."""
     values = first_unindexed_id(partition, old_offset), first_unindexed_id(partition, new_offset)
-    return [] if values[0] == values[1] else [(statement, values) for statement in FILL_RANGE]
+    return [] if values[0] == values[1] else [(statement, values) for statement in INDEX_RANGE_STATEMENTS]
 
 
 @dataclass(slots=True)
@@ -55,21 +63,21 @@ class UnindexedDecisions:
     """In-memory index of the decisions that the index tables lack. Each lookup first reads new rows."""
 
     def __init__(self) -> None:
-        self._parts: dict[int, _PartitionCache] = {}
+        self._partitions: dict[int, _PartitionCache] = {}
 
-    def of_commands(self, connection: sqlite3.Connection, commands: Collection[str]) -> str:
+    def ids_for_commands(self, connection: sqlite3.Connection, commands: Collection[str]) -> str:
         """Return the id of each command's first decision, as a JSON array for use in queries."""
         self._refresh(connection)
         return str(
             [
                 cache.commands[command]
-                for cache in self._parts.values()
+                for cache in self._partitions.values()
                 for command in commands
                 if command in cache.commands
             ]
         )
 
-    def of_people(
+    def ids_for_people(
         self, connection: sqlite3.Connection, people: Collection[str], *, holder: bool = False
     ) -> str:
         """Return the ids of the decisions about these people, as a JSON array for use in queries.
@@ -79,7 +87,7 @@ class UnindexedDecisions:
         self._refresh(connection)
         matches = [
             cache.people[person]
-            for cache in self._parts.values()
+            for cache in self._partitions.values()
             for person in people
             if person in cache.people
         ]
@@ -92,12 +100,12 @@ class UnindexedDecisions:
             ]
         )
 
-    def all(self, connection: sqlite3.Connection) -> Iterator[tuple[str, str]]:
+    def commands_and_holders(self, connection: sqlite3.Connection) -> Iterator[tuple[str, str]]:
         """Yield `(command, "")` for each command and `("", person)` for each registration given to a
         person.
         """
         self._refresh(connection)
-        for cache in self._parts.values():
+        for cache in self._partitions.values():
             yield from ((command, "") for command in cache.commands)
             yield from (
                 ("", person)
@@ -108,13 +116,13 @@ class UnindexedDecisions:
 
     def _refresh(self, connection: sqlite3.Connection) -> None:
         for partition, next_offset in connection.execute(_PARTITIONS).fetchall():
-            start, end = first_unindexed_id(partition, next_offset), key_of(partition, next_offset)
-            cache = self._parts.get(partition)
+            start, end = first_unindexed_id(partition, next_offset), row_id_of(partition, next_offset)
+            cache = self._partitions.get(partition)
             if cache is None or cache.start != start:
-                cache = self._parts[partition] = _PartitionCache(start, start)
+                cache = self._partitions[partition] = _PartitionCache(start, start)
             if cache.end < end:
                 for decision_id, is_first, command, is_holder, person in connection.execute(
-                    _SINCE, (cache.end, end)
+                    _SELECT_RANGE, (cache.end, end)
                 ):
                     if is_first:
                         cache.commands[command] = decision_id

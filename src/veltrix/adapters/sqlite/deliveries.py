@@ -24,7 +24,7 @@ from veltrix.adapters.sqlite.database import Database
 from veltrix.adapters.sqlite.notice_schema import (
     IS_HELD,
     NOTICE_COLUMNS,
-    RELEASED,
+    SET_RELEASED_STATUS,
     TARGET,
     TARGET_COLUMNS,
     WAITING,
@@ -33,12 +33,17 @@ from veltrix.adapters.sqlite.notice_schema import (
 )
 from veltrix.adapters.sqlite.store import FileStore
 from veltrix.domain import limits
-from veltrix.domain.circuit_breakers import Target, TargetState, enabled
+from veltrix.domain.circuit_breakers import Target, TargetState, enable_target
 from veltrix.domain.mail.budget import Usage
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.ports.errors import Fenced
-from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
-from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
+from veltrix.ports.notification.admin_actions import (
+    REPLAYABLE_STATUSES,
+    AdminAction,
+    AdminActionKind,
+    Progress,
+)
+from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE
 from veltrix.ports.notification.notices import (
     EMAIL,
     FAILED,
@@ -57,17 +62,17 @@ from veltrix.ports.system import Clock
 
 _HAS_FAILED: Final = "status IN ('refused', 'dead', 'expired', 'suppressed')"
 """The predicate of a partial index, which a query must repeat literally to use that index."""
-_SCANNED_ROWS: Final = 20_000
+_SCAN_CHUNK_ROWS: Final = 20_000
 """Rows that a search reads before it lets other tasks run."""
-_DELIVERY: Final = f"place, status, attempts, detail, due_ms, tried_ms, planned_ms, {NOTICE_COLUMNS}"
+_DELIVERY_COLUMNS: Final = f"place, status, attempts, detail, due_ms, tried_ms, planned_ms, {NOTICE_COLUMNS}"
 _ATTEMPTS: Final = """
 SELECT a.number, a.started_ms, a.ended_ms, a.outcome, a.code, a.detail, a.excerpt
 FROM attempts a JOIN notices n ON n.place = a.place WHERE n.id = ? ORDER BY a.number
 """
-_CHANNEL: Final = "substr(channel, 1, instr(channel || ':', ':') - 1)"
+_CHANNEL_PREFIX: Final = "substr(channel, 1, instr(channel || ':', ':') - 1)"
 _IS_UNSENT: Final = f"detail = '{WRITTEN_TO_FILE}'"
 _UNSENT: Final = f"""
-SELECT {_DELIVERY} FROM notices WHERE organizer = ? AND {_IS_UNSENT} AND place > ? AND place < ?
+SELECT {_DELIVERY_COLUMNS} FROM notices WHERE organizer = ? AND {_IS_UNSENT} AND place > ? AND place < ?
 AND kind <> '{NoticeKind.MESSAGE}' ORDER BY place DESC LIMIT ?
 """
 _REROUTE: Final = f"""
@@ -75,7 +80,7 @@ UPDATE OR IGNORE notices SET channel = ? WHERE {TARGET} = ? AND organizer = ?
 AND kind <> '{NoticeKind.SIGN_IN}' AND
 """
 _BACKLOG: Final = f"""
-SELECT {TARGET}, min({_CHANNEL}), count(*),
+SELECT {TARGET}, min({_CHANNEL_PREFIX}), count(*),
     min(CASE WHEN {IS_HELD} OR detail = '{OVER_BUDGET}' AND channel <> '{EMAIL}'
         THEN NULL ELSE created_ms END),
     min(due_ms), count(*) FILTER (WHERE {IS_HELD})
@@ -85,7 +90,7 @@ _REPLAY: Final = """
 UPDATE notices SET status = 'pending', due_ms = ?, detail = '', tried_before = attempts, fence = fence + 1
 WHERE place = ?
 """
-_RELEASE: Final = f"UPDATE notices SET {RELEASED}, due_ms = ?, fence = fence + 1 WHERE place = ?"
+_RELEASE: Final = f"UPDATE notices SET {SET_RELEASED_STATUS}, due_ms = ?, fence = fence + 1 WHERE place = ?"
 _DROP: Final = "UPDATE notices SET status = 'suppressed', detail = ?, fence = fence + 1 WHERE place = ?"
 _PUT_TARGET: Final = f"""
 INSERT INTO targets ({TARGET_COLUMNS}) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8 + 1)
@@ -97,15 +102,18 @@ _PUT_USAGE: Final = """
 INSERT INTO mail_usage VALUES (?1, ?2, ?3 + 1)
 ON CONFLICT DO UPDATE SET usage = ?2, version = ?3 + 1 WHERE version = ?3
 """
-_PENDING: Final = f"{TARGET} = ?1 AND {WAITING} AND status = 'pending'"
+_PENDING_FOR_TARGET: Final = f"{TARGET} = ?1 AND {WAITING} AND status = 'pending'"
 _RESUME: Final = f"""
-UPDATE notices SET due_ms = ?2 WHERE {_PENDING} AND due_ms > ?2 AND (fence > 0 OR partition > {FOLLOW_UPS})
+UPDATE notices SET due_ms = ?2
+WHERE {_PENDING_FOR_TARGET} AND due_ms > ?2 AND (fence > 0 OR partition > {FOLLOW_UP_PARTITION_BASE})
 """
-_MARK_RETURNED: Final = """
+_MARK_BOUNCED: Final = """
 UPDATE notices SET status = ?, detail = ?, due_ms = ?, tried_before = attempts, fence = fence + 1
 WHERE id = ? AND status = ?
 """
-_PAGED: Final = frozenset({AdminActionKind.REPLAY, AdminActionKind.RELEASE, AdminActionKind.DROP})
+_PAGED_ACTION_KINDS: Final = frozenset(
+    {AdminActionKind.REPLAY, AdminActionKind.RELEASE, AdminActionKind.DROP}
+)
 
 
 class SqliteDeliveries(FileStore):
@@ -127,44 +135,44 @@ class SqliteDeliveries(FileStore):
                 before = int(row[0])
             is_indexed = bool(wanted.ids or wanted.registration or _only_failed(wanted))
             while before > 1 and len(deliveries) < limit:
-                chunk_start = 1 if is_indexed else max(1, before - _SCANNED_ROWS)
+                chunk_start = 1 if is_indexed else max(1, before - _SCAN_CHUNK_ROWS)
                 rows = connection.execute(
-                    f"SELECT {_DELIVERY} FROM notices WHERE place < ? AND place >= ? AND {condition} "
+                    f"SELECT {_DELIVERY_COLUMNS} FROM notices WHERE place < ? AND place >= ? AND {condition} "
                     "ORDER BY place DESC LIMIT ?",
                     (before, chunk_start, *values, limit - len(deliveries)),
                 )
-                deliveries += [_delivery(row) for row in rows.fetchall()]
+                deliveries += [_delivery_from_row(row) for row in rows.fetchall()]
                 before = chunk_start
                 await asyncio.sleep(0)
         return deliveries
 
     async def attempts(self, notice: str) -> list[AttemptRow]:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             return [AttemptRow(*row) for row in connection.execute(_ATTEMPTS, (notice,))]
 
     async def targets(self, names: Sequence[str] | None = None) -> list[Target]:
         query = f"SELECT {TARGET_COLUMNS} FROM targets ORDER BY name"
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             rows = connection.execute(query).fetchall()
-        return [_target(row) for row in rows if names is None or row[0] in names]
+        return [_target_from_row(row) for row in rows if names is None or row[0] in names]
 
     async def bounced(self, asked: Sequence[tuple[str, str]]) -> set[tuple[str, str]]:
         query = (
             "SELECT organizer, address FROM json_each(?) "
             "JOIN bounces ON organizer = value ->> 0 AND address = value ->> 1"
         )
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             if not connection.execute("SELECT 1 FROM bounces LIMIT 1").fetchone():
                 return set()
             return {(row[0], row[1]) for row in connection.execute(query, (json_of(list(asked)),))}
 
     async def bounces(self, organizer: str, after: str, limit: int) -> list[Bounce]:
         query = "SELECT * FROM bounces WHERE organizer = ? AND address > ? ORDER BY address LIMIT ?"
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             return [Bounce(*row) for row in connection.execute(query, (organizer, after, limit))]
 
     async def backlog(self) -> list[Backlog]:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             rows = connection.execute(_BACKLOG).fetchall()
         return [Backlog(*row) for row in rows]
 
@@ -172,28 +180,28 @@ class SqliteDeliveries(FileStore):
         # The partition is a literal, because the query must match the condition of a partial index.
         condition = f"partition = {partition:d} AND seq = ?"
         query = f"SELECT status, count(*) FROM notices WHERE {condition} GROUP BY status"
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             rows = connection.execute(query, (seq,))
             return {NoticeStatus(status): count for status, count in rows}
 
     async def unsent(self, organizer: str, after: int, before: int | None, limit: int) -> list[Delivery]:
         """Return the mails that were only written to a file instead of being sent, newest first."""
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             rows = connection.execute(_UNSENT, (organizer, after, before or sys.maxsize, limit)).fetchall()
-        return [_delivery(row) for row in rows]
+        return [_delivery_from_row(row) for row in rows]
 
     async def unsent_count(self, partition: int, seq: int) -> int:
         query = f"SELECT count(*) FROM notices WHERE partition = {partition:d} AND seq = ? AND {_IS_UNSENT}"
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             return int(connection.execute(query, (seq,)).fetchone()[0])
 
     async def unknown_attempts(self) -> int:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             row = connection.execute("SELECT count(*) FROM attempts WHERE outcome = 'unknown'").fetchone()
         return int(row[0])
 
     async def progress(self) -> Progress:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             return Progress(*connection.execute("SELECT seq, place FROM progress").fetchone())
 
     async def carry_out(
@@ -210,8 +218,8 @@ class SqliteDeliveries(FileStore):
             current = Progress(*connection.execute("SELECT seq, place FROM progress").fetchone())
             if current != at or action.seq != at.seq + 1:
                 raise Fenced(f"admin actions are carried out up to {current}, not {at}")
-            self._add(notices, deltas, at_once=True)
-            if action.kind in _PAGED:
+            self._insert_notices(notices, deltas, at_once=True)
+            if action.kind in _PAGED_ACTION_KINDS:
                 resume_after = _apply_page(connection, action, at.place, now_ms, deltas)
             elif action.kind is AdminActionKind.ENABLE:
                 _enable(connection, action.target, now_ms)
@@ -220,7 +228,7 @@ class SqliteDeliveries(FileStore):
                 connection.executemany(query, [(action.organizer, address) for address in action.addresses])
             progress = Progress(at.seq, resume_after) if resume_after else Progress(action.seq)
             connection.execute("UPDATE progress SET seq = ?, place = ?", (progress.seq, progress.place))
-        self._count(counts, deltas)
+        self._restore_counts(counts, deltas)
         return progress
 
     async def rewind(self, at: Progress, seq: int) -> bool:
@@ -237,7 +245,7 @@ class SqliteDeliveries(FileStore):
             return sum(connection.execute(_REROUTE + condition, values).rowcount for condition in conditions)
 
     async def mail_usage(self, target: str) -> tuple[Usage, int]:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             row = connection.execute(
                 "SELECT usage, version FROM mail_usage WHERE target = ?", (target,)
             ).fetchone()
@@ -248,19 +256,23 @@ class SqliteDeliveries(FileStore):
             return connection.execute(_PUT_USAGE, (target, json_of(usage), version)).rowcount == 1
 
     async def over_budget(self, target: str) -> int:
-        query = f"SELECT count(*) FROM notices WHERE {_PENDING} AND detail = ?2"
-        with self._snapshots.now() as connection:
+        query = f"SELECT count(*) FROM notices WHERE {_PENDING_FOR_TARGET} AND detail = ?2"
+        with self._snapshots.read() as connection:
             return int(connection.execute(query, (target, OVER_BUDGET)).fetchone()[0])
 
     async def pending_details(self, target: str, organizer: str) -> dict[str, int]:
-        query = f"SELECT detail, count(*) FROM notices WHERE {_PENDING} AND organizer = ?2 GROUP BY detail"
-        with self._snapshots.now() as connection:
+        query = (
+            f"SELECT detail, count(*) FROM notices WHERE {_PENDING_FOR_TARGET} "
+            "AND organizer = ?2 GROUP BY detail"
+        )
+        with self._snapshots.read() as connection:
             return dict(connection.execute(query, (target, organizer)))
 
     async def resume(self, target: str, now_ms: int) -> None:
         """Make the pending notices of a target due now, except for follow-ups that were never claimed.
 
-        Follow-ups are scheduled mails, such as payment reminders. Their partition is at most `FOLLOW_UPS`.
+        Follow-ups are scheduled mails, such as payment reminders. Their partition is at most
+        `FOLLOW_UP_PARTITION_BASE`.
         """
         async with self._writer.transaction() as connection:
             connection.execute(_RESUME, (target, now_ms))
@@ -271,12 +283,12 @@ class SqliteDeliveries(FileStore):
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None  # a failed commit must force a recount
             accepted = connection.execute(
-                _MARK_RETURNED, (status, detail, due_ms, notice, "accepted")
+                _MARK_BOUNCED, (status, detail, due_ms, notice, "accepted")
             ).rowcount
             attempting = connection.execute(
-                _MARK_RETURNED, (status, detail, due_ms, notice, "attempting")
+                _MARK_BOUNCED, (status, detail, due_ms, notice, "attempting")
             ).rowcount
-        self._count(
+        self._restore_counts(
             counts, Counter({"accepted": -accepted, "attempting": -attempting, status: accepted + attempting})
         )
 
@@ -288,11 +300,13 @@ class SqliteDeliveries(FileStore):
             connection.execute(_PUT_TARGET, _target_row(target))
         return True
 
-    def _add(self, notices: Sequence[Notice], deltas: StatusDeltas, *, at_once: bool = False) -> None:
+    def _insert_notices(
+        self, notices: Sequence[Notice], deltas: StatusDeltas, *, at_once: bool = False
+    ) -> None:
         """Insert notices in the current transaction. The subclass `SqliteNotices` implements this."""
         raise NotImplementedError
 
-    def _count(self, counts: Counter[str] | None, deltas: StatusDeltas) -> None:
+    def _restore_counts(self, counts: Counter[str] | None, deltas: StatusDeltas) -> None:
         """Restore the cached number of notices in each status after a commit, with `deltas` applied.
 
         Callers clear the cache when their transaction begins, so that a failed commit forces a recount.
@@ -314,7 +328,7 @@ def _condition(notice_filter: NoticeFilter) -> tuple[str, list[Any]]:
         if value is not None:
             parts.append((f"{column} = ?", value))
     if notice_filter.channel is not None:
-        parts.append((f"{_CHANNEL} = ?", notice_filter.channel))
+        parts.append((f"{_CHANNEL_PREFIX} = ?", notice_filter.channel))
     if notice_filter.ids:
         parts.append(("id IN (SELECT value FROM json_each(?))", json_of(notice_filter.ids)))
     if notice_filter.statuses:
@@ -344,7 +358,7 @@ def _apply_page(
     if action.kind is AdminActionKind.REPLAY:
         notice_filter = replace(
             notice_filter,
-            statuses=(notice_filter.statuses or REPLAYED)
+            statuses=(notice_filter.statuses or REPLAYABLE_STATUSES)
             - {NoticeStatus.SUPPRESSED, NoticeStatus.ATTEMPTING},
         )
         if not notice_filter.statuses:
@@ -378,16 +392,16 @@ def _apply_page(
 def _enable(connection: sqlite3.Connection, name: str, now_ms: int) -> None:
     row = connection.execute(f"SELECT {TARGET_COLUMNS} FROM targets WHERE name = ?", (name,)).fetchone()
     if row is not None:
-        connection.execute(_PUT_TARGET, _target_row(enabled(_target(row), now_ms)))
+        connection.execute(_PUT_TARGET, _target_row(enable_target(_target_from_row(row), now_ms)))
 
 
-def _delivery(row: tuple[Any, ...]) -> Delivery:
+def _delivery_from_row(row: tuple[Any, ...]) -> Delivery:
     place, status, attempts, detail, due_ms, tried_ms, planned_ms, *fields = row
     state = (NoticeStatus(status), attempts, detail, due_ms, tried_ms, planned_ms)
     return Delivery(place, notice_of(fields), *state)
 
 
-def _target(row: tuple[Any, ...]) -> Target:
+def _target_from_row(row: tuple[Any, ...]) -> Target:
     name, state, *rest = row
     return Target(name, TargetState(state), *rest)
 

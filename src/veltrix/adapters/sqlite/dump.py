@@ -14,9 +14,9 @@ from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any, Final
 
-from veltrix.adapters.sqlite.compression import unpacked
-from veltrix.adapters.sqlite.database import Database, Kind
-from veltrix.adapters.sqlite.faults import reason
+from veltrix.adapters.sqlite.compression import decompress_json
+from veltrix.adapters.sqlite.database import Database, DatabaseKind
+from veltrix.adapters.sqlite.faults import error_text
 from veltrix.adapters.sqlite.notice_schema import KIND as NOTICES
 from veltrix.adapters.sqlite.schema import KIND as LEDGER
 from veltrix.adapters.sqlite.schema import NUMBER_MASK, PARTITION_SHIFT
@@ -28,13 +28,13 @@ from veltrix.domain.identifiers import KEY
 from veltrix.encoding.wire import decode_spec
 from veltrix.ports.documents import FILE_PART
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.ledger import Head, Term
+from veltrix.ports.ledger import PartitionHead, Term
 from veltrix.ports.notification.notices import HELD
 
 Rows = list[tuple[Any, ...]]
 PAGE_ROWS: Final = 1_000
 
-_FILES: Final[dict[str, Kind]] = {
+_FILES: Final[dict[str, DatabaseKind]] = {
     "ledger.db": LEDGER,
     "notices.db": NOTICES,
     "outreach.db": OutreachFile.kind,
@@ -43,11 +43,11 @@ _FILES: Final[dict[str, Kind]] = {
     "documents.db": DocumentsFile.kind,
     "vault.db": VAULT,
 }
-_DECISION: Final = (
+_DECISION_COLUMNS: Final = (
     "outcome, log_time_ms, rules_version, command, kind, refusal, detail, organizer, event, subject, "
     "person, key_id, fingerprint, first_seq, facts, own_seq, original, committed_ms"
 )
-_NOTICE: Final = (
+_NOTICE_COLUMNS: Final = (
     "place, id, organizer, event, partition, seq, kind, registration, recipient, channel, key_id, "
     "created_ms, trace, status, due_ms, attempts, fence, detail, tried_ms, coalesce(tried_before, 0), "
     "expires_ms, planned_ms, thread, ordered IS NOT NULL"
@@ -85,7 +85,7 @@ def _convert_fact(row: tuple[Any, ...]) -> tuple[Any, ...]:
 
 
 def _uncompressed(row: tuple[Any, ...]) -> tuple[Any, ...]:
-    return (*row[:-1], unpacked(row[-1]))
+    return (*row[:-1], decompress_json(row[-1]))
 
 
 def _convert_notice(row: tuple[Any, ...]) -> tuple[Any, ...]:
@@ -129,12 +129,14 @@ _TABLES: Final[dict[str, _Table]] = {
         "ledger.db",
         "SELECT event, person, registration FROM guests ORDER BY event, person, registration",
     ),
-    "ledger.decisions": _Table("ledger.db", f"SELECT id, {_DECISION} FROM decisions ORDER BY id", _split_id),
+    "ledger.decisions": _Table(
+        "ledger.db", f"SELECT id, {_DECISION_COLUMNS} FROM decisions ORDER BY id", _split_id
+    ),
     "ledger.facts": _Table("ledger.db", "SELECT id, data FROM facts ORDER BY id", _convert_fact),
     "ledger.published": _Table("ledger.db", "SELECT id, at_ms FROM published ORDER BY id", _split_id),
     "notification.positions": _Table("notices.db", "SELECT partition, seq FROM positions ORDER BY partition"),
     "notification.notices": _Table(
-        "notices.db", f"SELECT {_NOTICE} FROM notices ORDER BY place", _convert_notice
+        "notices.db", f"SELECT {_NOTICE_COLUMNS} FROM notices ORDER BY place", _convert_notice
     ),
     "notification.jobs": _Table(
         "notices.db",
@@ -237,14 +239,14 @@ class Dump:
         """The names of all tables except the partitions' heads."""
         return tuple(_TABLES)
 
-    def heads(self) -> list[Head]:
+    def heads(self) -> list[PartitionHead]:
         """Return the head (owner and progress) of each log partition."""
         columns = (
             "partition, epoch, revision, owner, next_offset, log_time_ms, rules_version, next_seq, "
             "relayed_seq, last_hash, topic_id"
         )
         rows = self._query_pages("ledger.db", f"SELECT {columns} FROM partitions ORDER BY partition")
-        return [Head(row[0], Term(row[1], row[2]), *row[3:]) for page in rows for row in page]
+        return [PartitionHead(row[0], Term(row[1], row[2]), *row[3:]) for page in rows for row in page]
 
     def count(self, table: str) -> int:
         source = _TABLES[table]
@@ -285,6 +287,6 @@ class Dump:
             while page := cursor.fetchmany(PAGE_ROWS):
                 yield page
         except (sqlite3.Error, MemoryError) as error:
-            raise Unavailable(f"{file} cannot be read: {reason(error)}") from error
+            raise Unavailable(f"{file} cannot be read: {error_text(error)}") from error
         finally:
             connection.close()

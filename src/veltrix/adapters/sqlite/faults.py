@@ -24,7 +24,7 @@ _STEPS_BETWEEN_POLLS: Final = 100_000
 _PROBE_OPEN_FILES: Final = 5
 """SQLite has the file, its `-wal` and its `-shm` open at once, and briefly their directory."""
 NO_MEMORY: Final = "there is not enough memory; stop other programs, or raise the limit"
-REASONS: Final = {
+DISK_PROBLEMS: Final = {
     errno.ENOSPC: ("is full", "free some space: nothing acknowledged is lost"),
     errno.EDQUOT: ("is full: its quota is reached", "free some space, or raise the quota"),
     errno.EROFS: (
@@ -34,14 +34,14 @@ REASONS: Final = {
     errno.EIO: ("has errors", "replace it, and restore the latest backup if files are damaged"),
 }
 """The disk problem and its remedy, by errno."""
-DAMAGED: Final = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB})
+CORRUPTION_CODES: Final = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB})
 
 
-def unusable(path: Path, error: Exception) -> PortError:
+def file_error(path: Path, error: Exception) -> PortError:
     """The error to raise when the file `path` could not be created, opened, read or written."""
     code = getattr(error, "sqlite_errorcode", 0) & 0xFF
-    if code in DAMAGED:
-        return damaged(path)
+    if code in CORRUPTION_CODES:
+        return corruption_error(path)
     if isinstance(error, MemoryError) or code == sqlite3.SQLITE_NOMEM:
         return Unavailable(f"{path} cannot be used: {NO_MEMORY}")
     cause = error if isinstance(error, OSError) else _probe_file_system(path)
@@ -50,7 +50,7 @@ def unusable(path: Path, error: Exception) -> PortError:
     )
 
 
-def damaged(path: Path) -> Mismatch:
+def corruption_error(path: Path) -> Mismatch:
     """The error for a file whose content is broken."""
     restore = f"veltrix restore --data {shlex.quote(str(path.parent))}"
     remedy = f"stop Veltrix and run: {restore}"
@@ -72,9 +72,9 @@ def check_file(path: Path) -> None:
     try:
         is_intact = _quick_check(path, Event())
     except (sqlite3.Error, MemoryError) as error:
-        raise unusable(path, error) from error
+        raise file_error(path, error) from error
     if not is_intact:
-        raise damaged(path)
+        raise corruption_error(path)
 
 
 async def is_damaged(path: Path) -> bool:
@@ -83,7 +83,7 @@ async def is_damaged(path: Path) -> bool:
     try:
         return not await asyncio.to_thread(_quick_check, path, cancelled)
     except sqlite3.Error as error:  # avoid `file_error`: its probe would drop this process's file locks
-        if getattr(error, "sqlite_errorcode", 0) & 0xFF in DAMAGED:
+        if getattr(error, "sqlite_errorcode", 0) & 0xFF in CORRUPTION_CODES:
             return True
         raise Unavailable(f"{path} cannot be read: {error}") from error
     finally:
@@ -98,7 +98,7 @@ def _quick_check(path: Path, cancelled: Event) -> bool:
 
 def explain_os_error(path: Path, error: OSError) -> str:
     """Return a message with the cause and the remedy for an OS error on `path`."""
-    if error.errno in REASONS:
+    if error.errno in DISK_PROBLEMS:
         return disk_fault(path.parent, error.errno)
     if error.errno in (errno.EACCES, errno.EPERM):
         return f"{path} cannot be used by this user; {permission_advice(path)}"
@@ -113,11 +113,11 @@ def explain_os_error(path: Path, error: OSError) -> str:
 
 def disk_fault(directory: Path, error_number: int) -> str:
     """Return a message with the problem of the directory's disk and its remedy."""
-    problem, remedy = REASONS[error_number]
+    problem, remedy = DISK_PROBLEMS[error_number]
     return f"the disk of {directory} {problem}; {remedy}"
 
 
-def reason(error: Exception) -> str:
+def error_text(error: Exception) -> str:
     """Return the message of a SQLite error, or a fixed message for `MemoryError`, which has none."""
     return "there is not enough memory" if isinstance(error, MemoryError) else str(error)
 

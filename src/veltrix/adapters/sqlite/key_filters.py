@@ -45,14 +45,14 @@ class KeyFilter:
     """
 
     def __init__(self, expected: int) -> None:
-        self._parts: list[tuple[array[int], int]] = []
+        self._segments: list[tuple[array[int], int]] = []
         self._free_capacity = self._capacity = 0
         self._grow(expected)
 
     def __contains__(self, key: str) -> bool:
         key_hash = hash(key)
         bits = _PATTERNS[key_hash >> 48 & 4_095]
-        for words, mask in self._parts:  # noqa: SIM110 - `any` takes twice as long
+        for words, mask in self._segments:  # noqa: SIM110 - `any` takes twice as long
             if words[key_hash & mask] & bits == bits:
                 return True
         return False
@@ -65,13 +65,13 @@ class KeyFilter:
             self._grow(3 * self._capacity)
         self._free_capacity -= 1
         key_hash = hash(key)
-        words, mask = self._parts[-1]
+        words, mask = self._segments[-1]
         words[key_hash & mask] |= _PATTERNS[key_hash >> 48 & 4_095]
         return False
 
     def _grow(self, extra_keys: int) -> None:
         size = 1 << (min(extra_keys, limits.LEDGER_KEYS_REMEMBERED) * 3 // 4).bit_length()
-        self._parts.append((array("I", bytes(4 * size)), size - 1))
+        self._segments.append((array("I", bytes(4 * size)), size - 1))
         self._free_capacity = self._capacity = size * 4 // 3
 
 
@@ -84,21 +84,21 @@ class LedgerKeyFilters:
     def __init__(self, blocks: Blocks, unindexed: UnindexedDecisions) -> None:
         self.blocks = blocks
         self.unindexed = unindexed
-        self._complete = False
+        self._loaded = False
         self._commands = self._people = self._repeat_holders = KeyFilter(1)
         self._load_task: asyncio.Task[None] | None = None
 
-    def commands_among(self, commands: Collection[str]) -> Collection[str]:
+    def possibly_decided(self, commands: Collection[str]) -> Collection[str]:
         """Return the commands that may have been decided before."""
-        return [command for command in commands if command in self._commands] if self._complete else commands
+        return [command for command in commands if command in self._commands] if self._loaded else commands
 
     def may_hold_registration(self, person: str) -> bool:
         """Whether the person may have been given a registration."""
-        return not self._complete or person in self._people
+        return not self._loaded or person in self._people
 
-    def holds_several(self, person: str) -> bool:
+    def may_hold_several(self, person: str) -> bool:
         """Whether the person may have been given more than one registration."""
-        return not self._complete or person in self._repeat_holders
+        return not self._loaded or person in self._repeat_holders
 
     def add(self, decisions: Iterable[Decision]) -> list[str]:
         """Add the commands and people of a batch.
@@ -110,7 +110,7 @@ class LedgerKeyFilters:
             if (
                 decision.original is None
                 and decision.command
-                and (self._commands.add(decision.command) or not self._complete)
+                and (self._commands.add(decision.command) or not self._loaded)
             ):
                 possible_duplicates.append(decision.command)
             if (
@@ -124,13 +124,13 @@ class LedgerKeyFilters:
     async def reload(self, snapshots: Snapshots) -> None:
         """Start reloading the stored keys in the background, because another process may have written."""
         await self.close()
-        with snapshots.now() as connection:
+        with snapshots.read() as connection:
             blocks = json.loads(self.blocks.as_json(connection))
         expected = max(1, len(blocks)) << BLOCK_SHIFT
         self._commands, self._people, self._repeat_holders = (KeyFilter(expected) for _ in range(3))
         # Read unindexed decisions now: they may move to a block that the task has already scanned.
-        with snapshots.now() as connection:
-            for command, holder in self.unindexed.all(connection):
+        with snapshots.read() as connection:
+            for command, holder in self.unindexed.commands_and_holders(connection):
                 if command:
                     self._commands.add(command)
                 else:
@@ -139,7 +139,7 @@ class LedgerKeyFilters:
 
     async def close(self) -> None:
         """Cancel the background load."""
-        self._complete = False
+        self._loaded = False
         if self._load_task is not None:
             self._load_task.cancel()
             await asyncio.gather(self._load_task, return_exceptions=True)
@@ -158,7 +158,7 @@ class LedgerKeyFilters:
                             for (key,) in page:
                                 add(key)
                             await asyncio.sleep(_PAUSE_S)
-            self._complete = True
+            self._loaded = True
 
     def _add_person(self, person: str) -> None:
         if self._people.add(person):

@@ -17,18 +17,18 @@ from veltrix.adapters.sqlite import commit as batches
 from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.database import Database, Synchronous, check_version
 from veltrix.adapters.sqlite.decision_index import by_people_query, index_statements
-from veltrix.adapters.sqlite.faults import reason
+from veltrix.adapters.sqlite.faults import error_text
 from veltrix.adapters.sqlite.key_filters import LedgerKeyFilters
 from veltrix.adapters.sqlite.load import first_decisions, load_batch, load_events
 from veltrix.adapters.sqlite.queries import SqliteQueries, head_of
 from veltrix.adapters.sqlite.schema import (
     DECISION_COLUMNS,
+    HAS_UNUSED_KEY,
     HEAD_COLUMNS,
     KIND,
     NUMBER_MASK,
-    UNUSED,
     decision_of,
-    key_of,
+    row_id_of,
 )
 from veltrix.adapters.sqlite.snapshots import Snapshots
 from veltrix.adapters.sqlite.writer import ConstraintViolation, Statement, Writer
@@ -37,9 +37,9 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import first_offset
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, split_keys
-from veltrix.domain.state import Needs
+from veltrix.domain.state import RequiredKeys
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
-from veltrix.ports.ledger import Changes, Due, Head, Loaded, Term
+from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
 
@@ -71,12 +71,12 @@ SELECT id, event, person FROM decisions
 WHERE kind = 'erase_person' AND outcome = 'accepted' AND id BETWEEN ? AND ? AND person IS NOT NULL
 ORDER BY id LIMIT ?
 """
-_RELAYED: Final = """
+_MARK_RELAYED: Final = """
 UPDATE partitions SET relayed_seq = max(relayed_seq, ?) WHERE partition = ? AND epoch = ? AND revision = ?
 """
 _ADD_PUBLISHED: Final = "INSERT INTO published VALUES (?, ?) ON CONFLICT DO NOTHING"
 # A confirmed registration has a deadline while one of its add-ons is held. Each status has a partial index.
-_HOLDS: Final = "UNION ALL".join(
+_EXPIRED_HOLDS: Final = "UNION ALL".join(
     f"""
 SELECT e.organizer, r.event, r.id, r.hold_number, r.hold_deadline_ms AS due_ms, 0
 FROM registrations r JOIN events e ON e.id = r.event
@@ -90,7 +90,7 @@ WHERE ?6 AND e.status IN ('open', 'closed') AND e.partition = ?1 AND e.ends_ms <
     for status in ("held", "confirmed")
 )
 _DUE: Final = f"""
-{_HOLDS}
+{_EXPIRED_HOLDS}
 UNION ALL
 SELECT organizer, id, '', 0, ends_ms, 0 FROM events
 WHERE status IN ('open', 'closed') AND partition = ?1 AND ends_ms < ?2
@@ -99,7 +99,7 @@ SELECT organizer, id, '', 0, remind_ms, 1 FROM events
 WHERE ?5 AND remind_ms IS NOT NULL AND partition = ?1 AND remind_ms < ?2 AND starts_ms > ?2
 ORDER BY due_ms, 2, 3 LIMIT ?4
 """
-"""Selects rows of `Due`: (organizer, event, registration, hold number, due time, is a reminder)."""
+"""Selects rows of `DueItem`: (organizer, event, registration, hold number, due time, is a reminder)."""
 _CHANGED_MS: Final = "(CAST(unpacked(snapshot) AS TEXT) ->> '$.changed_ms')"
 _CAP_HOLD_ENDS: Final = tuple(
     f"""
@@ -117,14 +117,14 @@ WHERE r.status = '{status}' AND r.partition = ?1 AND r.hold_deadline_ms > ?2 AND
 """
     for status in ("held", "confirmed")
 )
-_KEYS_OF: Final = f"""
+_KEY_IDS_OF_PERSON: Final = f"""
 SELECT id, key_id FROM decisions
 WHERE id IN ({by_people_query("SELECT ?1 AS lookup_key", "?4", "?5")})
     AND event = ?2 AND id & {NUMBER_MASK} < ?3 ORDER BY id
 """
 _UNACCEPTED_WITH_KEYS: Final = f"""
 SELECT {DECISION_COLUMNS} FROM decisions
-WHERE {UNUSED} AND id BETWEEN ? AND ? AND log_time_ms < ? ORDER BY id LIMIT ?
+WHERE {HAS_UNUSED_KEY} AND id BETWEEN ? AND ? AND log_time_ms < ? ORDER BY id LIMIT ?
 """
 
 
@@ -137,8 +137,8 @@ class SqliteLedger(SqliteQueries):
         self._writer = None if database.read_only else Writer(database)
         self._committed_events: dict[str, Event] = {}
         # Bloom filters that rule out unknown commands and people without a query.
-        self._key_filters = LedgerKeyFilters(self._blocks, self._newest)
-        self._began_ms = clock.now_ms() - round(clock.monotonic_s() * 1000)
+        self._key_filters = LedgerKeyFilters(self._blocks, self._unindexed)
+        self._monotonic_origin_ms = clock.now_ms() - round(clock.monotonic_s() * 1000)
         if self._writer is not None:
             batches.prepare(self._writer.connection)
             # The clock may have been ahead when a hold was created, so cap its remaining time at its full
@@ -164,7 +164,7 @@ class SqliteLedger(SqliteQueries):
         database = Database(Path(path), KIND, synchronous=synchronous, read_only=read_only)
         return cls(database, clock or WallClock())
 
-    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         async with self._require_writer().transaction() as connection:
             self._committed_events.clear()
             _check_log(connection, log)
@@ -175,7 +175,7 @@ class SqliteLedger(SqliteQueries):
         await self._reload_key_filters()
         return head_of(row)
 
-    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         """Take over a partition and attach it to `log`, which replaces a lost log."""
         start_offset = first_offset(log.generation)
         async with self._require_writer().transaction() as connection:
@@ -195,21 +195,21 @@ class SqliteLedger(SqliteQueries):
         await self._reload_key_filters()
         return head_of(row)
 
-    async def load(self, partition: int, needs: Needs) -> Loaded:
+    async def load(self, partition: int, needs: RequiredKeys) -> LoadedState:
         """Load the state for a batch. Uses the write connection if it is free, because its cache is warm."""
-        loaded = Loaded()
+        loaded = LoadedState()
         if needs.events:
             async with self._snapshots.scan() as connection:
                 await load_events(connection, needs.events, loaded)
         writer = self._writer
         if writer is None or writer.closed or writer.lock.locked():
-            with self._snapshots.now() as connection:
+            with self._snapshots.read() as connection:
                 load_batch(connection, needs, loaded, self._key_filters)
         else:
             try:
                 load_batch(writer.connection, needs, loaded, self._key_filters)
             except (sqlite3.Error, MemoryError) as error:
-                raise Unavailable(f"the ledger cannot be read: {reason(error)}") from error
+                raise Unavailable(f"the ledger cannot be read: {error_text(error)}") from error
         return loaded
 
     async def commit(self, changes: Changes) -> None:
@@ -217,7 +217,7 @@ class SqliteLedger(SqliteQueries):
 
         def build_statements(connection: sqlite3.Connection) -> Sequence[Statement]:
             possible_duplicates = self._key_filters.add(changes.decisions)
-            statements = batches.statements_of(
+            statements = batches.batch_statements(
                 connection,
                 changes,
                 stored_events,
@@ -232,7 +232,7 @@ class SqliteLedger(SqliteQueries):
         try:
             await self._require_writer().run(build_statements)
         except ConstraintViolation as violation:
-            raise batches.refusal_of(str(violation), changes) from violation
+            raise batches.commit_error(str(violation), changes) from violation
         self._cache_events(changes)
 
     async def relayed(
@@ -242,7 +242,7 @@ class SqliteLedger(SqliteQueries):
             if times:
                 _record_publish_times(connection, partition, times)
             values = (seq, partition, term.epoch, term.revision)
-            if connection.execute(_RELAYED, values).rowcount != 1:
+            if connection.execute(_MARK_RELAYED, values).rowcount != 1:
                 raise Fenced(f"partition {partition} is not owned under term {tuple(term)}")
 
     async def due(
@@ -253,15 +253,15 @@ class SqliteLedger(SqliteQueries):
         *,
         reminders: bool = True,
         outlasting: bool = False,
-    ) -> list[Due]:
+    ) -> list[DueItem]:
         """Return the hold deadlines, event ends and reminders that are due before `before_ms`.
 
         If `outlasting` is true, also return the holds whose event has ended before their deadline.
         """
         values = (partition, before_ms, self._steady_ms(), limit, reminders, outlasting)
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             rows = connection.execute(_DUE, values).fetchall()
-        return [Due(row[0], row[1], row[2], row[3], row[4], bool(row[5])) for row in rows]
+        return [DueItem(row[0], row[1], row[2], row[3], row[4], bool(row[5])) for row in rows]
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
         """Find earlier active registrations of the same contacts, skipping people who have only one."""
@@ -271,34 +271,34 @@ class SqliteLedger(SqliteQueries):
 
     async def may_hold_several(self, people: Sequence[str]) -> set[str]:
         """Return the people who may have several registrations. Only the writing process can rule any out."""
-        return {person for person in people if self._key_filters.holds_several(person)}
+        return {person for person in people if self._key_filters.may_hold_several(person)}
 
     async def now_ms(self) -> int:
         return self._clock.now_ms()
 
-    async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[Due]:
+    async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[DueItem]:
         query = f"{_HOLDS_AFTER} ORDER BY due_ms, 3 LIMIT ?3"
-        with self._snapshots.now() as connection:
-            return [Due(*row) for row in connection.execute(query, (partition, after_ms, limit))]
+        with self._snapshots.read() as connection:
+            return [DueItem(*row) for row in connection.execute(query, (partition, after_ms, limit))]
 
     async def keys_of(self, event: str, person: str, before_offset: int) -> list[str]:
-        with self._snapshots.now() as connection:
-            unindexed_ids = self._newest.of_people(connection, (person,))
+        with self._snapshots.read() as connection:
+            unindexed_ids = self._unindexed.ids_for_people(connection, (person,))
             values = (person, event, before_offset, self._blocks.as_json(connection), unindexed_ids)
-            rows = connection.execute(_KEYS_OF, values).fetchall()
+            rows = connection.execute(_KEY_IDS_OF_PERSON, values).fetchall()
         return list(dict.fromkeys(key for _, key_id in rows for key in split_keys(key_id)))
 
     async def erasures(self, partition: int, after_offset: int, limit: int) -> list[tuple[int, str, str]]:
-        first, last = key_of(partition, max(0, after_offset + 1)), key_of(partition, NUMBER_MASK)
-        with self._snapshots.now() as connection:
+        first, last = row_id_of(partition, max(0, after_offset + 1)), row_id_of(partition, NUMBER_MASK)
+        with self._snapshots.read() as connection:
             rows = connection.execute(_ERASURES, (first, last, limit)).fetchall()
         return [(key & NUMBER_MASK, event, person) for key, event, person in rows]
 
     async def unaccepted_with_keys(
         self, partition: int, after_offset: int, before_ms: int, limit: int
     ) -> list[Decision]:
-        first, last = key_of(partition, max(0, after_offset + 1)), key_of(partition, NUMBER_MASK)
-        with self._snapshots.now() as connection:
+        first, last = row_id_of(partition, max(0, after_offset + 1)), row_id_of(partition, NUMBER_MASK)
+        with self._snapshots.read() as connection:
             rows = connection.execute(_UNACCEPTED_WITH_KEYS, (first, last, before_ms, limit)).fetchall()
         return [decision_of(row) for row in rows]
 
@@ -320,7 +320,7 @@ class SqliteLedger(SqliteQueries):
 
         Holds are measured on this clock, so setting the system clock forward does not shorten them.
         """
-        return self._began_ms + round(self._clock.monotonic_s() * 1000)
+        return self._monotonic_origin_ms + round(self._clock.monotonic_s() * 1000)
 
     def _require_writer(self) -> Writer:
         if self._writer is None or self._writer.closed:
@@ -358,8 +358,8 @@ def _record_publish_times(
         "SELECT relayed_seq FROM partitions WHERE partition = ?", (partition,)
     ).fetchone()
     relayed_seq = 0 if row is None else row[0]
-    rows = [(key_of(partition, seq), at_ms) for seq, at_ms in times if seq > relayed_seq]
-    connection.executemany(_ADD_PUBLISHED, [(key_of(partition, relayed_seq), None), *rows])
+    rows = [(row_id_of(partition, seq), at_ms) for seq, at_ms in times if seq > relayed_seq]
+    connection.executemany(_ADD_PUBLISHED, [(row_id_of(partition, relayed_seq), None), *rows])
 
 
 def _check_log(connection: sqlite3.Connection, log: LogIdentity) -> None:

@@ -1,8 +1,8 @@
 """Loads the state that is needed to decide a batch of commands, with one query for each kind of row.
 
-`Needs` lists what to load, and `Loaded` receives it. `seats` are tickets, `person` is a keyed hash that
-identifies a person, `arrival` orders registrations by request, and entries are the registrations in a lottery
-draw.
+`RequiredKeys` lists what to load, and `Loaded` receives it. `seats` are tickets, `person` is a keyed hash
+that identifies a person, `arrival` orders registrations by request, and entries are the registrations in a
+lottery draw.
 """
 
 from __future__ import annotations
@@ -20,22 +20,22 @@ from veltrix.adapters.sqlite.schema import (
     DECISION_COLUMNS,
     EVENT_COLUMNS,
     decision_of,
-    decode_uses,
-    encode_plain,
+    decode_code_uses,
+    encode_json,
     event_of,
     registration_of,
 )
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.state import EventState, Needs, Person, Pool
-from veltrix.ports.ledger import ADDON_WAITING, Loaded
+from veltrix.domain.state import EventState, Person, Pool, RequiredKeys
+from veltrix.ports.ledger import ADDON_WAITING, LoadedState
 
-_DECIDED: Final = f"""
+_FIRST_DECISIONS: Final = f"""
 SELECT {DECISION_COLUMNS} FROM decisions
 WHERE id IN ({by_commands_query("SELECT value AS lookup_key FROM json_each(?1)", "?2", "?3")})
 """
 # CROSS JOIN fixes the join order: look up each wanted key, instead of searching the list for every row.
-_PEOPLE: Final = f"""
+_ACTIVE_REGISTRATIONS_OF_PEOPLE: Final = f"""
 SELECT DISTINCT r.id, r.event, r.person, r.active_seats
 FROM ({by_people_query("SELECT value AS lookup_key FROM json_each(?1)", "?2", "?3", holder=True)}) found
 CROSS JOIN decisions d ON d.id = found.id
@@ -46,19 +46,19 @@ _REGISTRATIONS: Final = """
 SELECT r.id, r.snapshot
 FROM (SELECT value AS wanted FROM json_each(?)) CROSS JOIN registrations r ON r.id = wanted
 """
-_WAITING: Final = """
+_WAITLISTED: Final = """
 SELECT arrival, snapshot FROM registrations
 WHERE event = ? AND status = 'waitlisted' AND arrival > ? ORDER BY arrival LIMIT ?
 """
-_ENTRIES: Final = """
+_DRAW_ENTRIES: Final = """
 SELECT arrival, snapshot FROM registrations
 WHERE event = ? AND status NOT IN ('unverified', 'refused') AND arrival > ? ORDER BY arrival LIMIT ?
 """
-_NEWEST: Final = f"""
+_ACTIVE_NEWEST_FIRST: Final = f"""
 SELECT arrival, snapshot FROM registrations
 WHERE event = ? AND arrival < ? AND {ACTIVE} ORDER BY arrival DESC LIMIT ?
 """
-_LAST_ARRIVAL: Final = 2**63 - 1
+_MAX_ARRIVAL: Final = 2**63 - 1
 # Sorted by registration id. DISTINCT is needed because the index has one row per waiting add-on.
 _WAITING_FOR_ADDONS: Final = f"""
 SELECT r.id, r.snapshot
@@ -69,12 +69,12 @@ CROSS JOIN registrations r ON r.id = registration ORDER BY registration
 
 
 def load_batch(
-    connection: sqlite3.Connection, needs: Needs, loaded: Loaded, key_filters: LedgerKeyFilters
+    connection: sqlite3.Connection, needs: RequiredKeys, loaded: LoadedState, key_filters: LedgerKeyFilters
 ) -> None:
     """Load a batch's rows, except events, into `loaded` and into the event states that it contains."""
     loaded.slugs.update(_event_ids_by_slug(connection, needs.slugs))
     # Bloom filters rule out most new commands, so only possible duplicates are looked up.
-    commands = key_filters.commands_among(needs.commands)
+    commands = key_filters.possibly_decided(needs.commands)
     loaded.decided.update(first_decisions(connection, commands, key_filters))
     if needs.people:
         _load_people(connection, needs.people, loaded, key_filters)
@@ -98,14 +98,14 @@ def first_decisions(
     """Return the first decision of each command that has already been decided."""
     if not commands:
         return {}
-    unindexed_ids = key_filters.unindexed.of_commands(connection, commands)
+    unindexed_ids = key_filters.unindexed.ids_for_commands(connection, commands)
     rows = connection.execute(
-        _DECIDED, (_json(commands), key_filters.blocks.as_json(connection), unindexed_ids)
+        _FIRST_DECISIONS, (_json(commands), key_filters.blocks.as_json(connection), unindexed_ids)
     )
     return {decision.command: decision for decision in map(decision_of, rows)}
 
 
-async def load_events(connection: sqlite3.Connection, events: Iterable[str], loaded: Loaded) -> None:
+async def load_events(connection: sqlite3.Connection, events: Iterable[str], loaded: LoadedState) -> None:
     """Load events with their pools, counters and waitlists from the connection's snapshot."""
     for event_id in events:
         row = connection.execute(
@@ -117,14 +117,16 @@ async def load_events(connection: sqlite3.Connection, events: Iterable[str], loa
             continue
         event = event_of(row)
         pools = {key: Pool(capacity, taken) for key, capacity, taken in pools_of(connection, event)}
-        state = EventState(event, pools, row[11], decode_uses(row[12]))  # columns next_seat and code_uses
+        state = EventState(
+            event, pools, row[11], decode_code_uses(row[12])
+        )  # columns next_seat and code_uses
         loaded.events[event_id] = state
         if event.spec.hall is not None:
-            state.occupy(seat for seat, _ in connection.execute(TAKEN_SEATS, (event_id,)))
-        await _load_in_pages(connection, _WAITING, -1, state, state.load_waitlisted)
+            state.load_occupancy(seat for seat, _ in connection.execute(TAKEN_SEATS, (event_id,)))
+        await _load_in_pages(connection, _WAITLISTED, -1, state, state.load_waitlisted)
         await _load_in_pages(connection, _WAITING_FOR_ADDONS, "", state, state.load_waiting_addons)
         if event.has_pending_draw:
-            await _load_in_pages(connection, _ENTRIES, -1, state, state.add_entries)
+            await _load_in_pages(connection, _DRAW_ENTRIES, -1, state, state.add_entries)
         await _load_unpaid(connection, state)
 
 
@@ -133,9 +135,11 @@ async def _load_unpaid(connection: sqlite3.Connection, state: EventState) -> Non
 
     Unpaid registrations are mostly recent, so the scan starts at the newest and stops at the stored total.
     """
-    uncounted, before_arrival = state.counters.unpaid_tickets, _LAST_ARRIVAL
+    uncounted, before_arrival = state.counters.unpaid_tickets, _MAX_ARRIVAL
     while uncounted and (
-        page := connection.execute(_NEWEST, (state.event.id, before_arrival, SCAN_ROWS)).fetchall()
+        page := connection.execute(
+            _ACTIVE_NEWEST_FIRST, (state.event.id, before_arrival, SCAN_ROWS)
+        ).fetchall()
     ):
         uncounted -= sum(state.count_unpaid(registration_of(snapshot)) for _, snapshot in page)
         before_arrival = page[-1][0]
@@ -174,7 +178,7 @@ def _event_ids_by_slug(
 def _load_people(
     connection: sqlite3.Connection,
     people: Iterable[tuple[str, str]],
-    loaded: Loaded,
+    loaded: LoadedState,
     key_filters: LedgerKeyFilters,
 ) -> None:
     """Count the active registrations and tickets of each (event id, person) pair into `loaded.people`."""
@@ -183,9 +187,9 @@ def _load_people(
     holders = {person for _, person in counts if key_filters.may_hold_registration(person)}
     if not holders:
         return
-    unindexed_ids = key_filters.unindexed.of_people(connection, holders, holder=True)
+    unindexed_ids = key_filters.unindexed.ids_for_people(connection, holders, holder=True)
     values = (_json(holders), key_filters.blocks.as_json(connection), unindexed_ids)
-    for _, event, person, tickets in connection.execute(_PEOPLE, values):
+    for _, event, person, tickets in connection.execute(_ACTIVE_REGISTRATIONS_OF_PEOPLE, values):
         totals = counts.get((event, person))
         if totals is not None:
             totals.registrations += 1
@@ -193,4 +197,4 @@ def _load_people(
 
 
 def _json(values: Iterable[str]) -> str:
-    return encode_plain(list(values)).decode()
+    return encode_json(list(values)).decode()

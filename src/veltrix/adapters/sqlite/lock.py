@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 from types import TracebackType
 
-from veltrix.adapters.sqlite.faults import unusable
+from veltrix.adapters.sqlite.faults import file_error
 from veltrix.ports.errors import Mismatch, Unavailable
 
 _log = logging.getLogger(__name__)
@@ -40,7 +40,7 @@ class DataDirectoryLock:
             self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
             descriptor = os.open(self._path, os.O_RDWR | os.O_CREAT, 0o600)
         except OSError as error:
-            raise unusable(self._path, error) from error
+            raise file_error(self._path, error) from error
         try:
             _lock_exclusively(descriptor)
         except BlockingIOError as error:
@@ -58,7 +58,7 @@ class DataDirectoryLock:
             os.write(descriptor, f"{os.getpid()}\n".encode())
         except OSError as error:
             os.close(descriptor)
-            raise unusable(self._path, error) from error
+            raise file_error(self._path, error) from error
         self._descriptor = descriptor
 
     def publish(self, url: str, local_url: str) -> None:

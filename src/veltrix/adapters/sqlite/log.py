@@ -18,10 +18,10 @@ from pathlib import Path
 from typing import Final
 
 from veltrix.adapters.sqlite.clock import WallClock
-from veltrix.adapters.sqlite.database import Database, Kind, Synchronous
-from veltrix.adapters.sqlite.faults import reason, unusable
+from veltrix.adapters.sqlite.database import Database, DatabaseKind, Synchronous
+from veltrix.adapters.sqlite.faults import error_text, file_error
 from veltrix.adapters.sqlite.log_tail import Tail, limit_batch_bytes
-from veltrix.adapters.sqlite.writer import Writer, rows_statement
+from veltrix.adapters.sqlite.writer import Writer, bulk_insert
 from veltrix.domain import limits
 from veltrix.ports.errors import LogBehind, Mismatch, PortError, Rejected, Unavailable
 from veltrix.ports.log import Appended, LogIdentity, LogRecord, Record, check_record
@@ -30,7 +30,7 @@ from veltrix.ports.system import Clock
 PARTITION_SHIFT: Final = 48
 _OFFSET_MASK: Final = (1 << PARTITION_SHIFT) - 1
 
-KIND = Kind("log", 0x56_4C_54_01, 1, "log")
+KIND = DatabaseKind("log", 0x56_4C_54_01, 1, "log")
 
 _Row = tuple[int, int, bytearray, str, str]
 _INSERT = "INSERT INTO records (id, append_ms, value, trace, reply_to)"
@@ -45,7 +45,7 @@ class _Append:
 
     partition: int
     records: Sequence[Record]
-    done: asyncio.Future[Appended]
+    future: asyncio.Future[Appended]
 
 
 @dataclass(slots=True)
@@ -93,7 +93,7 @@ class SqliteLog:
         try:
             return cls(database, _ensure_identity(database, partitions), clock or WallClock())
         except (sqlite3.Error, MemoryError) as error:
-            raise unusable(database.path, error) from error
+            raise file_error(database.path, error) from error
 
     @property
     def identity(self) -> LogIdentity:
@@ -141,7 +141,7 @@ class SqliteLog:
         tail = self._tail(partition)
         if self._writer is None:
             tail = self._refresh(partition)
-        return tail.first, tail.next_offset
+        return tail.first_offset, tail.next_offset
 
     async def close(self) -> None:
         """Commit what was appended, then close."""
@@ -163,14 +163,14 @@ class SqliteLog:
         group, size = _Group(), 0
         while self._queue and size + len(self._queue[0].records) <= limits.APPEND_BATCH_MAX:
             append = self._queue.popleft()
-            if not append.done.done():
+            if not append.future.done():
                 group.appends.append(append)
                 size += len(append.records)
         if not group.appends:
             self._idle.set()
             return
         self._group = group
-        self._writer.run_soon([rows_statement(_INSERT, self._assign_offsets(group))], self._on_commit)
+        self._writer.run_soon([bulk_insert(_INSERT, self._assign_offsets(group))], self._on_commit)
 
     def _assign_offsets(self, group: _Group) -> list[_Row]:
         """Give each record of the group its offset."""
@@ -198,12 +198,12 @@ class SqliteLog:
             for partition, records in group.records.items():
                 self._tails[partition].extend(records)
             for append, result in zip(group.appends, group.results, strict=True):
-                if not append.done.done():
-                    append.done.set_result(result)
+                if not append.future.done():
+                    append.future.set_result(result)
         else:
             for append in group.appends:
-                if not append.done.done():
-                    append.done.set_exception(type(error)(str(error)))
+                if not append.future.done():
+                    append.future.set_exception(type(error)(str(error)))
         if self._queue:
             self._flush()
         else:
@@ -224,10 +224,10 @@ class SqliteLog:
         tail = self._tail(partition)
         if self._writer is None and offset >= tail.next_offset:
             tail = self._refresh(partition)
-        if not tail.first <= offset <= tail.next_offset:
+        if not tail.first_offset <= offset <= tail.next_offset:
             error_class = LogBehind if offset > tail.next_offset else Mismatch
             raise error_class(
-                f"partition {partition} of {self._database.path} holds the offsets {tail.first} to "
+                f"partition {partition} of {self._database.path} holds the offsets {tail.first_offset} to "
                 f"{tail.next_offset}, not {offset}; log and ledger do not belong together, "
                 "restore both from the same time"
             )
@@ -263,7 +263,7 @@ class SqliteLog:
                     break
             rows.close()
         except (sqlite3.Error, MemoryError) as error:
-            raise Unavailable(f"the log cannot be read: {reason(error)}") from error
+            raise Unavailable(f"the log cannot be read: {error_text(error)}") from error
         return limit_batch_bytes(records)
 
 

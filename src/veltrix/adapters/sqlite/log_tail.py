@@ -21,9 +21,9 @@ class Tail:
     """The end of a partition: its offsets, its newest records, and the readers that wait for more."""
 
     def __init__(self, first: int, next_offset: int) -> None:
-        self.first = first
+        self.first_offset = first
         self.next_offset = next_offset
-        self._start = next_offset
+        self._first_cached_offset = next_offset
         self._records: list[LogRecord] = []
         self._bytes = 0
         self._waiting: set[asyncio.Future[None]] = set()
@@ -41,11 +41,11 @@ class Tail:
 
     def is_cached_from(self, offset: int) -> bool:
         """Return whether all records from `offset` on are cached."""
-        return offset >= self._start
+        return offset >= self._first_cached_offset
 
     def slice(self, offset: int, max_records: int) -> list[LogRecord]:
         """Return records from `offset` on, limited in number and bytes. The offset must be in the cache."""
-        index = offset - self._start
+        index = offset - self._first_cached_offset
         return limit_batch_bytes(self._records[index : index + max_records])
 
     async def wait(self, wait_s: float) -> None:
@@ -74,7 +74,7 @@ class Tail:
             self._bytes -= len(self._records[drop].value)
             drop += 1
         del self._records[:drop]
-        self._start += drop
+        self._first_cached_offset += drop
 
 
 def limit_batch_bytes(records: list[LogRecord]) -> list[LogRecord]:

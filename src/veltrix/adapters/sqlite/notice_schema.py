@@ -12,19 +12,19 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.adapters.sqlite.database import Kind
+from veltrix.adapters.sqlite.database import DatabaseKind
 from veltrix.ports.notification.notices import Notice
 
 # The destination of a notice. Indexes use exactly this expression, and the conditions below.
 TARGET: Final = "CASE channel WHEN 'webhook' THEN recipient ELSE channel END"
 
-KIND: Final = Kind("store of notices", 0x56_4C_54_03, 1, "notices", secure_delete=True)
+KIND: Final = DatabaseKind("store of notices", 0x56_4C_54_03, 1, "notices", secure_delete=True)
 
 WAITING: Final = "status IN ('pending', 'unknown')"
 OPEN: Final = "status IN ('pending', 'attempting', 'unknown')"
 IS_HELD: Final = f"{WAITING} AND status = 'unknown' AND due_ms IS NULL"
 """Matches held notices. The redundant first condition lets SQLite use the index of waiting notices."""
-RELEASED: Final = "status = iif(ordered IS NULL, 'unknown', 'pending')"
+SET_RELEASED_STATUS: Final = "status = iif(ordered IS NULL, 'unknown', 'pending')"
 """Sets the status of a held notice that is released. An ordered notice returns to its queue."""
 
 NOTICE_COLUMNS: Final = (

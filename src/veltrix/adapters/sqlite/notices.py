@@ -28,22 +28,22 @@ from veltrix.adapters.sqlite.notice_schema import (
     JOB_COLUMNS,
     KIND,
     NOTICE_COLUMNS,
-    RELEASED,
+    SET_RELEASED_STATUS,
     notice_of,
     notice_rows,
 )
-from veltrix.adapters.sqlite.writer import NONE, rows_statements
+from veltrix.adapters.sqlite.writer import NONE, bulk_inserts
 from veltrix.ports.errors import Fenced
 from veltrix.ports.notification.notice_partitions import fact_partition_of
 from veltrix.ports.notification.notices import (
     HELD,
-    Claimed,
+    ClaimedNotice,
     ConcurrencyLimit,
     ConcurrencyLimits,
     FanOut,
     Notice,
     NoticeStatus,
-    Planned,
+    PlannedNotices,
     Result,
 )
 from veltrix.ports.system import Clock
@@ -62,7 +62,9 @@ UPDATE notices SET status = 'unknown', due_ms = NULL, detail = ?, fence = fence 
 WHERE partition = ? AND seq <= ? AND status = ? AND NOT (status = 'unknown' AND due_ms IS NULL)
 """
 _COUNT_HELD: Final = f"SELECT count(*), count(ordered) FROM notices WHERE {IS_HELD}"
-_SEND_HELD: Final = f"UPDATE notices SET {RELEASED}, due_ms = created_ms, fence = fence + 1 WHERE {IS_HELD}"
+_SEND_HELD: Final = (
+    f"UPDATE notices SET {SET_RELEASED_STATUS}, due_ms = created_ms, fence = fence + 1 WHERE {IS_HELD}"
+)
 _DROP_HELD: Final = f"UPDATE notices SET status = 'suppressed', fence = fence + 1 WHERE {IS_HELD}"
 _IGNORE_DUPLICATES: Final = "ON CONFLICT DO NOTHING"
 _LAST_INDEXED: Final = "coalesce((SELECT place FROM listed), 0)"
@@ -72,7 +74,7 @@ _INDEX_RECIPIENTS: Final = (
 )
 _INDEX_BATCH_ROWS: Final = 5_000
 """Notices indexed per transaction: about ten milliseconds of work in the writer's thread."""
-_OF_PERSON: Final = f"""
+_NOTICES_OF_PERSON: Final = f"""
 SELECT place, id, status FROM notices
 WHERE event = ?2 AND place IN (SELECT place FROM recipients WHERE recipient = ?1)
 UNION ALL
@@ -87,7 +89,7 @@ ON CONFLICT DO NOTHING
 _SUPPRESS: Final = (
     "UPDATE notices SET status = 'suppressed', due_ms = NULL, fence = fence + 1 WHERE place = ?"
 )
-_OPEN: Final = frozenset({"pending", "attempting", "unknown"})
+_OPEN_STATUSES: Final = frozenset({"pending", "attempting", "unknown"})
 
 
 class SqliteNotices(SqliteDeliveries):
@@ -110,11 +112,13 @@ class SqliteNotices(SqliteDeliveries):
         return self._clock.now_ms()
 
     async def position(self, partition: int) -> int:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             row = connection.execute("SELECT seq FROM positions WHERE partition = ?", (partition,)).fetchone()
         return 0 if row is None else row[0]
 
-    async def record(self, partition: int, after_seq: int, upto_seq: int, planned: Planned) -> list[str]:
+    async def record(
+        self, partition: int, after_seq: int, upto_seq: int, planned: PlannedNotices
+    ) -> list[str]:
         deltas: StatusDeltas = Counter()
         erased: list[str] = []
         if planned.erased:
@@ -122,16 +126,16 @@ class SqliteNotices(SqliteDeliveries):
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
             _advance_inbox(connection, partition, after_seq, upto_seq)
-            self._add(planned.notices, deltas, at_once=bool(planned.erased))
+            self._insert_notices(planned.notices, deltas, at_once=bool(planned.erased))
             connection.executemany(_ADD_JOB, map(_job_row, planned.jobs))
             for event, person in planned.erased:
                 erased += _suppress(connection, event, person, deltas)
-        self._count(counts, deltas)
+        self._restore_counts(counts, deltas)
         return erased
 
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
-    ) -> list[Claimed]:
+    ) -> list[ClaimedNotice]:
         deltas: StatusDeltas = Counter()
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         async with self._writer.transaction() as connection:
@@ -139,7 +143,7 @@ class SqliteNotices(SqliteDeliveries):
             claimed, wrote = claim(connection, now_ms, limit, lease_ms, allowed, deltas, self._writer.defer)
             if not wrote:
                 self._writer.rollback()
-        self._count(counts, deltas)
+        self._restore_counts(counts, deltas)
         return claimed
 
     async def correct_times(self, now_ms: int) -> int:
@@ -156,13 +160,13 @@ class SqliteNotices(SqliteDeliveries):
             recorded = finish(connection, results, deltas, self._writer.defer)
             if not recorded:
                 self._writer.rollback()
-        self._count(counts, deltas)
+        self._restore_counts(counts, deltas)
         return recorded
 
     async def jobs(self, limit: int) -> list[FanOut]:
         """Return the unfinished jobs, oldest first."""
         query = f"SELECT {JOB_COLUMNS} FROM jobs ORDER BY place LIMIT ?"
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             return [FanOut(*row) for row in connection.execute(query, (limit,))]
 
     async def advance(self, job: FanOut, upto_arrival: int | None, notices: Sequence[Notice]) -> None:
@@ -180,15 +184,15 @@ class SqliteNotices(SqliteDeliveries):
                 ).rowcount
             if changed_rows != 1:
                 raise Fenced(f"job {job.partition}/{job.seq} is no longer at arrival {job.after_arrival}")
-            self._add(notices, deltas)
-        self._count(counts, deltas)
+            self._insert_notices(notices, deltas)
+        self._restore_counts(counts, deltas)
 
     async def of_registration(self, registration: str) -> list[tuple[Notice, NoticeStatus, int, str]]:
         query = (
             f"SELECT status, attempts, detail, {NOTICE_COLUMNS} FROM notices "
             "WHERE registration = ? ORDER BY place"
         )
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             rows = connection.execute(query, (registration,)).fetchall()
         return [
             (notice_of(fields), NoticeStatus(status), attempts, detail)
@@ -202,13 +206,13 @@ class SqliteNotices(SqliteDeliveries):
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
             connection.execute("INSERT OR REPLACE INTO holds VALUES (?, ?)", (partition, held_upto_seq))
-            for status in sorted(_OPEN):
+            for status in sorted(_OPEN_STATUSES):
                 held = connection.execute(_HOLD, (HELD, partition, upto_seq, status)).rowcount
                 deltas[status] -= held
                 deltas["unknown"] += held
                 total += held
         self._holds[partition] = held_upto_seq
-        self._count(counts, deltas)
+        self._restore_counts(counts, deltas)
         return total
 
     async def release(self, *, send: bool) -> int:
@@ -219,19 +223,19 @@ class SqliteNotices(SqliteDeliveries):
             if released and not send:
                 advance_queues(connection, 0)  # time 0 makes the next notices due immediately
         deltas_if_sent = {"unknown": -ordered_count, "pending": ordered_count}
-        self._count(
+        self._restore_counts(
             counts, Counter(deltas_if_sent if send else {"unknown": -released, "suppressed": released})
         )
         return int(released)
 
     async def held(self) -> int:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             row = connection.execute(f"SELECT count(*) FROM notices WHERE {IS_HELD}").fetchone()
         held: int = row[0]
         return held
 
     async def counts(self) -> dict[NoticeStatus, int]:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             if self._counts is None:
                 rows = connection.execute("SELECT status, count(*) FROM notices GROUP BY status")
                 fresh: Counter[str] = Counter(dict(rows.fetchall()))
@@ -263,7 +267,9 @@ class SqliteNotices(SqliteDeliveries):
             return False
         return notice.partition >= 0 or notice.first_due_ms <= now_ms
 
-    def _add(self, notices: Sequence[Notice], deltas: StatusDeltas, *, at_once: bool = False) -> None:
+    def _insert_notices(
+        self, notices: Sequence[Notice], deltas: StatusDeltas, *, at_once: bool = False
+    ) -> None:
         """Insert notices, now or with the COMMIT. Existing ones are left as they are."""
         now_ms = self._clock.now_ms()
         due = [notice for notice in notices if not self._is_held(notice, now_ms)]
@@ -276,7 +282,7 @@ class SqliteNotices(SqliteDeliveries):
         def insert(connection: sqlite3.Connection) -> None:
             for row in held:
                 deltas["unknown"] += connection.execute(_ADD_HELD, (*row, HELD, now_ms)).rowcount
-            for statement, values in rows_statements(_ADD, rows, _IGNORE_DUPLICATES, _ADD_VALUES):
+            for statement, values in bulk_inserts(_ADD, rows, _IGNORE_DUPLICATES, _ADD_VALUES):
                 deltas["pending"] += connection.execute(statement, values).rowcount
 
         if at_once:
@@ -314,9 +320,9 @@ def _job_row(job: FanOut) -> tuple[Any, ...]:
 
 def _suppress(connection: sqlite3.Connection, event: str, person: str, deltas: StatusDeltas) -> list[str]:
     """Suppress a person's open notices; returns the ids of all their notices."""
-    rows = connection.execute(_OF_PERSON, (person, event)).fetchall()
+    rows = connection.execute(_NOTICES_OF_PERSON, (person, event)).fetchall()
     for place, _, status in rows:
-        if status in _OPEN:
+        if status in _OPEN_STATUSES:
             connection.execute(_SUPPRESS, (place,))
             deltas[status] -= 1
             deltas["suppressed"] += 1

@@ -17,7 +17,7 @@ from contextlib import closing
 from typing import Any, Final, TypeVar
 
 from veltrix.adapters.sqlite.blocks import Blocks
-from veltrix.adapters.sqlite.compression import unpacked
+from veltrix.adapters.sqlite.compression import decompress_json
 from veltrix.adapters.sqlite.decision_index import UnindexedDecisions, by_commands_query, by_people_query
 from veltrix.adapters.sqlite.notice_schema import json_of
 from veltrix.adapters.sqlite.schema import (
@@ -27,21 +27,21 @@ from veltrix.adapters.sqlite.schema import (
     NUMBER_MASK,
     PARTITION_SHIFT,
     decision_of,
-    decode_uses,
+    decode_code_uses,
     event_of,
     fact_of,
-    key_of,
     registration_of,
+    row_id_of,
 )
 from veltrix.adapters.sqlite.snapshots import Snapshots
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.orders.registration import Entry, Registration, listed_among
+from veltrix.domain.orders.registration import Entry, Registration, listed_draw_entries
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.encoding.wire import PENDING_DRAW
-from veltrix.ports.ledger import ADDON_WAITING, Head, Term
+from veltrix.ports.ledger import ADDON_WAITING, PartitionHead, Term
 from veltrix.ports.queries import EventView, Filter, pool_views
 
 _Value = TypeVar("_Value")
@@ -51,12 +51,12 @@ SCAN_ROWS: Final = 500
 
 _EVENT_NOT_DELETED: Final = "e.status <> 'deleted'"
 _NOT_DELETED: Final = "status <> 'deleted'"
-_EVENT: Final = f"SELECT {EVENT_COLUMNS} FROM events e JOIN counters c ON c.event = e.id"
+_SELECT_EVENTS: Final = f"SELECT {EVENT_COLUMNS} FROM events e JOIN counters c ON c.event = e.id"
 _PENDING_DRAWS: Final = f"""
 SELECT {EVENT_COLUMNS} FROM events e INDEXED BY events_by_end CROSS JOIN counters c ON c.event = e.id
 WHERE e.status IN ('open', 'closed') AND instr(e.spec, CAST('{PENDING_DRAW}' AS BLOB)) ORDER BY e.id
 """
-_ENTRIES: Final = "SELECT snapshot FROM registrations WHERE event = ? AND status <> 'unverified'"
+_DRAW_ENTRIES: Final = "SELECT snapshot FROM registrations WHERE event = ? AND status <> 'unverified'"
 _DECISION: Final = (
     f"SELECT {DECISION_COLUMNS} FROM decisions WHERE id IN "
     f"({by_commands_query('SELECT ?1 AS lookup_key', '?2', '?3')})"
@@ -70,7 +70,7 @@ WHERE id IN ({by_people_query("SELECT ?1 AS lookup_key", "?5", "?6")})
 ORDER BY id LIMIT ?4
 """
 TAKEN_SEATS: Final = "SELECT spot, seat FROM spots WHERE event = ?"
-_EARLIER: Final = f"""
+_EARLIER_REGISTRATIONS: Final = f"""
 WITH newest AS MATERIALIZED (
     SELECT person, subject FROM decisions WHERE id IN (SELECT value FROM json_each(?3))
 )
@@ -93,7 +93,7 @@ SELECT asked.value ->> 0, (
 ?2 lists the index's blocks, and ?3 the ids of unindexed decisions.
 """
 _HEAD: Final = f"SELECT {HEAD_COLUMNS} FROM partitions WHERE partition = ?"
-_FACTS_OF: Final = f"""
+_FACTS_OF_ORGANIZER: Final = f"""
 SELECT f.data FROM decisions AS d CROSS JOIN facts AS f
     ON f.id >= (?2 << {PARTITION_SHIFT}) + max(d.first_seq, ?3)
     AND f.id < (?2 << {PARTITION_SHIFT}) + d.first_seq + d.facts
@@ -101,29 +101,29 @@ WHERE d.organizer = ?1 AND d.partition = ?2 AND d.first_seq + d.facts > ?3 AND d
 ORDER BY d.first_seq + d.facts, f.id LIMIT ?4
 """
 _FACTS: Final = "SELECT data FROM facts WHERE id > ? AND id <= ? ORDER BY id LIMIT ?"
-_COMMITTED: Final = "SELECT committed_ms FROM decisions WHERE id = ?"
-_PUBLISHED: Final = "SELECT at_ms FROM published WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 1"
+_COMMIT_TIME: Final = "SELECT committed_ms FROM decisions WHERE id = ?"
+_PUBLISH_TIME: Final = "SELECT at_ms FROM published WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 1"
 _NEXT_OFFSET: Final = "SELECT next_offset FROM partitions WHERE partition = ?"
 _POOLS: Final = "SELECT pool, capacity, taken FROM pools WHERE event = ?"
-_WAITING: Final = "SELECT count(*) FROM registrations WHERE event = ? AND status = 'waitlisted'"
-_PAGE: Final = f"""
+_COUNT_WAITLISTED: Final = "SELECT count(*) FROM registrations WHERE event = ? AND status = 'waitlisted'"
+_REGISTRATION_PAGE: Final = f"""
 SELECT arrival, status, snapshot FROM registrations
 WHERE event = ? AND arrival > ? AND {_NOT_DELETED} ORDER BY arrival LIMIT ?
 """
 # "registration > ''" is always true. It makes SQLite prefer the small index of waiting add-ons.
 _IS_WAITING_ADDON: Final = f"event = ?1 AND status = '{ADDON_WAITING}' AND registration > ''"
-_PAGE_WAITING: Final = f"""
+_WAITING_ADDON_PAGE: Final = f"""
 SELECT r.arrival, r.status, r.snapshot
 FROM (SELECT DISTINCT registration FROM seats WHERE {_IS_WAITING_ADDON}) s
 CROSS JOIN registrations r ON r.id = s.registration
 WHERE r.arrival > ?2 ORDER BY r.arrival LIMIT ?3
 """
 _WAITING_ADDONS: Final = f"SELECT category, count(*) FROM seats WHERE {_IS_WAITING_ADDON} GROUP BY category"
-_OF_GUEST: Final = """
+_REGISTRATIONS_OF_GUEST: Final = """
 SELECT r.snapshot FROM guests g CROSS JOIN registrations r ON r.id = g.registration
 WHERE g.event = ?1 AND g.person = ?2 AND r.arrival > ?3 ORDER BY r.arrival
 """
-_OF_PERSON: Final = f"""
+_REGISTRATIONS_OF_PERSON: Final = f"""
 SELECT r.snapshot
 FROM (
     SELECT DISTINCT subject FROM decisions
@@ -133,13 +133,13 @@ CROSS JOIN registrations r ON r.id = subject
 WHERE r.event = ?1 AND r.person = ?2 AND r.arrival > ?3 ORDER BY r.arrival
 """
 # Rows for comparison with other stores: every adapter returns tables and keys in this order.
-_ROWS: Final[tuple[tuple[str, str], ...]] = (
+_AUDIT_QUERIES: Final[tuple[tuple[str, str], ...]] = (
     (
         "partitions",
         "SELECT partition, topic_id, next_offset, log_time_ms, rules_version, next_seq, last_hash "
         "FROM partitions ORDER BY partition",
     ),
-    ("events", f"{_EVENT} ORDER BY e.id"),
+    ("events", f"{_SELECT_EVENTS} ORDER BY e.id"),
     ("pools", "SELECT event, pool, capacity, taken, ceiling FROM pools ORDER BY event, pool"),
     (
         "registrations",
@@ -167,7 +167,7 @@ class SqliteQueries:
 
     def __init__(self, snapshots: Snapshots) -> None:
         self._snapshots = snapshots
-        self._blocks, self._newest = Blocks(), UnindexedDecisions()
+        self._blocks, self._unindexed = Blocks(), UnindexedDecisions()
         self._events: dict[str, Event] = {}
         self._views: dict[str, EventView] = {}
 
@@ -176,36 +176,39 @@ class SqliteQueries:
         cached = self._views.get(event)
         if cached and self._snapshots.rows(_NEXT_OFFSET, (cached.partition,)) == [(cached.next_offset,)]:
             return cached
-        return self._one_event(f"{_EVENT} WHERE e.id = ? AND {_EVENT_NOT_DELETED}", event)
+        return self._one_event(f"{_SELECT_EVENTS} WHERE e.id = ? AND {_EVENT_NOT_DELETED}", event)
 
     async def open_event_ids(self, limit: int) -> list[str]:
         query = "SELECT id FROM events WHERE status = 'open' ORDER BY ends_ms, id LIMIT ?"
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             return [event for (event,) in connection.execute(query, (limit,))]
 
     async def pending_draws(self) -> list[Event]:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             return [self._decode_event(row) for row in connection.execute(_PENDING_DRAWS)]
 
     async def event_by_slug(self, organizer: str, slug: str) -> EventView | None:
         return self._one_event(
-            f"{_EVENT} WHERE e.organizer = ? AND e.slug = ? AND {_EVENT_NOT_DELETED}", organizer, slug
+            f"{_SELECT_EVENTS} WHERE e.organizer = ? AND e.slug = ? AND {_EVENT_NOT_DELETED}", organizer, slug
         )
 
     async def organizers(self, limit: int) -> list[str]:
         query = "SELECT DISTINCT organizer FROM events ORDER BY organizer LIMIT ?"
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             return [organizer for (organizer,) in connection.execute(query, (limit,))]
 
     async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
-        query = f"{_EVENT} WHERE e.organizer = ? AND e.id > ? AND {_EVENT_NOT_DELETED} ORDER BY e.id LIMIT ?"
-        with self._snapshots.now() as connection:
+        query = (
+            f"{_SELECT_EVENTS} WHERE e.organizer = ? AND e.id > ? AND "
+            f"{_EVENT_NOT_DELETED} ORDER BY e.id LIMIT ?"
+        )
+        with self._snapshots.read() as connection:
             rows = connection.execute(query, (organizer, after, limit)).fetchall()
             return [self._view(connection, row) for row in rows]
 
     async def event_ids(self, organizer: str) -> list[str]:
         query = f"SELECT e.id FROM events AS e WHERE e.organizer = ? AND {_EVENT_NOT_DELETED} ORDER BY e.id"
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             return [event for (event,) in connection.execute(query, (organizer,))]
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:
@@ -220,7 +223,7 @@ class SqliteQueries:
         """
         if wanted.person is not None or wanted.guest is not None:
             return self._registrations_of_person(wanted, after)[:limit]
-        query = _PAGE_WAITING if wanted.waiting_addons else _PAGE
+        query = _WAITING_ADDON_PAGE if wanted.waiting_addons else _REGISTRATION_PAGE
         matches: list[Registration] = []
         statuses = None if wanted.statuses is None else {status.value for status in wanted.statuses}
         async with self._snapshots.scan() as connection:
@@ -243,18 +246,20 @@ class SqliteQueries:
         """Return the entries that take part in the event's draw (lottery)."""
         listed: dict[str, Entry] = {}
         async with self._snapshots.scan() as connection:
-            with closing(connection.execute(_ENTRIES, (event,))) as rows:
+            with closing(connection.execute(_DRAW_ENTRIES, (event,))) as rows:
                 while page := rows.fetchmany(SCAN_ROWS):
-                    listed |= listed_among(registration_of(snapshot) for (snapshot,) in page)
+                    listed |= listed_draw_entries(registration_of(snapshot) for (snapshot,) in page)
                     await asyncio.sleep(0)
         return listed
 
     async def taken_seats(self, event: str) -> dict[str, int]:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             return dict(connection.execute(TAKEN_SEATS, (event,)))
 
     async def waiting_ahead(self, registration: Registration) -> int:
-        rows = self._snapshots.rows(f"{_WAITING} AND arrival < ?", (registration.event, registration.arrival))
+        rows = self._snapshots.rows(
+            f"{_COUNT_WAITLISTED} AND arrival < ?", (registration.event, registration.arrival)
+        )
         return int(rows[0][0])
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
@@ -268,14 +273,16 @@ class SqliteQueries:
             ]
         )
         people = {registration.person for registration in registrations}
-        with self._snapshots.now() as connection:
-            unindexed_ids = self._newest.of_people(connection, people, holder=True)
-            rows = connection.execute(_EARLIER, (candidates, self._blocks.as_json(connection), unindexed_ids))
+        with self._snapshots.read() as connection:
+            unindexed_ids = self._unindexed.ids_for_people(connection, people, holder=True)
+            rows = connection.execute(
+                _EARLIER_REGISTRATIONS, (candidates, self._blocks.as_json(connection), unindexed_ids)
+            )
             return {registration: earlier_id for registration, earlier_id in rows if earlier_id is not None}
 
     async def decision(self, command: str) -> tuple[Decision, NumberedFact | None] | None:
-        with self._snapshots.now() as connection:
-            unindexed_ids = self._newest.of_commands(connection, (command,))
+        with self._snapshots.read() as connection:
+            unindexed_ids = self._unindexed.ids_for_commands(connection, (command,))
             row = connection.execute(
                 _DECISION, (command, self._blocks.as_json(connection), unindexed_ids)
             ).fetchone()
@@ -284,75 +291,77 @@ class SqliteQueries:
             decision = decision_of(row)
             if decision.own_seq is None:
                 return decision, None
-            key = key_of(decision.partition, decision.own_seq)
+            key = row_id_of(decision.partition, decision.own_seq)
             (data,) = connection.execute("SELECT data FROM facts WHERE id = ?", (key,)).fetchone()
         return decision, fact_of(data)
 
     async def history(
         self, event: str, person: str, after: int, limit: int
     ) -> list[tuple[Decision, NumberedFact | None]]:
-        with self._snapshots.now() as connection:
-            unindexed_ids = self._newest.of_people(connection, (person,))
+        with self._snapshots.read() as connection:
+            unindexed_ids = self._unindexed.ids_for_people(connection, (person,))
             values = (person, event, after, limit, self._blocks.as_json(connection), unindexed_ids)
             rows = connection.execute(_HISTORY, values).fetchall()
         return [(decision_of(row), None if data is None else fact_of(data)) for *row, data in rows]
 
-    async def head(self, partition: int) -> Head | None:
-        with self._snapshots.now() as connection:
+    async def head(self, partition: int) -> PartitionHead | None:
+        with self._snapshots.read() as connection:
             row = connection.execute(_HEAD, (partition,)).fetchone()
         return None if row is None else head_of(row)
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
-        after, last = key_of(partition, max(0, after_seq)), key_of(partition, NUMBER_MASK)
-        with self._snapshots.now() as connection:
+        after, last = row_id_of(partition, max(0, after_seq)), row_id_of(partition, NUMBER_MASK)
+        with self._snapshots.read() as connection:
             rows = connection.execute(_FACTS, (after, last, limit)).fetchall()
         return [fact_of(data) for (data,) in rows]
 
     async def facts_of(
         self, organizer: str, partition: int, after_seq: int, limit: int
     ) -> list[NumberedFact]:
-        with self._snapshots.now() as connection:
-            rows = connection.execute(_FACTS_OF, (organizer, partition, after_seq + 1, limit)).fetchall()
+        with self._snapshots.read() as connection:
+            rows = connection.execute(
+                _FACTS_OF_ORGANIZER, (organizer, partition, after_seq + 1, limit)
+            ).fetchall()
         return [fact_of(data) for (data,) in rows]
 
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:
         """Return when the decision at `offset` was committed and when the fact `seq` was published, in ms."""
-        first, last = key_of(partition, max(0, seq)), key_of(partition, NUMBER_MASK)
-        with self._snapshots.now() as connection:
-            committed = connection.execute(_COMMITTED, (key_of(partition, offset),)).fetchone()
+        first, last = row_id_of(partition, max(0, seq)), row_id_of(partition, NUMBER_MASK)
+        with self._snapshots.read() as connection:
+            committed = connection.execute(_COMMIT_TIME, (row_id_of(partition, offset),)).fetchone()
             published = None
             if connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'published'").fetchone():
-                published = connection.execute(_PUBLISHED, (first, last)).fetchone()
+                published = connection.execute(_PUBLISH_TIME, (first, last)).fetchone()
         return committed and committed[0], published and published[0]
 
-    async def barrier(self) -> None:
+    async def sync_reads(self) -> None:
         """Only check that the file is open, because reads of a local file are never stale."""
-        with self._snapshots.now():
+        with self._snapshots.read():
             pass
 
     async def rows(self) -> AsyncGenerator[tuple[str, tuple[object, ...]], None]:
         async with self._snapshots.scan() as connection:
             connection.execute("SELECT count(*) FROM partitions").fetchone()  # pins the read snapshot
-            for table, query in _ROWS:
+            for table, query in _AUDIT_QUERIES:
                 if table == "spots" and not connection.execute("PRAGMA table_info(spots)").fetchall():
                     continue  # the file predates this table, and is opened read-only
                 cursor = connection.execute(query)
                 while page := cursor.fetchmany(SCAN_ROWS):
                     for row in page:
-                        yield table, (*row[:-1], unpacked(row[-1])) if table in _COMPRESSED else row
+                        yield table, (*row[:-1], decompress_json(row[-1])) if table in _COMPRESSED else row
                     await asyncio.sleep(0)
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         """Return the error details, by log offset, of the commands whose processing raised an error."""
         query = "SELECT id, detail FROM decisions WHERE outcome = 'quarantined' AND id BETWEEN ? AND ?"
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             rows = connection.execute(
-                query, (key_of(partition, 0), key_of(partition, NUMBER_MASK))
+                query, (row_id_of(partition, 0), row_id_of(partition, NUMBER_MASK))
             ).fetchall()
         return {key & NUMBER_MASK: detail for key, detail in rows}
 
     def _one_event(self, query: str, *values: str) -> EventView | None:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             row = connection.execute(query, values).fetchone()
             return None if row is None else self._view(connection, row)
 
@@ -363,10 +372,10 @@ class SqliteQueries:
             return cached
         event = self._decode_event(row)
         pools, slots_taken = pool_views(event, connection.execute(_POOLS, (event.id,)))
-        (waiting,) = connection.execute(_WAITING, (event.id,)).fetchone()
+        (waiting,) = connection.execute(_COUNT_WAITLISTED, (event.id,)).fetchone()
         addons = dict(connection.execute(_WAITING_ADDONS, (event.id,)).fetchall())
         view = EventView(
-            event, pools, waiting, row[1], next_offset, decode_uses(row[12]), addons, slots_taken
+            event, pools, waiting, row[1], next_offset, decode_code_uses(row[12]), addons, slots_taken
         )
         _put_in_cache(self._views, event.id, view)
         return view
@@ -381,13 +390,15 @@ class SqliteQueries:
         return event
 
     def _registrations_of_person(self, wanted: Filter, after: int) -> list[Registration]:
-        with self._snapshots.now() as connection:
+        with self._snapshots.read() as connection:
             if wanted.person is not None:
-                unindexed_ids = self._newest.of_people(connection, (wanted.person,), holder=True)
+                unindexed_ids = self._unindexed.ids_for_people(connection, (wanted.person,), holder=True)
                 values = (wanted.event, wanted.person, after, self._blocks.as_json(connection), unindexed_ids)
-                rows = connection.execute(_OF_PERSON, values).fetchall()
+                rows = connection.execute(_REGISTRATIONS_OF_PERSON, values).fetchall()
             else:
-                rows = connection.execute(_OF_GUEST, (wanted.event, wanted.guest, after)).fetchall()
+                rows = connection.execute(
+                    _REGISTRATIONS_OF_GUEST, (wanted.event, wanted.guest, after)
+                ).fetchall()
         return [
             registration for (snapshot,) in rows if wanted.matches(registration := registration_of(snapshot))
         ]
@@ -407,7 +418,7 @@ def _put_in_cache(cache: dict[str, _Value], key: str, value: _Value) -> None:
     cache[key] = value
 
 
-def head_of(row: tuple[Any, ...]) -> Head:
+def head_of(row: tuple[Any, ...]) -> PartitionHead:
     """Build a partition's head from a row of `HEAD_COLUMNS`."""
     partition, epoch, revision, *rest = row
-    return Head(partition, Term(epoch, revision), *rest)
+    return PartitionHead(partition, Term(epoch, revision), *rest)

@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from veltrix.adapters.sqlite.database import Database
-from veltrix.adapters.sqlite.faults import reason
-from veltrix.adapters.sqlite.schema import KIND, key_of
+from veltrix.adapters.sqlite.faults import error_text
+from veltrix.adapters.sqlite.schema import KIND, row_id_of
 from veltrix.encoding.wire import decode_spec
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.samples import Balance, PoolNumbers, Run
@@ -94,7 +94,7 @@ class SqliteSamples:
             finally:
                 self._connection.execute("ROLLBACK")
         except (sqlite3.Error, MemoryError) as error:
-            raise Unavailable(f"{self._name} cannot be read: {reason(error)}") from error
+            raise Unavailable(f"{self._name} cannot be read: {error_text(error)}") from error
 
 
 def _balance(connection: sqlite3.Connection, event: str) -> Balance | None:
@@ -125,6 +125,6 @@ def _latest_run(
     ).fetchone()
     if row is None:
         return None
-    bounds = (key_of(partition, max(0, row[0] - limit)), key_of(partition + 1, 0))
+    bounds = (row_id_of(partition, max(0, row[0] - limit)), row_id_of(partition + 1, 0))
     count, first, last = connection.execute(_RUN.format(number=number_column, table=table), bounds).fetchone()
     return Run(count, first, last, row[0])

@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.adapters.sqlite.compression import unpacked
-from veltrix.adapters.sqlite.database import Kind
+from veltrix.adapters.sqlite.compression import decompress_json
+from veltrix.adapters.sqlite.database import DatabaseKind
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
@@ -25,11 +25,11 @@ NUMBER_MASK: Final = (1 << PARTITION_SHIFT) - 1
 ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')"
 
 # The conditions of partial indexes. SQLite uses such an index only if the query repeats its condition.
-FIRST: Final = "original IS NULL AND command <> ''"
+IS_FIRST_DECISION: Final = "original IS NULL AND command <> ''"
 """Matches the first decision of a command, excluding the decisions of its retries."""
-HOLDER: Final = "person IS NOT NULL AND outcome = 'accepted' AND kind IN ('register', 'transfer')"
+ASSIGNS_HOLDER: Final = "person IS NOT NULL AND outcome = 'accepted' AND kind IN ('register', 'transfer')"
 """Matches the decisions by which a person became the holder of a registration."""
-UNUSED: Final = "key_id IS NOT NULL AND outcome <> 'accepted'"
+HAS_UNUSED_KEY: Final = "key_id IS NOT NULL AND outcome <> 'accepted'"
 """Matches commands that were not accepted, so that their encryption keys are not needed."""
 
 BLOCK_SHIFT: Final = 14
@@ -37,29 +37,34 @@ BLOCK: Final = f"id >> {BLOCK_SHIFT}"
 """SQL expression for a decision's block, a fixed-size range of ids."""
 
 _INDEX_QUERIES: Final = {
-    "decisions_by_command": f"SELECT {BLOCK} AS block, command, id FROM decisions WHERE {FIRST}",
-    "decisions_by_person": f"SELECT {BLOCK} AS block, person, {HOLDER} AS holder, id FROM decisions "
+    "decisions_by_command": f"SELECT {BLOCK} AS block, command, id FROM decisions WHERE {IS_FIRST_DECISION}",
+    "decisions_by_person": f"SELECT {BLOCK} AS block, person, {ASSIGNS_HOLDER} AS holder, id FROM decisions "
     "WHERE person IS NOT NULL",
 }
 """The query that fills each index table (`decision_index.py`)."""
-_FILL: Final = tuple(
+_INDEX_TEMPLATES: Final = tuple(
     f"INSERT INTO {table} {query} {{range}} ORDER BY 1, 2 ON CONFLICT DO NOTHING"
     for table, query in _INDEX_QUERIES.items()
 )
-FILL_RANGE: Final = tuple(sql.format(range="AND id >= ? AND id < ?") for sql in _FILL)
+INDEX_RANGE_STATEMENTS: Final = tuple(sql.format(range="AND id >= ? AND id < ?") for sql in _INDEX_TEMPLATES)
 """Statements that add the decisions between two ids to the index tables."""
 
 # Schema version 3 replaced ordinary indexes with the index tables. Version 2 needs no migration: it only
 # locks out releases that cannot read compressed JSON.
 _FROM_VERSION_2: Final = (
-    *(sql.format(range="") for sql in _FILL),
+    *(sql.format(range="") for sql in _INDEX_TEMPLATES),
     *(
         f"DROP INDEX IF EXISTS {name}"
         for name in ("one_first_decision", "decisions_by_holder", "decisions_by_named")
     ),
 )
-KIND: Final = Kind(
-    "ledger", 0x56_4C_54_02, 3, "ledger", upgrades={1: (), 2: _FROM_VERSION_2}, replaced=_INDEX_QUERIES
+KIND: Final = DatabaseKind(
+    "ledger",
+    0x56_4C_54_02,
+    3,
+    "ledger",
+    upgrades={1: (), 2: _FROM_VERSION_2},
+    fallback_queries=_INDEX_QUERIES,
 )
 
 EVENT_COLUMNS: Final = (
@@ -82,22 +87,22 @@ _OUTCOMES: Final = {outcome.value: outcome for outcome in Outcome}
 _REFUSALS: Final[dict[str | None, Refusal | None]] = {refusal.value: refusal for refusal in Refusal}
 _REFUSALS[None] = None
 
-encode_plain = _encoder.encode
-encode_plain_into = _encoder.encode_into
-decode_uses = _uses_decoder.decode
+encode_json = _encoder.encode
+encode_json_into = _encoder.encode_into
+decode_code_uses = _uses_decoder.decode
 
 
 def registration_of(cell: bytes) -> Registration:
     """Decode the column `registrations.snapshot`."""
-    return _registration_decoder.decode(unpacked(cell))
+    return _registration_decoder.decode(decompress_json(cell))
 
 
 def fact_of(cell: bytes) -> NumberedFact:
     """Decode the column `facts.data`."""
-    return decode_fact(unpacked(cell))
+    return decode_fact(decompress_json(cell))
 
 
-def key_of(partition: int, number: int) -> int:
+def row_id_of(partition: int, number: int) -> int:
     """Return the row id of a decision (by log offset) or of a fact (by sequence number)."""
     return partition << PARTITION_SHIFT | number
 

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager, contextmanager
 from typing import Any, Final
 
 from veltrix.adapters.sqlite.database import Database
-from veltrix.adapters.sqlite.faults import reason
+from veltrix.adapters.sqlite.faults import error_text
 from veltrix.ports.errors import Unavailable
 
 IDLE_MAX: Final = 4
@@ -25,7 +25,7 @@ class Snapshots:
         self._closed = False
 
     @contextmanager
-    def now(self) -> Iterator[sqlite3.Connection]:
+    def read(self) -> Iterator[sqlite3.Connection]:
         """Open a read transaction on the shared connection. The caller must not await inside it."""
         self._check_open()
         with _read_transaction(self._name, self._reader) as connection:
@@ -81,4 +81,4 @@ def _read_transaction(name: str, connection: sqlite3.Connection) -> Iterator[sql
 
 
 def _unreadable(name: str, error: sqlite3.Error | MemoryError) -> Unavailable:
-    return Unavailable(f"{name} cannot be read: {reason(error)}")
+    return Unavailable(f"{name} cannot be read: {error_text(error)}")

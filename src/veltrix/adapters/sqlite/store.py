@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 from typing import ClassVar, Self
 
-from veltrix.adapters.sqlite.database import Database, Kind, Synchronous
+from veltrix.adapters.sqlite.database import Database, DatabaseKind, Synchronous
 from veltrix.adapters.sqlite.snapshots import Snapshots
 from veltrix.adapters.sqlite.writer import Writer
 
@@ -14,7 +14,7 @@ from veltrix.adapters.sqlite.writer import Writer
 class FileStore:
     """A store in one file. Use `open` to create one."""
 
-    kind: ClassVar[Kind]
+    kind: ClassVar[DatabaseKind]
 
     def __init__(self, database: Database) -> None:
         self._snapshots = Snapshots(database)

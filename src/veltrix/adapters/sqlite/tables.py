@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from functools import lru_cache
 from typing import Any, TypeVar
 
-from veltrix.adapters.sqlite.database import Database, Kind
+from veltrix.adapters.sqlite.database import Database, DatabaseKind
 from veltrix.adapters.sqlite.store import FileStore
 from veltrix.adapters.sqlite.writer import Statement, uninterrupted
 from veltrix.domain import limits
@@ -64,31 +64,31 @@ class TablesFile(FileStore):
 class AccessFile(TablesFile):
     """The file of API keys."""
 
-    kind = Kind("store of API keys", 0x56_4C_54_05, 1, "access")
+    kind = DatabaseKind("store of API keys", 0x56_4C_54_05, 1, "access")
 
 
 class MembersFile(TablesFile):
     """The file of team members' accounts and sessions."""
 
-    kind = Kind("store of members", 0x56_4C_54_08, 1, "members", secure_delete=True)
+    kind = DatabaseKind("store of members", 0x56_4C_54_08, 1, "members", secure_delete=True)
 
 
 class DocumentsFile(TablesFile):
     """The file of encrypted documents that features keep outside the ledger, such as notes and jobs."""
 
-    kind = Kind("store of documents", 0x56_4C_54_09, 1, "documents", secure_delete=True)
+    kind = DatabaseKind("store of documents", 0x56_4C_54_09, 1, "documents", secure_delete=True)
 
 
 class JournalFile(TablesFile):
     """The file of the journal, which records movements of money."""
 
-    kind = Kind("journal", 0x56_4C_54_0A, 1, "journal")
+    kind = DatabaseKind("journal", 0x56_4C_54_0A, 1, "journal")
 
 
 class OutreachFile(TablesFile):
     """The file of notification settings and admin actions."""
 
-    kind = Kind("store of what organizers chose", 0x56_4C_54_07, 1, "outreach", secure_delete=True)
+    kind = DatabaseKind("store of what organizers chose", 0x56_4C_54_07, 1, "outreach", secure_delete=True)
 
 
 @lru_cache(maxsize=256)

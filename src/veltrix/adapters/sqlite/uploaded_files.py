@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.adapters.sqlite.database import connect_existing, rows_of
+from veltrix.adapters.sqlite.database import connect_existing, query_file
 from veltrix.adapters.sqlite.durable_files import write_durably
 from veltrix.adapters.sqlite.tables import DocumentsFile
 from veltrix.ports.documents import FILE_PART
@@ -33,7 +33,7 @@ def needed_names(directory: Path) -> set[str]:
     """Return the names of the files that the directory's `documents.db` refers to."""
     return {
         _file_name(*row)
-        for row in rows_of(directory / "documents.db", DocumentsFile.kind, "documents", _UPLOADS)
+        for row in query_file(directory / "documents.db", DocumentsFile.kind, "documents", _UPLOADS)
     }
 
 

@@ -20,20 +20,20 @@ from typing import Final
 
 import msgspec
 
-from veltrix.adapters.sqlite.database import Database, Kind, rows_of
+from veltrix.adapters.sqlite.database import Database, DatabaseKind, query_file
 from veltrix.adapters.sqlite.store import FileStore
-from veltrix.adapters.sqlite.writer import rows_statements
+from veltrix.adapters.sqlite.writer import bulk_inserts
 from veltrix.domain import limits
 from veltrix.domain.identifiers import KEY, is_id
 from veltrix.ports.errors import Unavailable
 
 KEY_BYTES: Final = 32
 _NUMBER_BITS: Final = 32
-_CHUNK: Final = 500
+_DESTROY_BATCH_SIZE: Final = 500
 
-KIND: Final = Kind("vault", 0x56_4C_54_04, 1, "vault", secure_delete=True)
+KIND: Final = DatabaseKind("vault", 0x56_4C_54_04, 1, "vault", secure_delete=True)
 
-_LAST: Final = "SELECT max(number) FROM keys"
+_MAX_KEY_NUMBER: Final = "SELECT max(number) FROM keys"
 _GET: Final = """
 SELECT id, key FROM keys WHERE number IN (SELECT value FROM json_each(?)) AND key IS NOT NULL
 """
@@ -72,7 +72,7 @@ class SqliteVault(FileStore):
         random = os.urandom(count * KEY_BYTES)
         keys = [random[start : start + KEY_BYTES] for start in range(0, len(random), KEY_BYTES)]
         async with self._writer.transaction() as connection:
-            (last,) = connection.execute(_LAST).fetchone()
+            (last,) = connection.execute(_MAX_KEY_NUMBER).fetchone()
             if last is None:
                 # 31 random bits above a 32-bit counter fit into SQLite's signed 64-bit integers.
                 last = int.from_bytes(os.urandom(4), "big") >> 1 << _NUMBER_BITS
@@ -81,7 +81,7 @@ class SqliteVault(FileStore):
 
             def insert(connection: sqlite3.Connection) -> None:
                 connection.execute(_RECLAIM, (last,))
-                for statement, values in rows_statements("INSERT INTO keys", rows):
+                for statement, values in bulk_inserts("INSERT INTO keys", rows):
                     connection.execute(statement, values)
 
             self._writer.defer(insert)
@@ -97,8 +97,8 @@ class SqliteVault(FileStore):
         """Overwrite keys, in the file and in the write-ahead log."""
         numbers = _numbers(key_ids)
         async with self._writer.transaction() as connection:
-            for start in range(0, len(numbers), _CHUNK):
-                connection.execute(_DESTROY, (_json(numbers[start : start + _CHUNK]),))
+            for start in range(0, len(numbers), _DESTROY_BATCH_SIZE):
+                connection.execute(_DESTROY, (_json(numbers[start : start + _DESTROY_BATCH_SIZE]),))
                 await asyncio.sleep(0)
         await self.scrub()
 
@@ -143,9 +143,9 @@ class SqliteVault(FileStore):
             connection.execute("INSERT INTO master_key VALUES (?)", (mark,))
 
 
-def master_key_mark(path: Path) -> bytes | None:
+def master_key_fingerprint(path: Path) -> bytes | None:
     """Return the stored fingerprint of the master key. Vaults of version 0.1.0 have none."""
-    rows = rows_of(path, KIND, "master_key", "SELECT mark FROM master_key")
+    rows = query_file(path, KIND, "master_key", "SELECT mark FROM master_key")
     return rows[0][0] if rows else None
 
 

@@ -28,7 +28,7 @@ from queue import SimpleQueue
 from typing import Final, TypeVar
 
 from veltrix.adapters.sqlite.database import Database
-from veltrix.adapters.sqlite.faults import NO_MEMORY, reason
+from veltrix.adapters.sqlite.faults import NO_MEMORY, error_text
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 
 CHECKPOINT_ROWS: Final = 6_000
@@ -44,7 +44,7 @@ _NOT_COMMITTED_CODES: Final = frozenset(
 _log = logging.getLogger(__name__)
 
 T = TypeVar("T")
-Done = Callable[[PortError | None], None]
+DoneCallback = Callable[[PortError | None], None]
 """A completion callback, which receives the error, or None on success."""
 _Job = Callable[[], PortError | None]
 Work = Callable[[sqlite3.Connection], object]
@@ -64,9 +64,7 @@ NONE: Final = -1
 """Replaces NULL among bound values that are never negative: Python takes five times as long to bind None."""
 
 
-def rows_statement(
-    head: str, rows: Sequence[Sequence[object]], tail: str = "", columns: str = "*"
-) -> Statement:
+def bulk_insert(head: str, rows: Sequence[Sequence[object]], tail: str = "", columns: str = "*") -> Statement:
     """Build one INSERT for up to `ROWS_MAX` rows of equal length. No row may begin with `NONE`.
 
     `head` is the `INSERT INTO` clause, and `tail` an optional conflict clause. The statement is padded with
@@ -80,7 +78,7 @@ def rows_statement(
     return _insert_sql(head, columns, width, size, tail), values
 
 
-def rows_statements(
+def bulk_inserts(
     head: str, rows: Sequence[Sequence[object]], tail: str = "", columns: str = "*"
 ) -> list[Statement]:
     """Build as few INSERT statements as possible for any number of rows, including none."""
@@ -90,7 +88,7 @@ def rows_statements(
     while _padded_size(batch_rows) > batch_rows:
         batch_rows -= batch_rows // 4
     return [
-        rows_statement(head, rows[start : start + batch_rows], tail, columns)
+        bulk_insert(head, rows[start : start + batch_rows], tail, columns)
         for start in range(0, len(rows), batch_rows)
     ]
 
@@ -118,9 +116,9 @@ class Writer:
         self._name = database.path.name
         self._checkpointer = database.connect()
         self._checkpointer.execute("PRAGMA busy_timeout = 50")  # writers wait while it waits for readers
-        self._jobs: SimpleQueue[tuple[_Job, asyncio.AbstractEventLoop, Done] | None] = SimpleQueue()
+        self._jobs: SimpleQueue[tuple[_Job, asyncio.AbstractEventLoop, DoneCallback] | None] = SimpleQueue()
         self._thread: threading.Thread | None = None
-        self._rows_seen = 0
+        self._changes_at_checkpoint = 0
         self._checkpointing: asyncio.Future[None] | None = None
         self._closed = False
         self._deferred: list[Work] = []
@@ -171,7 +169,7 @@ class Writer:
             if failure is not None:
                 raise failure
 
-    def run_soon(self, statements: Sequence[Statement], done: Done) -> None:
+    def run_soon(self, statements: Sequence[Statement], done: DoneCallback) -> None:
         """Run a transaction in the thread and call `done` on the event loop, as `commit_soon` does."""
         self._submit(lambda: self._run_all(statements), done)
         self._checkpoint_soon()
@@ -184,7 +182,7 @@ class Writer:
         try:
             self.connection.execute("BEGIN IMMEDIATE")
         except (sqlite3.OperationalError, MemoryError) as error:
-            raise Unavailable(f"{self._name} cannot be written: {reason(error)}") from error
+            raise Unavailable(f"{self._name} cannot be written: {error_text(error)}") from error
 
     def rollback(self) -> None:
         """End the transaction without effect."""
@@ -196,7 +194,7 @@ class Writer:
         """Schedule `work` to run in the thread just before the COMMIT. If it raises, nothing is written."""
         self._deferred.append(work)
 
-    def commit_soon(self, done: Done) -> None:
+    def commit_soon(self, done: DoneCallback) -> None:
         """COMMIT in the thread and call `done` on the event loop with the error, or None once durable."""
         self._submit(self._commit, done)
         self._checkpoint_soon()
@@ -237,12 +235,12 @@ class Writer:
 
     def _checkpoint_soon(self) -> None:
         rows = self.connection.total_changes
-        if rows - self._rows_seen >= CHECKPOINT_ROWS:
-            self._rows_seen = rows
+        if rows - self._changes_at_checkpoint >= CHECKPOINT_ROWS:
+            self._changes_at_checkpoint = rows
             self._checkpointing = asyncio.get_running_loop().create_future()
             self._submit(self._checkpoint, self._on_checkpoint_done)
 
-    def _submit(self, job: _Job, done: Done) -> None:
+    def _submit(self, job: _Job, done: DoneCallback) -> None:
         if self._thread is None:
             thread = threading.Thread(target=self._work, name=f"commit {self._name}", daemon=True)
             try:
@@ -269,7 +267,7 @@ class Writer:
             return Rejected(f"{self._name} refuses it: {error}")
         if not isinstance(error, sqlite3.OperationalError | MemoryError):
             _log.error("a transaction on %s raised", self._name, exc_info=error)
-        return Unavailable(f"{self._name} cannot be written: {reason(error)}")
+        return Unavailable(f"{self._name} cannot be written: {error_text(error)}")
 
     def _commit(self) -> PortError | None:
         try:
@@ -306,7 +304,7 @@ class Writer:
                 code in _NOT_COMMITTED_CODES or code == sqlite3.SQLITE_ERROR
             ):  # SQLITE_ERROR is raised before anything is written
                 return Unavailable(f"{self._name}: {error}")
-            return OutcomeUnknown(f"{self._name}: {reason(error)}")
+            return OutcomeUnknown(f"{self._name}: {error_text(error)}")
         except Exception as error:  # report any error to the event loop and keep the thread alive
             return self._to_port_error(error)
         return None
@@ -331,7 +329,7 @@ class Writer:
         return Unavailable(f"{self._name}: a reader is using its WAL") if busy else None
 
 
-async def _until_done(submit: Callable[[Done], None]) -> PortError | None:
+async def _until_done(submit: Callable[[DoneCallback], None]) -> PortError | None:
     """Submit a job and return its error, or None. Cancellation is delayed until the job is done."""
     future: asyncio.Future[PortError | None] = asyncio.get_running_loop().create_future()
     submit(future.set_result)

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 
 _OK: Final = 200
 _GONE: Final = 410
-_BUSY: Final = 429
-_UNKNOWN_PHONE: Final = ("BadDeviceToken", "DeviceTokenNotForTopic", "Unregistered")
+_TOO_MANY_REQUESTS: Final = 429
+_UNKNOWN_TOKEN_REASONS: Final = ("BadDeviceToken", "DeviceTokenNotForTopic", "Unregistered")
 
 
 class _ErrorBody(msgspec.Struct):
@@ -35,7 +35,7 @@ class ApplePushes:
         self._files = certificates, key
         self._client: httpx2.AsyncClient | None = None
 
-    async def tell(self, phone: str) -> bool:
+    async def push(self, phone: str) -> bool:
         """Send a push to the device token `phone`. Return False if APNs does not know the token."""
         import httpx2
 
@@ -47,13 +47,13 @@ class ApplePushes:
             raise Unavailable(f"Apple's push service does not answer: {type(error).__name__}") from error
         if response.status_code == _OK:
             return True
-        if response.status_code == _BUSY or response.is_server_error:
+        if response.status_code == _TOO_MANY_REQUESTS or response.is_server_error:
             raise Unavailable(f"Apple's push service is busy ({response.status_code})")
         try:
             reason = msgspec.json.decode(response.content, type=_ErrorBody).reason
         except msgspec.DecodeError:
             reason = ""
-        if response.status_code == _GONE or reason in _UNKNOWN_PHONE:
+        if response.status_code == _GONE or reason in _UNKNOWN_TOKEN_REASONS:
             return False
         raise Rejected(f"Apple's push service refused ({response.status_code}): {reason[:100]}")
 

@@ -23,10 +23,10 @@ class WebhookDestinations:
     """Applies the rules of `outbound/guard.py`, and parses URLs with the same library as the client."""
 
     def __init__(self, networks: Iterable[str] = (), *, names: HostResolver | None = None) -> None:
-        self._allowed = AddressPolicy(networks)
-        self._names = names
+        self._policy = AddressPolicy(networks)
+        self._resolver = names
 
-    async def judge(self, url: str) -> UrlRejection | None:
+    async def validate_url(self, url: str) -> UrlRejection | None:
         """Return why the URL is rejected, or None if webhooks may be posted to it."""
         if _INVALID_CHARACTERS.search(url):
             return UrlRejection(UrlRejectionReason.NO_URL)
@@ -43,10 +43,10 @@ class WebhookDestinations:
             return UrlRejection(UrlRejectionReason.FRAGMENT)
         addresses = await self._resolve(host)
         for address in addresses:
-            reason = self._allowed.refusal(address)
+            reason = self._policy.refusal(address)
             if reason is not None:
                 return UrlRejection(UrlRejectionReason.NOT_PUBLIC, f"{address} ({reason})")
-        is_allowlisted = bool(addresses) and all(self._allowed.is_listed(address) for address in addresses)
+        is_allowlisted = bool(addresses) and all(self._policy.is_listed(address) for address in addresses)
         if parsed.scheme == "http" and not is_allowlisted:
             return UrlRejection(UrlRejectionReason.NOT_HTTPS)
         if not addresses and _LOCAL.fullmatch(host):
@@ -57,18 +57,18 @@ class WebhookDestinations:
 
     async def close(self) -> None:
         """Stop resolving names; safe to call twice."""
-        if self._names is not None:
-            await self._names.close()
-            self._names = None
+        if self._resolver is not None:
+            await self._resolver.close()
+            self._resolver = None
 
     async def _resolve(self, host: str) -> list[str]:
         """Return the host's IP addresses, or an empty list if it does not resolve in time."""
         ip_literal = parse_ip_literal(host)
         if ip_literal is not None:
             return [ip_literal]
-        self._names = self._names or HostResolver()
+        self._resolver = self._resolver or HostResolver()
         try:
             async with asyncio.timeout(limits.WEBHOOK_LOOKUP_S):
-                return await self._names.addresses(host)
+                return await self._resolver.addresses(host)
         except (OSError, TimeoutError, UnicodeError):
             return []

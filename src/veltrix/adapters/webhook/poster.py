@@ -15,7 +15,7 @@ from veltrix.outbound.addresses import AddressPolicy
 from veltrix.outbound.client import HttpClient, NoResponse, NotSent
 from veltrix.outbound.guard import HostResolver
 from veltrix.outbound.route import DIRECT, Route
-from veltrix.ports.notification.channel import Attempt, Post, Sent
+from veltrix.ports.notification.channel import Attempt, SendOutcome, WebhookPost
 
 _MEDIA_TYPE: Final = "application/cloudevents+json"
 _USER_AGENT: Final = "Veltrix-Webhooks/1"
@@ -41,18 +41,18 @@ class WebhookPoster:
         clock_s: Callable[[], float] = time.monotonic,
     ) -> None:
         self._client = HttpClient(
-            AddressPolicy(networks), route, names=names, tls_context=tls_context, timeout_s=timeout_s
+            AddressPolicy(networks), route, resolver=names, tls_context=tls_context, timeout_s=timeout_s
         )
         self._clock_s = clock_s
 
-    async def post(self, post: Post) -> Attempt:
+    async def post(self, post: WebhookPost) -> Attempt:
         """Make one delivery attempt. Retries keep the `webhook-id` and get a new timestamp."""
         if not post.secrets:
-            return Attempt(Sent.NOT_SENT, "the endpoint has no secret to sign with", own_fault=True)
+            return Attempt(SendOutcome.NOT_SENT, "the endpoint has no secret to sign with", own_fault=True)
         try:
             signature = signatures(post.secrets, post.endpoint, post.notice, post.at_s, post.body)
         except BadSecret as error:
-            return Attempt(Sent.NOT_SENT, f"it cannot be signed: {error}", own_fault=True)
+            return Attempt(SendOutcome.NOT_SENT, f"it cannot be signed: {error}", own_fault=True)
         headers = {
             **(post.headers or {"Content-Type": _MEDIA_TYPE}),
             "User-Agent": _USER_AGENT,
@@ -66,15 +66,15 @@ class WebhookPoster:
         try:
             response = await self._client.request("POST", post.url, headers, post.body)
         except NotSent as error:
-            return Attempt(Sent.NOT_SENT, str(error), latency_s=self._clock_s() - began_s)
+            return Attempt(SendOutcome.NOT_SENT, str(error), latency_s=self._clock_s() - began_s)
         except NoResponse as error:
-            return Attempt(Sent.UNKNOWN, str(error), latency_s=self._clock_s() - began_s)
+            return Attempt(SendOutcome.UNKNOWN, str(error), latency_s=self._clock_s() - began_s)
         outcome = classify_status(response.status)
         return Attempt(
             outcome,
-            "" if outcome is Sent.ACCEPTED else f"answered {response.status}",
+            "" if outcome is SendOutcome.ACCEPTED else f"answered {response.status}",
             retry_after_s=None
-            if outcome is Sent.ACCEPTED
+            if outcome is SendOutcome.ACCEPTED
             else retry_after_s(response.retry_after, time.time()),
             code=response.status,
             excerpt=excerpt(response.body),

@@ -10,21 +10,21 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from typing import Final
 
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 
 _GONE: Final = 410
 _SECONDS: Final = re.compile(r"[0-9]{1,9}", re.ASCII)
 _CONTROL_CHARACTERS: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 
 
-def classify_status(status: int) -> Sent:
+def classify_status(status: int) -> SendOutcome:
     """Classify an HTTP status: 2xx is success, 410 a permanent failure, and any other is temporary.
 
     Redirects are temporary failures. They are not followed, because their target was not validated.
     """
     if 200 <= status < 300:
-        return Sent.ACCEPTED
-    return Sent.REFUSED if status == _GONE else Sent.NOT_SENT
+        return SendOutcome.ACCEPTED
+    return SendOutcome.REFUSED if status == _GONE else SendOutcome.NOT_SENT
 
 
 def retry_after_s(value: str | None, now_s: float) -> float | None:

@@ -17,9 +17,9 @@ from typing import Final
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-SYMMETRIC: Final = "whsec_"
-PRIVATE: Final = "whsk_"
-V2A: Final = ".v2a"
+SYMMETRIC_PREFIX: Final = "whsec_"
+PRIVATE_KEY_PREFIX: Final = "whsk_"
+V2A_SUFFIX: Final = ".v2a"
 """The suffix of a key that signs `v2a`."""
 _SEED_BYTES: Final = 32
 _KEY_BYTES: Final = (_SEED_BYTES, 2 * _SEED_BYTES)  # the seed alone, or followed by the public key
@@ -37,8 +37,8 @@ def signatures(secrets: Sequence[str], endpoint: str, notice: str, at_s: int, bo
 
 
 def _signature(secret: str, endpoint: str, payload: bytes) -> str:
-    is_v2a = secret.startswith(PRIVATE) and secret.endswith(V2A)
-    key = _key(secret.removesuffix(V2A) if is_v2a else secret)
+    is_v2a = secret.startswith(PRIVATE_KEY_PREFIX) and secret.endswith(V2A_SUFFIX)
+    key = _key(secret.removesuffix(V2A_SUFFIX) if is_v2a else secret)
     if isinstance(key, Ed25519PrivateKey):
         if is_v2a:
             digest = hashlib.sha256(b"%s.%s" % (endpoint.encode(), payload)).digest()
@@ -52,14 +52,17 @@ def _signature(secret: str, endpoint: str, payload: bytes) -> str:
 @lru_cache(maxsize=_KEY_CACHE_SIZE)
 def _key(secret: str) -> hmac.HMAC | Ed25519PrivateKey:
     """The key of a secret. Cached, because creating an HMAC takes longer than signing a short body."""
-    prefix = next((candidate for candidate in (SYMMETRIC, PRIVATE) if secret.startswith(candidate)), None)
+    prefix = next(
+        (candidate for candidate in (SYMMETRIC_PREFIX, PRIVATE_KEY_PREFIX) if secret.startswith(candidate)),
+        None,
+    )
     if prefix is None:
-        raise BadSecret(f"a secret begins with {SYMMETRIC} or {PRIVATE}")
+        raise BadSecret(f"a secret begins with {SYMMETRIC_PREFIX} or {PRIVATE_KEY_PREFIX}")
     try:
         raw = base64.b64decode(secret[len(prefix) :], validate=True)
     except (binascii.Error, ValueError):
         raise BadSecret(f"what follows {prefix} is not valid base64") from None
-    if prefix == SYMMETRIC:
+    if prefix == SYMMETRIC_PREFIX:
         if not raw:
             raise BadSecret("the secret is empty")
         return hmac.new(raw, digestmod=hashlib.sha256)

@@ -16,7 +16,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
-from veltrix.ports.feed import Published, Reply
+from veltrix.ports.feed import FactBatch, Reply
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 
@@ -41,7 +41,7 @@ class FactEncoder:
         self._sent: dict[tuple[int, int], tuple[msgspec.Raw, str]] = {}
         """Facts sent in a reply but not yet published, each with the address of its recipient."""
 
-    def replies(self, address: str, replies: Sequence[Reply]) -> bytes:
+    def encode_replies(self, address: str, replies: Sequence[Reply]) -> bytes:
         """Encode replies for the child at `address`."""
         if len(self._sent) > limits.RELAY_BUFFER_MAX:
             self._sent.clear()  # these facts will be sent twice
@@ -56,7 +56,7 @@ class FactEncoder:
                 items.append({"decision": reply.decision, "own": None})
         return _encode(items)
 
-    def published(self, batch: Published, addresses: Sequence[str]) -> list[bytes]:
+    def encode_published(self, batch: FactBatch, addresses: Sequence[str]) -> list[bytes]:
         """Encode a batch, returning one message per address."""
         partition = batch.partition
         facts = [
@@ -82,7 +82,7 @@ class FactDecoder:
         self._received: defaultdict[int, dict[int, NumberedFact]] = defaultdict(dict)
         """Facts received in replies but not yet published, by partition and sequence number."""
 
-    def replies(self, content: bytes) -> list[Reply]:
+    def decode_replies(self, content: bytes) -> list[Reply]:
         """Decode replies, and keep their facts until they are published."""
         replies = _decode_replies(content)
         for reply in replies:
@@ -90,7 +90,7 @@ class FactDecoder:
                 self._received[reply.own.partition][reply.own.seq] = reply.own
         return replies
 
-    def published(self, content: bytes) -> Published:
+    def decode_published(self, content: bytes) -> FactBatch:
         """Decode a batch. If a fact is missing, drop the earlier ones too, so that readers notice the gap."""
         batch = _decode_batch(content)
         received = self._received[batch.partition]
@@ -105,4 +105,4 @@ class FactDecoder:
             last = facts[-1].seq
             while received and (oldest := next(iter(received))) <= last:
                 del received[oldest]
-        return Published(batch.partition, facts, batch.next_offset)
+        return FactBatch(batch.partition, facts, batch.next_offset)

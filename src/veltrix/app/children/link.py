@@ -19,7 +19,7 @@ from veltrix.ports.errors import Unavailable
 
 _log = get_logger("serve")
 
-_SIZE: Final = Struct("<I")
+_LENGTH_PREFIX: Final = Struct("<I")
 """The length prefix of a frame."""
 _RESPONSE: Final = ""
 """The message kind of a successful response."""
@@ -95,11 +95,11 @@ class Link(asyncio.Protocol):
         received = self._received
         received += data
         offset = 0
-        while len(received) - offset >= _SIZE.size:
-            end = offset + _SIZE.size + _SIZE.unpack_from(received, offset)[0]
+        while len(received) - offset >= _LENGTH_PREFIX.size:
+            end = offset + _LENGTH_PREFIX.size + _LENGTH_PREFIX.unpack_from(received, offset)[0]
             if len(received) < end:
                 break
-            content = bytes(memoryview(received)[offset + _SIZE.size : end])
+            content = bytes(memoryview(received)[offset + _LENGTH_PREFIX.size : end])
             offset = end
             for item in _decode(content):
                 self._handle(*item)
@@ -114,7 +114,7 @@ class Link(asyncio.Protocol):
     def _flush(self) -> None:
         if self._outgoing and self._transport is not None:
             content = _encode(self._outgoing)
-            self._transport.write(_SIZE.pack(len(content)) + content)
+            self._transport.write(_LENGTH_PREFIX.pack(len(content)) + content)
         self._outgoing = []
 
     def _handle(self, kind: str, request_id: int, value: Any) -> None:

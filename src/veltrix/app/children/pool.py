@@ -43,17 +43,17 @@ class Child:
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class ChildSpec:
     """The configuration for one kind of child process."""
 
     name: str
     module: str
     """The module that is run with `python -m`."""
-    stopping_s: float
+    stop_timeout_s: float
     """How long a child may take to shut down before it is killed."""
     handlers: Callable[[str], Mapping[str, Handler]]
     """Takes a child's address, and returns the handlers for its messages."""
-    ended: Callable[[str, str], None]
+    on_exit: Callable[[str, str], None]
     """Called with the address and the reason when a child exits.
 
     The reason is empty after a requested stop.
@@ -63,14 +63,14 @@ class Kind:
     environment: Mapping[str, str] = field(default_factory=dict)
 
 
-class Pool:
+class ChildPool:
     """A fixed number of processes of one kind. `children` holds the running ones by address."""
 
-    def __init__(self, kind: Kind, count: int) -> None:
+    def __init__(self, kind: ChildSpec, count: int) -> None:
         self.children: dict[str, Child] = {}
         self._kind = kind
         self._count = count
-        self._started = 0
+        self._launch_count = 0
         self._tasks: list[asyncio.Task[None]] = []
         self._stopping = asyncio.Event()
         self._launched = asyncio.Event()
@@ -103,7 +103,7 @@ class Pool:
                 child.link.close()
         if children:
             exits = [asyncio.create_task(child.process.wait()) for child in children]
-            await asyncio.wait(exits, timeout=self._kind.stopping_s)
+            await asyncio.wait(exits, timeout=self._kind.stop_timeout_s)
             for child in children:
                 if child.process.returncode is None:
                     child.process.kill()
@@ -127,7 +127,7 @@ class Pool:
             code = await child.process.wait()
             child.link.close()
             del self.children[child.address]
-            self._kind.ended(child.address, "" if self._stopping.is_set() else f"exit code {code}")
+            self._kind.on_exit(child.address, "" if self._stopping.is_set() else f"exit code {code}")
             failures = 0 if child.serving else failures + 1
             # Give up only if no child of this pool has ever become ready.
             if failures >= limits.PROCESS_STARTS_MAX and not self._ready.is_set():
@@ -136,8 +136,8 @@ class Pool:
 
     async def _launch(self) -> Child:
         kind = self._kind
-        self._started += 1
-        address = f"{kind.name}-{self._started}"
+        self._launch_count += 1
+        address = f"{kind.name}-{self._launch_count}"
         parent_socket, child_socket = socket.socketpair()
         with child_socket, kind.files() as inherited:
             files = [child_socket.fileno(), *inherited]

@@ -129,7 +129,7 @@ class _HttpProcess:
 
     def __init__(self, listeners: Sequence[socket.socket], times: SharedTimes) -> None:
         self._listeners = listeners
-        self._times = times
+        self._rate_limit_times = times
         self._feed = MemoryFeed()
         self._replies = RemoteReplies("")
         self._metrics: Metrics = embedded_metrics(SystemClock())
@@ -141,8 +141,8 @@ class _HttpProcess:
         """Serve until the main process requests a stop or exits."""
         decoder = FactDecoder()
         handlers: dict[str, Handler] = {
-            "replies": lambda content: self._replies.receive(decoder.replies(content)),
-            "facts": lambda content: self._feed.hand_out(decoder.published(content)),
+            "replies": lambda content: self._replies.receive(decoder.decode_replies(content)),
+            "facts": lambda content: self._feed.broadcast(decoder.decode_published(content)),
             "status": lambda content: self._update_status(unpickled(content)),
         }
         link = await connect_to_parent(parent_fd, handlers, self._metrics, self._stop)
@@ -153,7 +153,7 @@ class _HttpProcess:
             await self._serve(link, setup, stack)
 
     async def _serve(self, link: Link, setup: Setup, stack: AsyncExitStack) -> None:
-        config, metrics = _per_process_config(setup.config, setup.share), self._metrics
+        config, metrics = _per_process_config(setup.config, setup.process_count), self._metrics
         self._replies.address = setup.address
         self._update_status(setup.status)
         connections = connections_of(config.http, metrics)
@@ -167,8 +167,8 @@ class _HttpProcess:
         )
         settings = replace(
             settings,
-            processes=setup.share,
-            rate_times=self._times,
+            processes=setup.process_count,
+            rate_buckets=self._rate_limit_times,
             metrics_page=lambda accept: link.request("metrics", accept),
             hot_events=lambda: _unpickled(link.request("hot_events", None)),
         )

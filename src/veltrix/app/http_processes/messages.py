@@ -30,6 +30,6 @@ class Setup:
     identity: LogIdentity
     address: str
     """The child's name, by which replies to its commands are routed."""
-    share: int
+    process_count: int
     """The number of HTTP processes, among which the platform-wide limits are divided."""
     status: Status

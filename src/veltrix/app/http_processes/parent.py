@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, Final
 from veltrix.adapters.memory import MemoryReplies
 from veltrix.app.children.facts import FactEncoder
 from veltrix.app.children.link import Handler, handle_remote_call, pickled
-from veltrix.app.children.pool import Child, Kind, Pool
+from veltrix.app.children.pool import Child, ChildPool, ChildSpec
 from veltrix.app.http_processes.messages import Setup, Status
 from veltrix.app.http_processes.shared_times import shared_file
 from veltrix.app.http_server import reuse_port_socket
@@ -55,7 +55,7 @@ class ParentResources:
     ports: RegistrationPorts
     append_all: Callable[[int, Sequence[Record]], Awaitable[Appended]]
     """Appends records to a log partition, and returns the position of the first record."""
-    addresses: dict[str, MemoryReplies]
+    reply_channels: dict[str, MemoryReplies]
     """The reply channel of each child, by its address."""
     metrics: Metrics
     status: Callable[[], Status]
@@ -98,13 +98,13 @@ class HttpProcesses:
     def __init__(
         self, listener: socket.socket, count: int, directory: Path, notice_process: NoticeProcess | None
     ) -> None:
-        self.notices = notice_process
+        self.notice_process = notice_process
         self._listener = listener
         self._count = count
         self._resources: asyncio.Future[ParentResources] = asyncio.get_running_loop().create_future()
         # The children share a hash table for rate limits, so they must hash strings alike.
         seed = {"PYTHONHASHSEED": str(int.from_bytes(os.urandom(4), "big"))}
-        kind = Kind(
+        kind = ChildSpec(
             "http",
             _MODULE,
             _STOP_TIMEOUT_S,
@@ -113,20 +113,20 @@ class HttpProcesses:
             self._inherited_descriptors,
             seed,
         )
-        self._pool = Pool(kind, count)
+        self._pool = ChildPool(kind, count)
         self._commands: dict[str, OpenCommands] = {}
         self._tasks: list[asyncio.Task[None]] = []
-        self._page: MergedPage | None = None
-        self._facts = FactEncoder()
+        self._metrics_page: MergedPage | None = None
+        self._encoder = FactEncoder()
         self._rate_limit_file = shared_file(directory)
 
     async def launch(self) -> None:
         """Start the processes, which wait for `provide_resources`."""
         await self._pool.launch()
-        if self.notices is not None:
-            await self.notices.pool.launch()
+        if self.notice_process is not None:
+            await self.notice_process.pool.launch()
 
-    def offer(self, resources: ParentResources) -> None:
+    def provide_resources(self, resources: ParentResources) -> None:
         """Provide the resources that the children are waiting for, and start sending facts and status."""
         self._resources.set_result(resources)
         self._tasks = [
@@ -145,7 +145,7 @@ class HttpProcesses:
         if not await self._pool.wait_until_serving():
             raise Unavailable("no HTTP process can start; see the log")
 
-    async def ended(self) -> None:
+    async def wait_until_ended(self) -> None:
         """Wait until the pool has stopped restarting its processes."""
         await self._pool.wait_until_ended()
 
@@ -169,12 +169,12 @@ class HttpProcesses:
     def _on_child_exit(self, address: str, reason: str) -> None:
         self._commands.pop(address, None)
         if self._resources.done():
-            self._resources.result().addresses.pop(address, None)
+            self._resources.result().reply_channels.pop(address, None)
         if reason:
             _log.error("http_process_ended", member=address, reason=reason)
 
     def _notice_children(self) -> list[Child]:
-        return [] if self.notices is None else list(self.notices.pool.children.values())
+        return [] if self.notice_process is None else list(self.notice_process.pool.children.values())
 
     def _all_children(self) -> list[Child]:
         return [*self._pool.children.values(), *self._notice_children()]
@@ -184,7 +184,7 @@ class HttpProcesses:
 
         async def setup(_: Any) -> bytes:
             resources = await asyncio.shield(self._resources)
-            replies = MemoryReplies(address, resources.addresses)
+            replies = MemoryReplies(address, resources.reply_channels)
             replies.listen(lambda batch: self._reply(address, batch))
             log_identity = resources.ports.log.identity
             return pickled(
@@ -228,7 +228,7 @@ class HttpProcesses:
         child = self._pool.children.get(address)
         if child is not None:
             self._commands[address].remove(len(replies))
-            child.link.send("replies", self._facts.replies(address, replies))
+            child.link.send("replies", self._encoder.encode_replies(address, replies))
 
     async def _publish(self, feed: Feed) -> None:
         """Forward published facts to the children. A slow child is skipped, and later notices the gap."""
@@ -239,7 +239,7 @@ class HttpProcesses:
             recipients = [
                 child for child in self._all_children() if child.link.unsent_bytes < _UNSENT_MAX_BYTES
             ]
-            contents = self._facts.published(batch, [child.address for child in recipients])
+            contents = self._encoder.encode_published(batch, [child.address for child in recipients])
             for child, content in zip(recipients, contents, strict=True):
                 child.link.send("facts", content)
 
@@ -254,8 +254,10 @@ class HttpProcesses:
         """Render the summed metrics of all processes, and return the body and its content type."""
         resources = self._resources.result()
         await asyncio.gather(*(child.refresh_metrics() for child in self._all_children()))
-        if self._page is None:
-            self._page = MergedPage(
+        if self._metrics_page is None:
+            self._metrics_page = MergedPage(
                 resources.metrics, lambda: [child.process.pid for child in self._all_children()]
             )
-        return self._page.render(accept, {child.address: child.values for child in self._all_children()})
+        return self._metrics_page.render(
+            accept, {child.address: child.values for child in self._all_children()}
+        )

@@ -53,7 +53,7 @@ class SharedTimes:
         self._keys[target] = key_hash
         self._times[target] = time_s
 
-    def later_than(self, time_s: float) -> int:
+    def count_later_than(self, time_s: float) -> int:
         """Count the keys whose timestamp is after `time_s`."""
         return sum(stored_s > time_s for stored_s in self._times)
 

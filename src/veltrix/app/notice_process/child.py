@@ -24,7 +24,7 @@ from veltrix.app.data_directory import signer_of
 from veltrix.app.http_server import monitored_event_loop
 from veltrix.app.notification import NoticePorts, build_notification_service
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
-from veltrix.app.service_settings import channel_of
+from veltrix.app.service_settings import mail_transport_of
 from veltrix.app.telemetry import embedded_metrics, tracer_of
 from veltrix.observability.logging import configure
 
@@ -60,7 +60,7 @@ async def _run(parent_fd: int) -> None:
     )
     stop = asyncio.Event()
     handlers: dict[str, Handler] = {
-        "facts": lambda content: feed.hand_out(decoder.published(content)),
+        "facts": lambda content: feed.broadcast(decoder.decode_published(content)),
         "held": lambda count: held_requests.update(count, time.monotonic()),
     }
     link = await connect_to_parent(parent_fd, handlers, metrics, stop)
@@ -71,7 +71,7 @@ async def _run(parent_fd: int) -> None:
         return RemotePort(link, name)
 
     async with AsyncExitStack() as stack:
-        channel = channel_of(config)
+        channel = mail_transport_of(config)
         stack.push_async_callback(channel.close)
         ledger, vault = await open_ledger_and_vault(config.data.directory, link, clock, stack)
         notices = await SqliteNotices.open(config.data.directory / "notices.db", clock=clock)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from veltrix.app.children.link import Handler, handle_remote_call, pickled
-from veltrix.app.children.pool import Kind, Pool
+from veltrix.app.children.pool import ChildPool, ChildSpec
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
@@ -30,12 +30,14 @@ class NoticeProcess:
 
     def __init__(self) -> None:
         module = "veltrix.app.notice_process.child"
-        self.pool = Pool(Kind("notices", module, _STOP_TIMEOUT_S, self._handlers, _on_child_exit), count=1)
+        self.pool = ChildPool(
+            ChildSpec("notices", module, _STOP_TIMEOUT_S, self._handlers, _on_child_exit), count=1
+        )
         self._setup = b""
         self._ports: RegistrationPorts | None = None
         self._started = asyncio.Event()
 
-    def offer(self, config: Config, port: int, ports: RegistrationPorts) -> None:
+    def provide_resources(self, config: Config, port: int, ports: RegistrationPorts) -> None:
         """Provide the configuration and the ports that the child will use."""
         self._setup, self._ports = pickled((config, port)), ports
 

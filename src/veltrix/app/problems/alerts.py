@@ -69,14 +69,14 @@ class OperatorAlerts:
         self._rounds, self._stored, self._announced = [], None, {}  # another process may have sent alerts
         while not until():
             try:
-                await self.round()
+                await self.run_round()
             except PortError as error:
                 _log.warning("alert_not_sent", setting="alerts.heartbeat_url", error=str(error))
             except Exception:
                 _log.exception("checking_failed")
             await asyncio.sleep(limits.ALERT_INTERVAL_S)
 
-    async def round(self) -> None:
+    async def run_round(self) -> None:
         """Send pending alerts, and then the heartbeat.
 
         If every destination fails, the heartbeat is skipped, so that the heartbeat service raises the alarm.
@@ -95,7 +95,7 @@ class OperatorAlerts:
             await self.heartbeat()
 
     def _update_open_problems(self) -> None:
-        current = {_identity(problem): problem for problem in self.monitor.diagnose()}
+        current = {_deduplication_key(problem): problem for problem in self.monitor.diagnose()}
         self._rounds = [*self._rounds, current][-limits.ALERT_ROUNDS :]
         self._open = {key: problem for key, problem in self._open.items() if self._times_seen(key)}
         self._open |= {key: current[key] for key in current if self._times_seen(key) == limits.ALERT_ROUNDS}
@@ -106,14 +106,14 @@ class OperatorAlerts:
     def _has_ended(self, problem: Diagnosis) -> bool:
         return (
             len(self._rounds) == limits.ALERT_ROUNDS
-            and not self._times_seen(_identity(problem))
+            and not self._times_seen(_deduplication_key(problem))
             and not self.monitor.is_unknown(ProblemKind(problem.check))
         )
 
     async def _send_alerts(self, name: str) -> bool:
         """Send new and resolved problems to a destination in one message. Return whether it is up to date."""
         announced = self._announced.get(name, [])
-        announced_keys = set(map(_identity, announced))
+        announced_keys = set(map(_deduplication_key, announced))
         new_problems = [problem for key, problem in self._open.items() if key not in announced_keys]
         resolved = list(filter(self._has_ended, announced))
         if not new_problems and not resolved:
@@ -137,6 +137,6 @@ class OperatorAlerts:
         )
 
 
-def _identity(problem: Diagnosis) -> str:
+def _deduplication_key(problem: Diagnosis) -> str:
     """Return a problem's deduplication key. Mail and payment problems are distinct for each account."""
     return problem.subject if problem.check in (ProblemKind.MAIL, ProblemKind.PAYMENTS) else problem.check

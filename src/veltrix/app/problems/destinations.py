@@ -17,7 +17,7 @@ from veltrix.domain import limits
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.notification.chat_messages import chat_body
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notification.channel import Mail, Sent
+from veltrix.ports.notification.channel import Mail, SendOutcome
 from veltrix.ports.notification.settings import WebhookFormat
 
 Send: TypeAlias = Callable[[str, str], Awaitable[None]]
@@ -57,7 +57,7 @@ async def _send_mail(config: Config, mailbox: str, subject: str, text: str) -> N
         attempt = await channel.send(Mail("alert", sender, recipient, message.as_bytes()))
     finally:
         await channel.close()
-    if attempt.sent is not Sent.ACCEPTED:
+    if attempt.sent is not SendOutcome.ACCEPTED:
         raise Unavailable(attempt.detail)
 
 

@@ -17,7 +17,7 @@ from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.ports.documents import Documents
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.notification.notices import EMAIL, Deliveries, account_target
-from veltrix.ports.payment_books import BookedProvider
+from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import TooManyRequests
 from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import RecordStore
@@ -46,7 +46,7 @@ async def check_mail(
         )
     if budget and (waiting := await deliveries.over_budget(EMAIL)):
         usage, _ = await deliveries.mail_usage(EMAIL)
-        if budget.delays_long(usage, waiting, now_ms):
+        if budget.is_backlogged(usage, waiting, now_ms):
             yield Diagnosis(
                 ProblemKind.MAIL,
                 f"the sending limit is reached: {waiting:,} mails wait, which may include tickets",
@@ -94,13 +94,13 @@ class PaymentCheck:
         signer: Signer,
         entropy: Entropy,
         clock: Clock,
-        providers: Mapping[str, BookedProvider],
+        providers: Mapping[str, FullPaymentProvider],
     ) -> None:
         self._accounts = RecordStore(documents, signer, entropy, KIND, StoredProviderAccount)
         self._payments = RecordStore(documents, signer, entropy, _PAYMENT_KIND, PaymentRecord)
         self._clock = clock
         self._providers = providers
-        self._worked_ms: dict[str, int] = {}  # of the probes, by organizer
+        self._last_success_ms: dict[str, int] = {}  # of the probes, by organizer
         self._failing: set[str] = set()  # organizers whose account is probed until it works again
 
     async def __call__(self) -> AsyncIterator[Diagnosis]:
@@ -127,7 +127,7 @@ class PaymentCheck:
                 yield provider_down(account.provider)
             else:
                 self._failing.remove(organizer)
-                self._worked_ms[organizer] = now_ms
+                self._last_success_ms[organizer] = now_ms
 
     async def _has_failed_checkout(self, organizer: str) -> bool:
         """Return whether a checkout since the last successful probe was refused or is overdue to open."""
@@ -136,5 +136,5 @@ class PaymentCheck:
             payment.value.problem
             or (payment.value.stage is Stage.WAITING and payment.document.created_ms < overdue_before_ms)
             for payment in await self._payments.page(organizer, limits.PROBLEM_PAYMENTS_READ)
-            if payment.document.created_ms >= self._worked_ms.get(organizer, 0)
+            if payment.document.created_ms >= self._last_success_ms.get(organizer, 0)
         )

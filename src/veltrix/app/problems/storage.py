@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from veltrix.adapters.sqlite.faults import damaged, is_damaged
+from veltrix.adapters.sqlite.faults import corruption_error, is_damaged
 from veltrix.adapters.sqlite.litestream.state import Status
 from veltrix.app.problems.monitor import Checks
 from veltrix.domain import limits
@@ -49,7 +49,7 @@ class StorageChecks:
                 self._next_scan_s = began_s + took_s / limits.DATABASE_SCAN_TIME_SHARE
         for path in self._damaged:
             # The error's message has the form "problem; remedy".
-            problem, _, remedy = str(damaged(path)).partition("; ")
+            problem, _, remedy = str(corruption_error(path)).partition("; ")
             yield Diagnosis(ProblemKind.DATABASE, problem, remedy)
 
     async def _check_failed_backup(self) -> AsyncIterator[Diagnosis]:

@@ -68,10 +68,10 @@ def is_retired(config: Config) -> bool:
 
 def refuse_retired(data: DataDirectory) -> None:
     if Retirement.load(data.path):
-        raise Mismatch(explanation(data))
+        raise Mismatch(retirement_message(data))
 
 
-def explanation(data: DataDirectory) -> str:
+def retirement_message(data: DataDirectory) -> str:
     return (
         "a restored server has taken over the replica, so this server no longer sells or sends mail; "
         f"`{data.command('restore', '--check')}` lists the orders that only this server has. To give up the "
@@ -101,10 +101,10 @@ async def unless_superseded(config: Config) -> AsyncIterator[None]:
     for name, send in alert_destinations(config).items():
         if name not in retirement.alerted:
             try:
-                await send("Problem: an old server has stopped", f"Problem: {explanation(data)}")
+                await send("Problem: an old server has stopped", f"Problem: {retirement_message(data)}")
                 retirement.alerted.append(name)
                 retirement.save(data.path)
             except PortError as error:
                 _log.warning("alert_not_sent", setting=name, error=str(error))
                 failure = Mismatch
-    raise failure(explanation(data))
+    raise failure(retirement_message(data))

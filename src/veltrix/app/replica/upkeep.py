@@ -54,7 +54,7 @@ async def _replicating(directory: Path, replica: Replica | None) -> AsyncIterato
         replicator.start()
         try:
             # Wait for the first replication attempt, so that the first report includes its result.
-            await asyncio.to_thread(replicator.has_tried.wait, limits.REPLICA_START_S)
+            await asyncio.to_thread(replicator.first_round_done.wait, limits.REPLICA_START_S)
             with suppress(OSError):
                 report()
             yield

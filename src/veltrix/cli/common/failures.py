@@ -156,11 +156,11 @@ def _from_os_error(error: OSError) -> Failure | None:
         return Failure(
             f"{error.filename} {known_error.message}", permission_advice(Path(str(error.filename)).absolute())
         )
-    subject = str(error.filename) if error.filename else _SUBJECTS.get(error.errno or 0, "something")
+    subject = str(error.filename) if error.filename else _DEFAULT_SUBJECTS.get(error.errno or 0, "something")
     return Failure(f"{subject} {known_error.message}", known_error.remedy)
 
 
-_SUBJECTS: Final = {
+_DEFAULT_SUBJECTS: Final = {
     errno.EADDRINUSE: "the port",
     errno.EADDRNOTAVAIL: "the address",
     errno.EACCES: "the port or directory",

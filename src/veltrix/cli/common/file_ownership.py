@@ -12,13 +12,13 @@ from contextlib import suppress
 from pathlib import Path
 
 
-def hand_over_at_exit(directory: Path) -> None:
+def transfer_ownership_at_exit(directory: Path) -> None:
     """If running as root, register `transfer_ownership` to run when the process exits."""
     if os.name == "posix" and os.geteuid() == 0:
-        atexit.register(hand_over, directory)
+        atexit.register(transfer_ownership, directory)
 
 
-def hand_over(directory: Path, of: int = 0) -> None:
+def transfer_ownership(directory: Path, of: int = 0) -> None:
     """Transfer all files and folders of the user id `of` (by default root) to the owner of the directory."""
     try:
         directory_stat = directory.stat()

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 import typer
 
 if TYPE_CHECKING:
-    from veltrix.config import Config, Loaded
+    from veltrix.config import Config, LoadedConfig
 
 ConfigFile = Annotated[
     Path | None,
@@ -33,14 +33,14 @@ PasswordsFile = Annotated[
 Json = Annotated[bool, typer.Option("--json", help="Print JSON for programs.")]
 
 
-def configured(
+def load_config(
     file: Path | None,
     *,
     data: str | None = None,
     host: str | None = None,
     port: str | None = None,
     isolate_trial: bool = True,
-) -> Loaded:
+) -> LoadedConfig:
     """Load the configuration, overridden by these command-line options. Raises `ConfigError`.
 
     A trial copy is a data directory that was restored with `--trial`. Unless `isolate_trial` is false, its
@@ -58,10 +58,10 @@ def configured(
     overrides = {key: (option, text) for key, (option, text) in options.items() if text is not None}
     loaded = load(file, overrides)
     if not loaded.config.clustered:
-        from veltrix.cli.common.file_ownership import hand_over_at_exit
+        from veltrix.cli.common.file_ownership import transfer_ownership_at_exit
 
         # If root runs the command, the service's user must still be able to open the files that it creates.
-        hand_over_at_exit(loaded.config.data.directory)
+        transfer_ownership_at_exit(loaded.config.data.directory)
     ErrorOutput.tracebacks = loaded.config.logging.tracebacks
     if isolate_trial and is_trial(loaded.config):
         remark = "this is a trial copy, which contacts no mail server, payment provider or other service"
@@ -82,7 +82,7 @@ def platform_config(file: Path | None, data: str | None) -> Config:
     from veltrix.cli.common.failures import no_data
     from veltrix.config import Source
 
-    loaded = configured(file, data=data)
+    loaded = load_config(file, data=data)
     config, is_explicit = loaded.config, loaded.origins["data.directory"].source is not Source.DEFAULT
     is_intended = config.clustered or is_explicit or (config.data.directory / "log.db").is_file()
     if not is_intended and any(path.exists() for path in SERVED_FROM):
@@ -113,7 +113,7 @@ def read_passwords(path: Path) -> dict[str, str]:
     return passwords
 
 
-def as_owner(config: Config, passwords: Path | None) -> Config:
+def with_owner_login(config: Config, passwords: Path | None) -> Config:
     """Return the configuration with the PostgreSQL owner's login, or unchanged if `passwords` is None."""
     from veltrix.config import Secret
 

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from rich.table import Table
 
 # Wide enough that table rows do not wrap in files and pipes.
-_WIDTH_OF_FILES: Final = 1_000
+_NON_TERMINAL_WIDTH: Final = 1_000
 
 
 def console(*, stderr: bool = False) -> Console:
@@ -28,7 +28,7 @@ def print_table(table: Table) -> None:
     """Print a table, fitted to the terminal if there is one."""
     out = console()
     if not out.is_terminal:
-        out.width = _WIDTH_OF_FILES
+        out.width = _NON_TERMINAL_WIDTH
     out.print(table)
 
 
@@ -65,7 +65,7 @@ class Progress:
         self._quiet = quiet
         self._bar: rich.progress.Progress | None = None
         self._task: rich.progress.TaskID | None = None
-        self._shown_s = 0.0
+        self._last_refresh_s = 0.0
 
     def __enter__(self) -> Progress:
         stderr = console(stderr=True)
@@ -86,20 +86,24 @@ class Progress:
             self._bar.start()
         return self
 
-    def reached(self, done: int, total: int) -> None:
+    def update(self, done: int, total: int) -> None:
         """Set the progress; cheap to call often."""
         now_s = time.monotonic()
-        if self._bar is None or self._task is None or (now_s - self._shown_s < _REFRESH_S and done < total):
+        if (
+            self._bar is None
+            or self._task is None
+            or (now_s - self._last_refresh_s < _REFRESH_S and done < total)
+        ):
             return
-        self._shown_s = now_s
+        self._last_refresh_s = now_s
         self._bar.update(self._task, completed=done, total=total, refresh=True)
 
     def step(self, title: str, done: int, total: int) -> None:
         """Set the progress and the title of the current step."""
         if self._bar is not None and self._task is not None and title != self._title:
-            self._title, self._shown_s = title, 0.0
+            self._title, self._last_refresh_s = title, 0.0
             self._bar.update(self._task, description=title)
-        self.reached(done, total)
+        self.update(done, total)
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None

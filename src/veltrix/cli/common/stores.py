@@ -34,12 +34,12 @@ def with_notification_ports(config: Config, operation: Callable[[NotificationPor
             try:
                 return await operation(ports)
             except Problem as problem:
-                raise failure_of(problem) from None
+                raise problem_to_failure(problem) from None
 
     return asyncio.run(main())
 
 
-def failure_of(problem: Problem) -> Failure:
+def problem_to_failure(problem: Problem) -> Failure:
     """Convert a problem of the API to an error of the command line."""
     from veltrix.cli.common.failures import Failure
 

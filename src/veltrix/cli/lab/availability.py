@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from veltrix.lab.simulator.availability.model import Outcome
     from veltrix.lab.simulator.availability.profile import Profile
 
-TARGET: Final = 0.9999
-Rows = list[tuple["Profile", "Outcome"]]
+AVAILABILITY_TARGET: Final = 0.9999
+ProfileOutcomes = list[tuple["Profile", "Outcome"]]
 
 
 def availability(
@@ -83,15 +83,15 @@ def availability(
 
 
 def _meets_target(outcome: Outcome) -> bool:
-    return min(outcome.accepted, outcome.completed) >= TARGET
+    return min(outcome.accepted, outcome.completed) >= AVAILABILITY_TARGET
 
 
-def _simulate_runs(profile: Profile, seed: int, months: float, runs: int, slower: float = 1.0) -> Outcome:
+def _simulate_runs(profile: Profile, seed: int, months: float, runs: int, slowdown: float = 1.0) -> Outcome:
     from veltrix.lab.simulator.availability.model import Outcome, simulate
 
     total = Outcome(months=0.0)
     for number in range(runs):
-        total.add(simulate(profile, seed + number, months, slower=slower))
+        total.add(simulate(profile, seed + number, months, slower=slowdown))
     return total
 
 
@@ -127,7 +127,7 @@ def _table(title: str, label_column: str, *value_columns: str) -> Table:
     return table
 
 
-def _summary_table(outcomes: Rows, months: float, runs: int) -> Table:
+def _summary_table(outcomes: ProfileOutcomes, months: float, runs: int) -> Table:
     years = months * runs / 12
     table = _table(
         f"{runs:,} × {months:g} months ({years:,.0f} years), a light load",
@@ -158,7 +158,7 @@ def _summary_table(outcomes: Rows, months: float, runs: int) -> Table:
 
 
 def _error_budget_table(profile: Profile, outcome: Outcome) -> Table:
-    budget = max(1.0, outcome.commands * (1 - TARGET))
+    budget = max(1.0, outcome.commands * (1 - AVAILABILITY_TARGET))
     table = _table(
         f"Where it goes: {profile.title}", "cause", "a month", "refused", "of the 0.01 %", "decided late"
     )

@@ -46,7 +46,7 @@ Capacity = Annotated[int, Option(metavar="N", min=0, help="Seats of the new even
 Waitlist = Annotated[int, Option(metavar="N", min=0, help="Size of its waitlist; 0 means none.")]
 Pools = Annotated[int, Option(metavar="1|2", min=1, max=2, help="Number of seat pools.")]
 AccessCode = Annotated[str | None, Option(metavar="CODE", help="Access code of the event, if it needs one.")]
-MixOf = Annotated[
+MixOption = Annotated[
     list[str] | None,
     Option(
         "--mix",
@@ -74,14 +74,16 @@ Spools = Annotated[
 ]
 SinglesOnly = Annotated[bool, Option("--singles-only", help="One request with one seat per person.")]
 People = Annotated[int, Option("--people", "-n", metavar="N", min=10, help="Number of people.")]
-_PATIENCE_S = 90.0
+_CLUSTER_PATIENCE_S = 90.0
 Keep = Annotated[bool, Option("--keep", help="Keep the platform running afterwards, until Ctrl-C.")]
-Tolerate = Annotated[bool, Option("--tolerate-unanswered", help="Ignore unanswered requests in the verdict.")]
+TolerateUnanswered = Annotated[
+    bool, Option("--tolerate-unanswered", help="Ignore unanswered requests in the verdict.")
+]
 
 Browsers = Annotated[
     bool, Option("--browsers", help="People use the pages, with all the requests that a browser makes.")
 ]
-PaymentOf = Annotated[
+PaymentOption = Annotated[
     str | None,
     Option(
         "--payment",
@@ -93,11 +95,11 @@ PaymentOf = Annotated[
 Events = Annotated[
     int | None, Option(metavar="N", min=1, help="Browsers: number of new events.  [default: 1]")
 ]
-Over = Annotated[
+ArrivalPeriod = Annotated[
     float | None,
     Option(metavar="S", min=0, help="Browsers: people arrive within this time.  [default: at once]"),
 ]
-Typing = Annotated[
+TypingTime = Annotated[
     float | None, Option(metavar="S", min=0, help="Browsers: time to fill in the form.  [default: 0]")
 ]
 Reloads = Annotated[
@@ -125,14 +127,14 @@ def load(  # noqa: PLR0913 - one parameter per CLI option
     waitlist: Waitlist = 4_000,
     pools: Pools = 2,
     access_code: AccessCode = None,
-    mix: MixOf = None,
+    mix: MixOption = None,
     singles_only: SinglesOnly = False,
-    tolerate_unanswered: Tolerate = False,
+    tolerate_unanswered: TolerateUnanswered = False,
     browsers: Browsers = False,
-    payment: PaymentOf = None,
+    payment: PaymentOption = None,
     events: Events = None,
-    over: Over = None,
-    typing: Typing = None,
+    over: ArrivalPeriod = None,
+    typing: TypingTime = None,
     reloads: Reloads = None,
     proxy: Proxy = None,
     as_json: Json = False,
@@ -154,7 +156,7 @@ def load(  # noqa: PLR0913 - one parameter per CLI option
         seed=seed,
         timeout_s=timeout,
         wait_s=wait,
-        patience_s=(_PATIENCE_S if len(urls or ()) > 1 else 0.0) if patience is None else patience,
+        patience_s=(_CLUSTER_PATIENCE_S if len(urls or ()) > 1 else 0.0) if patience is None else patience,
         spools=tuple(spool or ()),
         capacity=capacity,
         waitlist=waitlist or None,
@@ -164,11 +166,13 @@ def load(  # noqa: PLR0913 - one parameter per CLI option
         tolerate_unanswered=tolerate_unanswered,
         json=as_json,
     )
-    extra = _given(payment=payment, events=events, over_s=over, typing_s=typing, reloads=reloads, proxy=proxy)
+    extra = _without_none(
+        payment=payment, events=events, over_s=over, typing_s=typing, reloads=reloads, proxy=proxy
+    )
     raise typer.Exit(_run_browsers(options, extra, mix or []) if browsers else _run_api(options, extra))
 
 
-def _given(**values: Any) -> dict[str, Any]:
+def _without_none(**values: Any) -> dict[str, Any]:
     return {name: value for name, value in values.items() if value is not None}
 
 

@@ -148,10 +148,10 @@ async def _run_faults(
     from veltrix.app.process import raise_file_limit
     from veltrix.lab.cluster.local import ClusterError
     from veltrix.lab.rehearsal.rehearse import failed_rehearsal, rehearse
-    from veltrix.lab.rehearsal.stage import staged
+    from veltrix.lab.rehearsal.stage import set_up_stage
 
     raise_file_limit()
-    async with staged(cluster) as stage:
+    async with set_up_stage(cluster) as stage:
         for repetition, fault in product(range(1, repeat + 1), faults):
             report_step = partial(_report_step, print_step, f"{fault.name} ({repetition} of {repeat})")
             try:
@@ -182,23 +182,24 @@ def _ensure_cluster(
 
 def _check_names(names: Sequence[str]) -> None:
     """Reject unknown names before starting a cluster."""
-    from veltrix.lab.rehearsal.faults import BY_NAME
+    from veltrix.lab.rehearsal.faults import FAULTS_BY_NAME
 
     for name in names:
-        if name not in BY_NAME:
-            raise typer.BadParameter(f"there is no fault {name}; there are {', '.join(BY_NAME)}")
+        if name not in FAULTS_BY_NAME:
+            raise typer.BadParameter(f"there is no fault {name}; there are {', '.join(FAULTS_BY_NAME)}")
 
 
 def _select_faults(names: Sequence[str], cluster: LocalCluster) -> list[Fault]:
     """Return the named faults or, without names, all faults that this cluster supports."""
     from veltrix.lab.cluster.plan import Profile
-    from veltrix.lab.rehearsal.faults import BY_NAME, FAULTS
+    from veltrix.lab.rehearsal.faults import FAULTS, FAULTS_BY_NAME
 
-    wanted = [BY_NAME[name] for name in names] or list(FAULTS)
+    wanted = [FAULTS_BY_NAME[name] for name in names] or list(FAULTS)
     supported = [
         fault
         for fault in wanted
-        if (cluster.plan.hosts or not fault.hosts) and (cluster.plan.profile is Profile.HA or not fault.ha)
+        if (cluster.plan.hosts or not fault.needs_test_hosts)
+        and (cluster.plan.profile is Profile.HA or not fault.needs_ha)
     ]
     if names and len(supported) < len(wanted):
         missing = ", ".join(fault.name for fault in wanted if fault not in supported)

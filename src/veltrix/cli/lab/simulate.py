@@ -42,8 +42,8 @@ Features = Annotated[
         help="Only seeds with this, such as online, invoices, bookings or disaster; repeatable.",
     ),
 ]
-SECONDS: Final = 20.0
-_COMPLAINTS_SHOWN: Final = 20
+DEFAULT_SECONDS: Final = 20.0
+_MAX_VIOLATIONS_SHOWN: Final = 20
 
 
 @app.command("explore")
@@ -54,7 +54,7 @@ def explore(
         float, typer.Option(min=0.0, metavar="M", help="Stop after this time; 0 means never.")
     ] = 0.0,
     jobs: Jobs = 1,
-    seconds: Seconds = SECONDS,
+    seconds: Seconds = DEFAULT_SECONDS,
     features: Features = None,
     as_json: Json = False,
 ) -> None:
@@ -65,7 +65,7 @@ def explore(
     """
     deadline_s = time.monotonic() + minutes * 60 if minutes else float("inf")
     chosen = islice(_seeds(base, features), seeds)
-    sweep, elapsed_s = _sweep(chosen, seconds, jobs, deadline_s, total=seeds, quiet=as_json)
+    sweep, elapsed_s = _run_sweep(chosen, seconds, jobs, deadline_s, total=seeds, quiet=as_json)
     _print_sweep(sweep, base, elapsed_s, as_json=as_json)
     raise typer.Exit(ExitCode.NEGATIVE if sweep.failed else ExitCode.OK)
 
@@ -79,7 +79,7 @@ def soak(
         float, typer.Option(min=0.0, metavar="M", help="Stop after this time; 0 means never.")
     ] = 0.0,
     jobs: Jobs = 1,
-    seconds: Seconds = SECONDS,
+    seconds: Seconds = DEFAULT_SECONDS,
     features: Features = None,
     failures: Annotated[
         Path, typer.Option(metavar="FILE", help="File for failing seeds, one per line.")
@@ -94,7 +94,7 @@ def soak(
     with failures.open("a", encoding="utf-8") as failures_file:  # fail early if the file is not writable
         deadline_s = time.monotonic() + minutes * 60 if minutes else float("inf")
         seeds = _seeds(first, features)
-        sweep, elapsed_s = _sweep(seeds, seconds, jobs, deadline_s, quiet=as_json, until_one_fails=True)
+        sweep, elapsed_s = _run_sweep(seeds, seconds, jobs, deadline_s, quiet=as_json, until_one_fails=True)
         failures_file.writelines(f"{run.seed}\t{seconds:g} s\t{run.complaints[0]}\n" for run in sweep.failed)
     _print_sweep(sweep, first, elapsed_s, as_json=as_json)
     raise typer.Exit(ExitCode.NEGATIVE if sweep.failed else ExitCode.OK)
@@ -103,7 +103,7 @@ def soak(
 @app.command("replay")
 def replay(
     what: Annotated[str, typer.Argument(metavar="SEED|FILE", help="A seed or a saved scenario.")],
-    seconds: Seconds = SECONDS,
+    seconds: Seconds = DEFAULT_SECONDS,
     lines: Annotated[int, typer.Option(min=0, metavar="N", help="Number of last lines to show.")] = 60,
     as_json: Json = False,
 ) -> None:
@@ -114,7 +114,7 @@ def replay(
     from veltrix.cli.common.output import console, print_json
     from veltrix.lab.simulator.explore import run, run_plan
 
-    scenario = None if what.isdecimal() else _read(Path(what))
+    scenario = None if what.isdecimal() else _read_scenario(Path(what))
     if scenario is None:
         result = run(int(what), seconds, tracing=True)
     else:
@@ -149,7 +149,7 @@ def shrink(
         str, typer.Option("--why", metavar="TEXT", help="Description of the bug, for the file.")
     ] = "",
     most: Annotated[int, typer.Option(min=1, metavar="N", help="Maximum number of runs.")] = 300,
-    seconds: Seconds = SECONDS,
+    seconds: Seconds = DEFAULT_SECONDS,
 ) -> None:
     """Reduce a failing run to what is needed for the failure.
 
@@ -160,7 +160,7 @@ def shrink(
     from veltrix.lab.simulator.scenarios import Scenario, to_text
     from veltrix.lab.simulator.shrink import shrink_run
 
-    result = run(int(what), seconds) if what.isdecimal() else run_plan(_read(Path(what)).plan)
+    result = run(int(what), seconds) if what.isdecimal() else run_plan(_read_scenario(Path(what)).plan)
     assert result.plan is not None, "a run has its plan"
     if result.passed:
         console().print("VERDICT PASS: it does not fail, so there is nothing to shrink")
@@ -192,7 +192,7 @@ def _describe_size(size: tuple[int, int]) -> str:
     return f"{faults:,} faults, {clients:,} clients"
 
 
-def _read(path: Path) -> Scenario:
+def _read_scenario(path: Path) -> Scenario:
     """Read a scenario file. Errors name the field and the remedy."""
     from veltrix.cli.common.failures import Failure
     from veltrix.lab.simulator.scenarios import ScenarioError, from_text
@@ -233,7 +233,7 @@ def _seeds(first: int, features: list[str] | None) -> Iterable[int]:
     return seeds_with(features or (), first)
 
 
-def _sweep(
+def _run_sweep(
     seeds: Iterable[int],
     seconds: float,
     jobs: int,
@@ -308,7 +308,7 @@ def _print_sweep(sweep: Sweep, first_seed: int, elapsed_s: float, *, as_json: bo
 def _print_violations(run: Run) -> None:
     from veltrix.cli.common.output import console
 
-    for complaint in run.complaints[:_COMPLAINTS_SHOWN]:
+    for complaint in run.complaints[:_MAX_VIOLATIONS_SHOWN]:
         console().print(f"seed {run.seed}: {complaint}", soft_wrap=True, markup=False)
-    if len(run.complaints) > _COMPLAINTS_SHOWN:
-        console().print(f"seed {run.seed}: … {len(run.complaints) - _COMPLAINTS_SHOWN} more")
+    if len(run.complaints) > _MAX_VIOLATIONS_SHOWN:
+        console().print(f"seed {run.seed}: … {len(run.complaints) - _MAX_VIOLATIONS_SHOWN} more")

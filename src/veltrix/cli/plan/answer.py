@@ -27,16 +27,16 @@ from veltrix.cli.common.output import console, warn
 from veltrix.cli.common.stores import store_exists
 from veltrix.config import Config
 from veltrix.domain.mail.budget import UNLIMITED
-from veltrix.lab.calibration.machine import machine_name, measure_fsync_s, recovery_in, setup_of
+from veltrix.lab.calibration.machine import machine_name, measure_fsync_s, read_recovery_times, setup_of
 from veltrix.ops.stores import documents, opened_trace_stores
-from veltrix.planning.events import arrival_at, situation_of
+from veltrix.planning.events import load_arrival_pattern, situation_of
 from veltrix.planning.inputs import CLUSTER_PARTITIONS, Arrival, Calibration, Costs, Setup, Situation
 from veltrix.planning.prediction import predict, with_cores
 from veltrix.planning.results import Prediction
 from veltrix.planning.store import load_calibration, save_calibration
 from veltrix.ports.queries import EventView, Queries
 
-_EVENT: Final = re.compile(r"(?:(?:.*/)?(?:e|events)/(?=evt_|[^/]+/))?([^/]+)(?:/([^/]+))?/?")
+_EVENT_PATTERN: Final = re.compile(r"(?:(?:.*/)?(?:e|events)/(?=evt_|[^/]+/))?([^/]+)(?:/([^/]+))?/?")
 """Matches an event id or ORGANIZER/SLUG, either alone or at the end of a URL's path."""
 _SAVED_FIELDS: Final = ("tls", "has_cache", "bandwidth_mbit", "payments_per_s")
 """The fields of `Setup` that `--keep` saves for later runs."""
@@ -59,13 +59,13 @@ class PlanOptions:
     """The number of events that go on sale together."""
     event: str | None
     """The id, ORGANIZER/SLUG or URL of the event on sale."""
-    like: str | None
+    reference_event: str | None
     """An earlier event whose pattern of arrivals is assumed."""
-    over_s: float | None
+    arrival_period_s: float | None
     """The period within which people arrive."""
-    sale: Mapping[str, Any]
+    situation_overrides: Mapping[str, Any]
     """Overrides for fields of `Situation`."""
-    setup: Mapping[str, Any]
+    setup_overrides: Mapping[str, Any]
     """Overrides for fields of `Setup`."""
 
 
@@ -87,11 +87,11 @@ def forecast(
     `rehearsal_dir` holds the results of fault tests. `calibrate` forces a new measurement, and `keep` saves
     the setup options for later runs.
     """
-    if options.event is None and "seats" not in options.sale:
+    if options.event is None and "seats" not in options.situation_overrides:
         raise Failure("what is on sale?", "name an event, or give --seats", ExitCode.USAGE)
-    if options.like is not None and options.over_s is not None:
+    if options.reference_event is not None and options.arrival_period_s is not None:
         raise Failure("--over and --like both say how people arrive", "give one of them", ExitCode.USAGE)
-    if keep and not config.clustered and not options.setup.keys() & set(_SAVED_FIELDS):
+    if keep and not config.clustered and not options.setup_overrides.keys() & set(_SAVED_FIELDS):
         raise Failure(
             "there is nothing to keep", "give --tls, --cache, --bandwidth or --payments-per-s", ExitCode.USAGE
         )
@@ -111,7 +111,7 @@ async def _run_prediction(
 ) -> PlanResult:
     situation = await _build_situation(config, options)
     with _as_usage_error(f"the rehearsals in {rehearsal_dir} cannot be read: "):
-        recovery = recovery_in(rehearsal_dir)
+        recovery = read_recovery_times(rehearsal_dir)
     async with documents(config) as store:
         saved = await load_calibration(store)
         saved_fields = (*_SAVED_FIELDS, *(_SAVED_CLUSTER_FIELDS if config.clustered else ()))
@@ -124,7 +124,7 @@ async def _run_prediction(
             if not (recovery.is_process_rehearsed or recovery.is_node_rehearsed):
                 recovery = saved.recovery  # saved by a run in another working directory
         with _as_usage_error():
-            setup = _hypothetical_setup(actual_setup, options.setup)
+            setup = _hypothetical_setup(actual_setup, options.setup_overrides)
         if keep:
             actual_setup = replace(actual_setup, **{name: getattr(setup, name) for name in saved_fields})
         calibration = replace(
@@ -159,17 +159,19 @@ def _hypothetical_setup(setup: Setup, overrides: Mapping[str, Any]) -> Setup:
 
 async def _build_situation(config: Config, options: PlanOptions) -> Situation:
     situation, arrival = Situation(people=options.people, seats=0), None
-    if options.event is not None or options.like is not None:
+    if options.event is not None or options.reference_event is not None:
         if not store_exists(config, "ledger.db"):
             raise no_data(config.data.directory, "ledger.db")
         async with opened_trace_stores(config) as (_, queries, _, _):
             if options.event is not None:
                 situation = situation_of(await _find_event(queries, options.event), options.people)
-            if options.like is not None:
-                arrival = await arrival_at(queries, (await _find_event(queries, options.like)).event.id)
+            if options.reference_event is not None:
+                arrival = await load_arrival_pattern(
+                    queries, (await _find_event(queries, options.reference_event)).event.id
+                )
                 if arrival is None:
                     raise Failure(
-                        f"nobody has registered for {options.like}",
+                        f"nobody has registered for {options.reference_event}",
                         "give --over instead",
                         ExitCode.USAGE,
                     )
@@ -178,13 +180,15 @@ async def _build_situation(config: Config, options: PlanOptions) -> Situation:
         "waitlist": situation.waitlist * options.events,
     }
     with _as_usage_error():
-        arrival = arrival or Arrival(options.over_s or 0.0)
-        return replace(situation, events=options.events, arrival=arrival, **{**totals, **options.sale})
+        arrival = arrival or Arrival(options.arrival_period_s or 0.0)
+        return replace(
+            situation, events=options.events, arrival=arrival, **{**totals, **options.situation_overrides}
+        )
 
 
 async def _find_event(queries: Queries, name: str) -> EventView:
     with _as_usage_error(f"{name} is no event: "):
-        match = _EVENT.fullmatch(urlsplit(name).path)
+        match = _EVENT_PATTERN.fullmatch(urlsplit(name).path)
     view = None
     if match:
         view = await (queries.event_by_slug(match[1], match[2]) if match[2] else queries.event(match[1]))

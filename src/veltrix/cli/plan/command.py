@@ -17,7 +17,7 @@ from veltrix.cli.common.options import ConfigFile, DataDirectory, platform_confi
 from veltrix.domain import limits
 from veltrix.planning.inputs import Payment, Tls
 
-_REHEARSALS: Final = Path("var/cluster")
+_DEFAULT_REHEARSAL_DIR: Final = Path("var/cluster")
 
 
 def _option(
@@ -57,23 +57,23 @@ Waitlist = Annotated[
 Events = Annotated[
     int, _option("Events that go on sale together.  [default: 1]", "N", 1, limits.PLAN_EVENTS_MAX)
 ]
-PerOrder = Annotated[
+SeatsPerOrder = Annotated[
     float | None, _decimal_option("Seats of an average order.  [default: 2]", "N", 1, limits.PLAN_COUNT_MAX)
 ]
 Questions = Annotated[
     int | None, _option("Questions of the form.  [default: the event's, or 0]", "N", 0, limits.PLAN_COUNT_MAX)
 ]
-Paying = Annotated[
+PaymentOption = Annotated[
     Payment | None, _option("`later` is at the door or by bank transfer.  [default: the event's, or free]")
 ]
-Over = Annotated[
+ArrivalPeriod = Annotated[
     float | None,
     _decimal_option(
         "People arrive within S seconds.  [default: at once]", "S", 0, limits.PLAN_DURATION_MAX_S
     ),
 ]
-Like = Annotated[str | None, _option("People arrive as at this earlier event.", "EVENT")]
-Typing = Annotated[
+ReferenceEvent = Annotated[str | None, _option("People arrive as at this earlier event.", "EVENT")]
+TypingTime = Annotated[
     float | None,
     _decimal_option("Their time for the form.  [default: 0]", "S", 0, limits.PLAN_DURATION_MAX_S),
 ]
@@ -88,11 +88,11 @@ Cache = Annotated[
     ),
 ]
 Bandwidth = Annotated[float | None, _decimal_option("Outgoing Mbit/s.  [default: 1000]", "MBIT", 1, 10**7)]
-Mails = Annotated[
+MailRate = Annotated[
     float | None,
     _decimal_option("The mail server's limit; 0 is none.  [default: the configured limits]", "N", 0, 10**6),
 ]
-Payments = Annotated[
+PaymentRate = Annotated[
     float | None,
     _decimal_option("Buyers a second.  [default: the slowest provider's limit]", "N", 0.01, 10**6),
 ]
@@ -122,7 +122,9 @@ Keep = Annotated[
     ),
 ]
 Calibrate = Annotated[bool, typer.Option("--calibrate", help="Measure this machine again.")]
-Rehearsed = Annotated[Path, typer.Option(metavar="DIR", help="Directory of `veltrix cluster rehearse`.")]
+RehearsalDirectory = Annotated[
+    Path, typer.Option(metavar="DIR", help="Directory of `veltrix cluster rehearse`.")
+]
 PlanJson = Annotated[
     bool,
     typer.Option(
@@ -142,18 +144,18 @@ def plan(  # noqa: PLR0913 - one parameter per CLI option
     seats: Seats = None,
     waitlist: Waitlist = None,
     events: Events = 1,
-    seats_per_order: PerOrder = None,
+    seats_per_order: SeatsPerOrder = None,
     questions: Questions = None,
-    payment: Paying = None,
-    over: Over = None,
-    like: Like = None,
-    typing: Typing = None,
+    payment: PaymentOption = None,
+    over: ArrivalPeriod = None,
+    like: ReferenceEvent = None,
+    typing: TypingTime = None,
     reloads: Reloads = None,
     tls: Certificate = None,
     cache: Cache = None,
     bandwidth: Bandwidth = None,
-    mails_per_s: Mails = None,
-    payments_per_s: Payments = None,
+    mails_per_s: MailRate = None,
+    payments_per_s: PaymentRate = None,
     cores: Cores = None,
     processes: Processes = None,
     deciders: Deciders = None,
@@ -162,7 +164,7 @@ def plan(  # noqa: PLR0913 - one parameter per CLI option
     open_files: OpenFiles = None,
     keep: Keep = False,
     calibrate: Calibrate = False,
-    rehearsed: Rehearsed = _REHEARSALS,
+    rehearsed: RehearsalDirectory = _DEFAULT_REHEARSAL_DIR,
     file: ConfigFile = None,
     data: DataDirectory = None,
     as_json: PlanJson = False,

@@ -29,7 +29,7 @@ from veltrix.planning.results import (
     WaitKind,
 )
 
-_RESOURCES: Final = {
+_RESOURCE_NAMES: Final = {
     Resource.HTTP: "the HTTP processes",
     Resource.DECIDER: "the deciding process",
     Resource.CORES: "the cores",
@@ -38,7 +38,7 @@ _RESOURCES: Final = {
     Resource.DATABASE: "PostgreSQL",
     Resource.GENERATOR: "the load generator",
 }
-_CHANGES: Final = {
+_SUGGESTION_TEXTS: Final = {
     ChangeKind.ECDSA: "Use an ECDSA certificate (--tls ecdsa)",
     ChangeKind.TLS_ELSEWHERE: "End TLS on another machine or a CDN (--tls none)",
     ChangeKind.CACHE: "Let a proxy or CDN cache the public pages (--cache)",
@@ -56,19 +56,23 @@ _VERDICT_AFTER_CHANGE: Final = {
     Verdict.CLOSE: "Then it is close.",
     Verdict.FAILS: "That alone is not enough.",
 }
-_TROUBLES: Final = {
+_EXCEEDED_LIMIT_TEXTS: Final = {
     TroubleKind.MEMORY: "memory runs out when {capacity} people wait",
     TroubleKind.PATIENCE: "only {capacity} people get an answer before their browsers give up",
     TroubleKind.PAYMENTS: "only {capacity} people can pay while their seats are held",
     TroubleKind.MAILS: "only {capacity} people get their mail within an hour",
 }
-_LIMITS: Final = {
+_LIMIT_NAMES: Final = {
     TroubleKind.MEMORY: "the memory",
     TroubleKind.PAYMENTS: "the payment provider",
     TroubleKind.MAILS: "the mail server",
 }
-_STAGES: Final = {WaitKind.ANSWER: "an answer", WaitKind.PAYMENT: "the payment", WaitKind.MAIL: "the mail"}
-_SLOW_STAGES: Final = {WaitKind.PAYMENT: "the payment provider", WaitKind.MAIL: "sending mails"}
+_WAIT_NAMES: Final = {
+    WaitKind.ANSWER: "an answer",
+    WaitKind.PAYMENT: "the payment",
+    WaitKind.MAIL: "the mail",
+}
+_SLOW_WAIT_CAUSES: Final = {WaitKind.PAYMENT: "the payment provider", WaitKind.MAIL: "sending mails"}
 _GIB: Final = 2**30
 
 
@@ -113,7 +117,7 @@ def _format_durations(*times_s: float) -> list[str]:
     return [f"{time_s / unit_s:,.{1 if time_s / unit_s < 9.95 else 0}f} {unit}" for time_s in times_s]
 
 
-def _estimate(time_s: Range) -> tuple[str, str]:
+def _format_estimate(time_s: Range) -> tuple[str, str]:
     """Return the likely time and its range."""
     low, likely, high = _format_durations(time_s.low, time_s.likely, time_s.high)
     return likely, f"{low.split()[0]} to {high}" if low != high else high
@@ -122,8 +126,8 @@ def _estimate(time_s: Range) -> tuple[str, str]:
 def _describe_verdict(result: PlanResult) -> str:
     prediction, trouble = result.prediction, result.prediction.trouble
     if trouble is None:
-        likely, range_text = _estimate(prediction.total_wait_s)
-        wait = f"the longest wait, for {_STAGES[prediction.waits_for]}, is about {likely}"
+        likely, range_text = _format_estimate(prediction.total_wait_s)
+        wait = f"the longest wait, for {_WAIT_NAMES[prediction.waits_for]}, is about {likely}"
         wait += "" if range_text == likely else f" ({range_text})"
         if prediction.total_wait_s.high < 1:
             wait = "nobody waits as long as a second"
@@ -134,7 +138,7 @@ def _describe_verdict(result: PlanResult) -> str:
     capacity = " to ".join(
         f"{float(f'{people:.2g}'):,.0f}" for people in (trouble.people.low, trouble.people.high)
     )
-    reason = _TROUBLES[trouble.kind].format(capacity=capacity)
+    reason = _EXCEEDED_LIMIT_TEXTS[trouble.kind].format(capacity=capacity)
     if trouble.kind is TroubleKind.MEMORY and trouble.people.high < 1:
         reason = "the processes alone need more memory than there is"
     if prediction.verdict is Verdict.CLOSE:
@@ -144,7 +148,7 @@ def _describe_verdict(result: PlanResult) -> str:
 
 def _rows(prediction: Prediction, situation: Situation) -> Iterator[tuple[str, str, str]]:
     def duration_row(name: str, time_s: Range) -> tuple[str, str, str]:
-        return name, *_estimate(time_s)
+        return name, *_format_estimate(time_s)
 
     if situation.draw is DrawState.PENDING:
         yield "seats gone", "at the draw", ""
@@ -154,11 +158,11 @@ def _rows(prediction: Prediction, situation: Situation) -> Iterator[tuple[str, s
         yield "seats gone", "never" if situation.seats else "already", ""
     yield duration_row("half have an answer", prediction.half_answered_s)
     yield duration_row("all have an answer", prediction.all_answered_s)
-    if _estimate(prediction.longest_wait_s) != _estimate(prediction.all_answered_s):
+    if _format_estimate(prediction.longest_wait_s) != _format_estimate(prediction.all_answered_s):
         yield duration_row("longest wait for an answer", prediction.longest_wait_s)
-    limit = _LIMITS.get(prediction.trouble.kind) if prediction.trouble else None
-    limit = limit or (None if prediction.holds else _SLOW_STAGES.get(prediction.waits_for))
-    slowest = _RESOURCES[prediction.bottleneck] if prediction.bottleneck else "nothing"
+    limit = _LIMIT_NAMES.get(prediction.trouble.kind) if prediction.trouble else None
+    limit = limit or (None if prediction.holds else _SLOW_WAIT_CAUSES.get(prediction.waits_for))
+    slowest = _RESOURCE_NAMES[prediction.bottleneck] if prediction.bottleneck else "nothing"
     yield "first to give way", limit or slowest, ""
     memory = prediction.memory_bytes
     yield (
@@ -196,12 +200,12 @@ def _describe_failure(failure: Failure) -> str:
 
 def _after_and_before(after_s: float, before_s: Range) -> tuple[str, str]:
     """Format the duration after a suggested change, and the current duration as the table shows it."""
-    return _format_durations(after_s, before_s.low)[0], _estimate(before_s)[0]
+    return _format_durations(after_s, before_s.low)[0], _format_estimate(before_s)[0]
 
 
 def _describe_change(change: Change, prediction: Prediction) -> str:
     value = (change.value or 0) // (_GIB if change.kind is ChangeKind.MEMORY else 1)
-    text = _CHANGES[change.kind].format(value=value, processes=change.processes)
+    text = _SUGGESTION_TEXTS[change.kind].format(value=value, processes=change.processes)
     metric, before_s = "an answer takes up to", prediction.longest_wait_s
     if change.kind is ChangeKind.MAIL_LIMIT and prediction.mailed_s:
         metric, before_s = "the last mail goes after", prediction.mailed_s

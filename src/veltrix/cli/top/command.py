@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, Json, configured, platform_urls
+from veltrix.cli.common.options import ConfigFile, Json, load_config, platform_urls
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -49,23 +49,23 @@ def top(
     Reads /readyz, /metrics and /hot-events of each process. With --once or --json, prints one snapshot, and
     exits with code 1 if a process is unreachable or not ready.
     """
-    names_by_url = _urls(urls or [], file, directory)
+    names_by_url = _process_names_by_url(urls or [], file, directory)
     from veltrix.cli.top.scraping import fetch_all
     from veltrix.cli.top.view import View
 
     view = View(dict(names_by_url))
     # Rates need two scrapes, so this first frame is only the baseline.
-    view.frame(fetch_all(names_by_url), _clock())
+    view.frame(fetch_all(names_by_url), _time_of_day())
     if once or as_json:
         time.sleep(min(interval, 1.0) if once and not as_json else interval)
-        frame = view.frame(fetch_all(names_by_url), _clock())
-        _print(frame, len(names_by_url), as_json=as_json)
+        frame = view.frame(fetch_all(names_by_url), _time_of_day())
+        _print_frame(frame, len(names_by_url), as_json=as_json)
         all_ready = all(row["state"] == "ready" for row in frame.services)
         raise typer.Exit(ExitCode.OK if all_ready else ExitCode.NEGATIVE)
     _run_live_view(view, names_by_url, interval)
 
 
-def _urls(urls: Sequence[str], file: Path | None, directory: Path | None) -> dict[str, str]:
+def _process_names_by_url(urls: Sequence[str], file: Path | None, directory: Path | None) -> dict[str, str]:
     """Map the base URL of each process to its name, or to "" if the name is unknown."""
     from urllib.parse import urlsplit
 
@@ -83,7 +83,7 @@ def _urls(urls: Sequence[str], file: Path | None, directory: Path | None) -> dic
                     ExitCode.USAGE,
                 )
         return dict.fromkeys(map(_base_url, urls), "")
-    config = configured(file).config
+    config = load_config(file).config
     _, local_url = platform_urls(config)
     default_urls = [local_url]
     if config.clustered:
@@ -113,15 +113,15 @@ def _cluster_urls(directory: Path) -> dict[str, str]:
     ports = {Kind.REGISTRATION: "http"}
     return {
         f"http://{node.endpoint(ports.get(node.kind, 'operations'))}": node.name
-        for node in plan.of(*SERVICES)
+        for node in plan.nodes_of(*SERVICES)
     }
 
 
-def _clock() -> str:
+def _time_of_day() -> str:
     return time.strftime("%H:%M:%S")
 
 
-def _print(frame: Frame, process_count: int, *, as_json: bool) -> None:
+def _print_frame(frame: Frame, process_count: int, *, as_json: bool) -> None:
     from veltrix.cli.common.output import console, print_json
 
     if as_json:
@@ -134,7 +134,7 @@ def _print(frame: Frame, process_count: int, *, as_json: bool) -> None:
         out.width = 160
     out.print(
         render_frame(
-            frame, f"Veltrix, {process_count} process{'es' if process_count != 1 else ''} at {_clock()}"
+            frame, f"Veltrix, {process_count} process{'es' if process_count != 1 else ''} at {_time_of_day()}"
         )
     )
 
@@ -156,6 +156,7 @@ def _run_live_view(view: View, urls: Collection[str], interval: float) -> None:
     with suppress(KeyboardInterrupt), Live(console=out, screen=out.is_terminal, auto_refresh=False) as live:
         while True:
             live.update(
-                render_frame(view.frame(fetch_all(urls), _clock()), f"{title}    {_clock()}"), refresh=True
+                render_frame(view.frame(fetch_all(urls), _time_of_day()), f"{title}    {_time_of_day()}"),
+                refresh=True,
             )
             time.sleep(interval)

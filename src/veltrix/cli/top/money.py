@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final, TypedDict
 
-from veltrix.cli.top.scraping import Page
+from veltrix.cli.top.scraping import Scrape
 from veltrix.domain import limits
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import provider_down, stalled_work
 
-_DOCTOR: Final = "veltrix doctor names the organizers"
+_DOCTOR_HINT: Final = "veltrix doctor names the organizers"
 
 
 class MoneyFigures(TypedDict):
@@ -29,7 +29,7 @@ class MoneyFigures(TypedDict):
     """The number of failed balance checks since the processes started."""
 
 
-def money_figures(scrapes: Sequence[Page]) -> MoneyFigures:
+def money_figures(scrapes: Sequence[Scrape]) -> MoneyFigures:
     """Combine the processes' metrics. Gauges use the maximum, because all processes read the same stores."""
 
     def greatest(metric: str) -> float:
@@ -38,7 +38,7 @@ def money_figures(scrapes: Sequence[Page]) -> MoneyFigures:
     def greatest_by(metric: str, label: str) -> dict[str, float]:
         values: dict[str, float] = {}
         for scrape in scrapes:
-            for name, value in scrape.by(metric, label).items():
+            for name, value in scrape.sum_by(metric, label).items():
                 values[name] = max(value, values.get(name, 0.0))
         return values
 
@@ -62,13 +62,13 @@ def money_problems(figures: MoneyFigures) -> Iterator[Diagnosis]:
         yield Diagnosis(
             "refunds",
             f"failed refunds are unresolved: {refunds:,.0f}",
-            f"{_DOCTOR}; ask them to resolve these",
+            f"{_DOCTOR_HINT}; ask them to resolve these",
         )
     if figures["organizers_with_refused_webhooks"]:
         yield Diagnosis(
             "webhooks",
             "webhooks of a payment provider were refused: paid tickets are confirmed late",
-            f"{_DOCTOR}; ask them to check the signing secret",
+            f"{_DOCTOR_HINT}; ask them to check the signing secret",
         )
     if figures["journal_unbalanced"]:
         yield Diagnosis(

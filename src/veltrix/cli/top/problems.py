@@ -11,18 +11,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from veltrix.cli.top.money import money_figures, money_problems
-from veltrix.cli.top.scraping import Page
-from veltrix.observability.diagnosis import Diagnosis, collect_diagnoses, partitions_of
+from veltrix.cli.top.scraping import Scrape
+from veltrix.observability.diagnosis import Diagnosis, collect_diagnoses, format_partitions
 
-LATE_S: Final = 10.0
-_DAYS_LEFT: Final = 3
+MAX_LAG_S: Final = 10.0
+_CERTIFICATE_WARNING_DAYS: Final = 3
 """A certificate is reported when it expires in fewer days than this."""
 _DAY_S: Final = 24 * 3600
 _BROKERS_NEEDED: Final = 2
 """The number of Kafka brokers that must run for appends to succeed."""
 
 
-def problems(scrapes: Sequence[Page], partitions: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
+def problems(scrapes: Sequence[Scrape], partitions: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
     """Return all current problems, each with the processes that report it."""
     rows: dict[tuple[str, str], dict[str, Any]] = {}
     reports = [(diagnosis, [scrape.name]) for scrape in scrapes for diagnosis in _process_problems(scrape)]
@@ -41,7 +41,7 @@ def problems(scrapes: Sequence[Page], partitions: Sequence[Mapping[str, Any]]) -
     return [row | {"processes": list(dict.fromkeys(row["processes"]))} for row in rows.values()]
 
 
-def _process_problems(scrape: Page) -> list[Diagnosis]:
+def _process_problems(scrape: Scrape) -> list[Diagnosis]:
     """Return a process's problems from `/readyz`, or from its metrics if `/readyz` has no such list."""
     if scrape.error:
         return [
@@ -50,11 +50,11 @@ def _process_problems(scrape: Page) -> list[Diagnosis]:
     if scrape.problems is not None:
         return scrape.problems
     return collect_diagnoses(
-        {check: bool(passes) for check, passes in scrape.by("veltrix_ready", "check").items()}
+        {check: bool(passes) for check, passes in scrape.sum_by("veltrix_ready", "check").items()}
     )
 
 
-def _unreachable_brokers(scrapes: Sequence[Page]) -> Iterator[Diagnosis]:
+def _unreachable_brokers(scrapes: Sequence[Scrape]) -> Iterator[Diagnosis]:
     """Report Kafka brokers to which no process is connected."""
     connected: dict[str, bool] = {}
     for scrape in scrapes:
@@ -73,7 +73,7 @@ def _unreachable_brokers(scrapes: Sequence[Page]) -> Iterator[Diagnosis]:
         yield Diagnosis("brokers", f"{subject} gone: one more, and requests get 503", "start it again")
 
 
-def _failing_targets(scrapes: Sequence[Page]) -> Iterator[Diagnosis]:
+def _failing_targets(scrapes: Sequence[Scrape]) -> Iterator[Diagnosis]:
     """Report mail servers and webhook endpoints whose circuit breaker is open."""
     failing = max((scrape.sum("veltrix_notice_targets", state="open") for scrape in scrapes), default=0)
     if failing:
@@ -84,17 +84,17 @@ def _failing_targets(scrapes: Sequence[Page]) -> Iterator[Diagnosis]:
         )
 
 
-def _expiring_certificates(scrapes: Sequence[Page]) -> Iterator[Diagnosis]:
+def _expiring_certificates(scrapes: Sequence[Scrape]) -> Iterator[Diagnosis]:
     """Report certificates that have expired, or expire within a few days."""
     expiries: dict[str, float] = {}
     for scrape in scrapes:
-        for setting, expires_s in scrape.by(
+        for setting, expires_s in scrape.sum_by(
             "veltrix_certificate_not_after_timestamp_seconds", "setting"
         ).items():
             expiries[setting] = min(expires_s, expiries.get(setting, expires_s))
     for setting, expires_s in expiries.items():
         days = (expires_s - time.time()) / _DAY_S
-        if days < _DAYS_LEFT:
+        if days < _CERTIFICATE_WARNING_DAYS:
             state = f"ends in {days:.0f} days" if days > 0 else "has expired: connections fail"
             yield Diagnosis(
                 "certificates",
@@ -105,14 +105,15 @@ def _expiring_certificates(scrapes: Sequence[Page]) -> Iterator[Diagnosis]:
 
 def _lagging_partitions(partitions: Sequence[Mapping[str, Any]]) -> Iterator[Diagnosis]:
     """Report log partitions whose oldest unprocessed ("undecided") command has waited `MAX_LAG_S` or more."""
-    late = [row for row in partitions if row["oldest_s"] >= LATE_S]
+    late = [row for row in partitions if row["oldest_s"] >= MAX_LAG_S]
     if not late:
         return
     oldest_s = max(row["oldest_s"] for row in late)
     waiting = sum(row["undecided"] for row in late)
     yield Diagnosis(
         "undecided",
-        f"{partitions_of(sorted(int(row['partition']) for row in late))}: {waiting:,.0f} commands wait for a "
+        f"{format_partitions(sorted(int(row['partition']) for row in late))}: {waiting:,.0f} "
+        "commands wait for a "
         f"decision, one of them for {oldest_s:,.0f} s",
         "start processing; if it runs, read its log for partition_interrupted and partition_stopped",
     )

@@ -9,20 +9,20 @@ from rich.console import Group
 from rich.table import Table
 from rich.text import Text
 
-from veltrix.cli.top.view import FULL_SHARE
+from veltrix.cli.top.view import HIGH_UTILIZATION
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
     from veltrix.cli.top.view import Frame
 
-_STATES: Final = {"ready": "green", "not ready": "yellow", "gone": "bold red"}
-LATE_S: Final = 1.0
+_STATE_STYLES: Final = {"ready": "green", "not ready": "yellow", "gone": "bold red"}
+HIGHLIGHT_AFTER_S: Final = 1.0
 """Waiting commands and due work are pointed out from this age on."""
 PARTITIONS_SHOWN: Final = 16
 REPORTERS_SHOWN: Final = 2
 """If more processes report a problem, their number is shown instead of their names."""
-_WORDING: Final = {
+_DISPLAY_REPLACEMENTS: Final = {
     "^told$": "delivered",
     "^turned away$": "rejected",
     "^gone": "unreachable",
@@ -46,7 +46,7 @@ def render_frame(frame: Frame, title: str) -> RenderableType:
 
 
 def _display_text(text: str) -> str:
-    for pattern, replacement in _WORDING.items():
+    for pattern, replacement in _DISPLAY_REPLACEMENTS.items():
         text = re.sub(pattern, replacement, text)
     return text
 
@@ -78,7 +78,7 @@ def _services(frame: Frame) -> Table:
     for row in frame.services:
         table.add_row(
             Text(row["name"]),
-            Text(_display_text(row["state"]), style=_STATES[row["state"]]),
+            Text(_display_text(row["state"]), style=_STATE_STYLES[row["state"]]),
             "" if row["cpu"] is None else f"{row['cpu']:.0%}",
             _format_size(row["memory_bytes"]),
             "" if row["partitions"] is None else f"{row['partitions']:g}",
@@ -113,7 +113,7 @@ def _throughput(frame: Frame) -> Table:
         )
     if ages := frame.money["oldest_due_s"]:
         due = ", ".join(
-            f"{kind} {_format_duration(age_s)}" for kind, age_s in ages.items() if age_s >= LATE_S
+            f"{kind} {_format_duration(age_s)}" for kind, age_s in ages.items() if age_s >= HIGHLIGHT_AFTER_S
         )
         layout.add_row(Text(f"oldest due work: {due or 'none'}"))
         layout.add_row(
@@ -133,7 +133,7 @@ def _partitions(frame: Frame) -> Table:
         frame.partitions, key=lambda row: (bool(row["owner"]), -row["oldest_s"], -row["undecided"])
     )
     for row in sorted(worst_first[:PARTITIONS_SHOWN], key=lambda row: int(row["partition"])):
-        late = row["oldest_s"] >= LATE_S
+        late = row["oldest_s"] >= HIGHLIGHT_AFTER_S
         table.add_row(
             row["partition"],
             Text(row["owner"] or "none", style="" if row["owner"] else "bold red"),
@@ -154,12 +154,12 @@ def _busiest_events(frame: Frame) -> Table:
         table.add_row(
             row["event"],
             f"{row['per_second']:,.1f}",
-            *(f"{row[name]:,}" if name in row else "" for name in _COUNTS),
+            *(f"{row[name]:,}" if name in row else "" for name in _EVENT_COUNT_COLUMNS),
         )
     return table
 
 
-_COUNTS: Final = ("commands", "accepted", "refused")
+_EVENT_COUNT_COLUMNS: Final = ("commands", "accepted", "refused")
 
 
 def _resource_limits(frame: Frame) -> RenderableType:
@@ -167,7 +167,7 @@ def _resource_limits(frame: Frame) -> RenderableType:
         return Text("limits: no limited resource is in use", style="dim")
     table = _table("resource", "process", ">in use", ">limit", ">usage")
     for row in frame.bounds[:5]:
-        style = "bold red" if row["share"] >= FULL_SHARE else ""
+        style = "bold red" if row["share"] >= HIGH_UTILIZATION else ""
         table.add_row(row["bound"], row["process"], f"{row['used']:,.0f}", f"{row['max']:,.0f}",
                       Text(f"{row['share']:.1%}", style=style))  # fmt: skip
     return table

@@ -16,14 +16,14 @@ from msgspec import MsgspecError, convert
 from veltrix.observability.diagnosis import Diagnosis
 
 TIMEOUT_S: Final = 2.0
-PAGE_MAX_BYTES: Final = 16 * 1024 * 1024
-HOT_MAX: Final = 10
+RESPONSE_MAX_BYTES: Final = 16 * 1024 * 1024
+HOT_EVENTS_MAX: Final = 10
 
 Labels = tuple[tuple[str, str], ...]
 Samples = dict[str, dict[Labels, float]]
 
 # The displayed metrics; others are skipped before parsing.
-WANTED: Final = (
+METRIC_PREFIXES: Final = (
     "veltrix_bound_", "veltrix_build_info", "veltrix_certificate_not_after",
     "veltrix_clock_", "veltrix_commands_accepted_total", "veltrix_commits_failed_total",
     "veltrix_decision_seconds", "veltrix_log_time_corrections_total",
@@ -43,13 +43,13 @@ WANTED: Final = (
 
 
 @dataclass(slots=True)
-class Page:
+class Scrape:
     """One scrape of a process's metrics."""
 
     url: str
     at_s: float
     samples: Samples = field(default_factory=dict)
-    hot: list[dict[str, Any]] = field(default_factory=list)
+    hot_events: list[dict[str, Any]] = field(default_factory=list)
     """The events with the most traffic during the last `hot_window_s` seconds."""
     hot_window_s: float = 0.0
     error: str = ""
@@ -67,7 +67,7 @@ class Page:
             if wanted <= set(sample_labels)
         )
 
-    def by(self, name: str, label: str) -> Mapping[str, float]:
+    def sum_by(self, name: str, label: str) -> Mapping[str, float]:
         """Sum the samples of a metric, grouped by the value of one label."""
         sums: dict[str, float] = {}
         for sample_labels, value in self.samples.get(name, {}).items():
@@ -80,46 +80,46 @@ class Page:
         return next((dict(sample_labels).get(label, "") for sample_labels in self.samples.get(name, {})), "")
 
 
-def fetch_all(urls: Iterable[str]) -> list[Page]:
+def fetch_all(urls: Iterable[str]) -> list[Scrape]:
     """Scrape all processes in parallel."""
     url_list = list(urls)
     with ThreadPoolExecutor(max_workers=max(1, min(32, len(url_list)))) as pool:
         return list(pool.map(fetch, url_list))
 
 
-def fetch(url: str) -> Page:
+def fetch(url: str) -> Scrape:
     """Fetch the metrics and the busiest events of a process."""
     opener = build_opener(ProxyHandler({}))
     at_s = time.monotonic()
     try:
         with opener.open(f"{url}/metrics", timeout=TIMEOUT_S) as response:
-            text = response.read(PAGE_MAX_BYTES).decode("utf-8", "replace")
-        scrape = Page(url, at_s, parse_metrics(text))
+            text = response.read(RESPONSE_MAX_BYTES).decode("utf-8", "replace")
+        scrape = Scrape(url, at_s, parse_metrics(text))
     except (OSError, ValueError) as error:
-        return Page(url, at_s, error=_describe_error(error))
+        return Scrape(url, at_s, error=_describe_error(error))
     if not scrape.samples:
         scrape.error = "answers, but is no process of Veltrix"
         return scrape
     try:
         with opener.open(f"{url}/hot-events", timeout=TIMEOUT_S) as response:
-            document = json.loads(response.read(PAGE_MAX_BYTES))
-        scrape.hot = list(document["events"])[:HOT_MAX]
+            document = json.loads(response.read(RESPONSE_MAX_BYTES))
+        scrape.hot_events = list(document["events"])[:HOT_EVENTS_MAX]
         scrape.hot_window_s = float(document["window_s"])
     except (OSError, ValueError, KeyError, TypeError):
-        scrape.hot = []  # the process does not serve /hot-events, or has no events
-    scrape.problems = _problems(opener, url)
+        scrape.hot_events = []  # the process does not serve /hot-events, or has no events
+    scrape.problems = _fetch_problems(opener, url)
     return scrape
 
 
-def _problems(opener: OpenerDirector, url: str) -> list[Diagnosis] | None:
+def _fetch_problems(opener: OpenerDirector, url: str) -> list[Diagnosis] | None:
     """Fetch the problems that `/readyz` reports, or return None if they cannot be read."""
     try:
         try:
             with opener.open(f"{url}/readyz", timeout=TIMEOUT_S) as response:
-                text = response.read(PAGE_MAX_BYTES)
+                text = response.read(RESPONSE_MAX_BYTES)
         except HTTPError as error:  # a 503 response also lists the problems
             with error:
-                text = error.read(PAGE_MAX_BYTES)
+                text = error.read(RESPONSE_MAX_BYTES)
         document = json.loads(text)
         return convert(document.get("problems"), list[Diagnosis] | None)
     except (OSError, ValueError, AttributeError, MsgspecError):
@@ -130,7 +130,7 @@ def parse_metrics(text: str) -> Samples:
     """Parse the displayed metrics from Prometheus text format. Raises `ValueError` if it is invalid."""
     from prometheus_client.parser import text_string_to_metric_families
 
-    lines = "\n".join(line for line in text.splitlines() if line.startswith(WANTED))
+    lines = "\n".join(line for line in text.splitlines() if line.startswith(METRIC_PREFIXES))
     samples: Samples = {}
     for family in text_string_to_metric_families(lines + "\n"):
         for sample in family.samples:

@@ -15,11 +15,11 @@ from typing import Any, Final, NamedTuple
 
 from veltrix.cli.top.money import MoneyFigures, money_figures
 from veltrix.cli.top.problems import problems
-from veltrix.cli.top.scraping import Page
-from veltrix.observability.diagnosis import OPTIONAL
+from veltrix.cli.top.scraping import Scrape
+from veltrix.observability.diagnosis import OPTIONAL_CHECKS
 
-INCIDENTS_KEPT: Final = 12
-FULL_SHARE: Final = 0.8
+MAX_INCIDENTS: Final = 12
+HIGH_UTILIZATION: Final = 0.8
 """The utilization at which a limited resource is highlighted as nearly full."""
 LATENCIES: Final = (
     ("log append", "veltrix_log_append_seconds"),
@@ -39,12 +39,12 @@ RATES: Final[tuple[tuple[str, str, dict[str, str]], ...]] = (
 # Display names of engines; only a cluster has them.
 ENGINES: Final = {"log": "Kafka", "ledger": "PostgreSQL"}
 # Metrics that are 0 or 1, as (metric, label, text for a change to 1, text for a change to 0).
-STATES: Final = (
+BOOLEAN_METRICS: Final = (
     ("veltrix_engine_up", "engine", "answers again", "is silent"),
     ("veltrix_ready", "check", "is so again", "is no longer so"),
 )
 # Counters whose increases are shown as incidents.
-INCIDENTS: Final[tuple[tuple[str, dict[str, str], str], ...]] = (
+INCIDENT_COUNTERS: Final[tuple[tuple[str, dict[str, str], str], ...]] = (
     ("veltrix_fenced_total", {}, "fenced: another process took a partition over"),
     ("veltrix_partition_take_overs_total", {}, "took a partition over"),
     ("veltrix_postgres_failovers_total", {}, "PostgreSQL has another primary"),
@@ -72,8 +72,8 @@ class Incident(NamedTuple):
     """A change between two scrapes that matters to operators."""
 
     process: str
-    what: str
-    times: int = 0
+    description: str
+    occurrences: int = 0
     """The increase of the counter behind the incident, or 0 for a change of state such as a restart."""
 
 
@@ -103,18 +103,18 @@ class View:
     """Keeps the previous scrapes and recent incidents. `names` has the known names of processes by URL."""
 
     names: dict[str, str] = field(default_factory=dict)
-    before: dict[str, Page] = field(default_factory=dict)
+    previous_scrapes: dict[str, Scrape] = field(default_factory=dict)
     """The previous scrape of each process, by URL."""
-    incidents: deque[dict[str, Any]] = field(default_factory=lambda: deque(maxlen=INCIDENTS_KEPT))
+    incidents: deque[dict[str, Any]] = field(default_factory=lambda: deque(maxlen=MAX_INCIDENTS))
 
-    def frame(self, scrapes: Sequence[Page], time_of_day: str) -> Frame:
+    def frame(self, scrapes: Sequence[Scrape], time_of_day: str) -> Frame:
         """Compute the next frame from these scrapes. New incidents are stamped with `time_of_day`."""
         for scrape in scrapes:
             service = scrape.label("veltrix_build_info", "service")
             if service and not self.names.get(scrape.url):
                 self.names[scrape.url] = service
             scrape.name = f"{self.names.get(scrape.url, '')} {scrape.url.partition('://')[2]}".strip()
-        pairs = [(self.before.get(scrape.url), scrape) for scrape in scrapes]
+        pairs = [(self.previous_scrapes.get(scrape.url), scrape) for scrape in scrapes]
         for before, scrape in pairs:
             for incident in _incidents(before, scrape):
                 self._add_incident(incident, time_of_day)
@@ -125,7 +125,7 @@ class View:
         ]
         partitions = _partitions(pairs)
         frame = Frame(
-            [_service(before, scrape) for before, scrape in pairs],
+            [_service_row(before, scrape) for before, scrape in pairs],
             {name: _rate(comparable, metric, labels) for name, metric, labels in RATES},
             {name: _quantiles(comparable, metric) for name, metric in LATENCIES},
             partitions,
@@ -136,14 +136,14 @@ class View:
             problems(scrapes, partitions),
             money_figures(scrapes),
         )
-        self.before = {scrape.url: scrape for scrape in scrapes}
+        self.previous_scrapes = {scrape.url: scrape for scrape in scrapes}
         return frame
 
     def _add_incident(self, incident: Incident, time_of_day: str) -> None:
         """Add an incident, newest first. Repeated ones are merged, so that their cause stays visible."""
-        since, count = time_of_day, incident.times
+        since, count = time_of_day, incident.occurrences
         for earlier in list(self.incidents):
-            if count and (earlier["process"], earlier["what"]) == (incident.process, incident.what):
+            if count and (earlier["process"], earlier["what"]) == (incident.process, incident.description):
                 since, count = earlier["since"], count + earlier["count"]
                 self.incidents.remove(earlier)
         self.incidents.appendleft(
@@ -151,23 +151,23 @@ class View:
                 "since": since,
                 "at": time_of_day,
                 "process": incident.process,
-                "what": incident.what,
+                "what": incident.description,
                 "count": count,
             }
         )
 
 
-def _is_same_run(before: Page, current: Page) -> bool:
+def _is_same_run(before: Scrape, current: Scrape) -> bool:
     """Return whether both scrapes succeeded, and the process was not restarted between them."""
     start_metric = "process_start_time_seconds"
     return not before.error and not current.error and before.sum(start_metric) == current.sum(start_metric)
 
 
-def _delta(before: Page, current: Page, metric: str, **labels: str) -> float:
+def _delta(before: Scrape, current: Scrape, metric: str, **labels: str) -> float:
     return max(0.0, current.sum(metric, **labels) - before.sum(metric, **labels))
 
 
-def _rate(comparable: Sequence[tuple[Page, Page]], metric: str, labels: dict[str, str]) -> float | None:
+def _rate(comparable: Sequence[tuple[Scrape, Scrape]], metric: str, labels: dict[str, str]) -> float | None:
     rates = [
         _delta(before, current, metric, **labels) / (current.at_s - before.at_s)
         for before, current in comparable
@@ -176,7 +176,7 @@ def _rate(comparable: Sequence[tuple[Page, Page]], metric: str, labels: dict[str
     return round(sum(rates), 2) if rates else None
 
 
-def _quantiles(comparable: Sequence[tuple[Page, Page]], metric: str) -> dict[str, float | None]:
+def _quantiles(comparable: Sequence[tuple[Scrape, Scrape]], metric: str) -> dict[str, float | None]:
     """Return the median and the 99th percentile of a histogram's observations between two scrapes."""
     buckets: dict[float, float] = {}
     for before, current in comparable:
@@ -204,12 +204,12 @@ def quantile(buckets: dict[float, float], share: float) -> float | None:
     return None
 
 
-def _service(before: Page | None, scrape: Page) -> dict[str, Any]:
-    readiness_checks = scrape.by("veltrix_ready", "check")
+def _service_row(before: Scrape | None, scrape: Scrape) -> dict[str, Any]:
+    readiness_checks = scrape.sum_by("veltrix_ready", "check")
     failed_checks = [check for check, passes in readiness_checks.items() if not passes]
     unreachable = [
         f"{ENGINES.get(engine, engine)} is silent"
-        for engine, up in scrape.by("veltrix_engine_up", "engine").items()
+        for engine, up in scrape.sum_by("veltrix_engine_up", "engine").items()
         if not up
     ]
     is_same_run = before is not None and _is_same_run(before, scrape)
@@ -223,7 +223,7 @@ def _service(before: Page | None, scrape: Page) -> dict[str, Any]:
         "state": "gone"
         if scrape.error
         else "ready"
-        if readiness_checks and OPTIONAL.issuperset(failed_checks)
+        if readiness_checks and OPTIONAL_CHECKS.issuperset(failed_checks)
         else "not ready",
         "why": scrape.error or ", ".join([*failed_checks, *unreachable]),
         "version": scrape.label("veltrix_build_info", "version"),
@@ -236,23 +236,25 @@ def _service(before: Page | None, scrape: Page) -> dict[str, Any]:
     }
 
 
-def _partitions(pairs: Sequence[tuple[Page | None, Page]]) -> list[dict[str, Any]]:
+def _partitions(pairs: Sequence[tuple[Scrape | None, Scrape]]) -> list[dict[str, Any]]:
     """Return each partition's owner and lag. Without an owner, use the registration service's estimate."""
     rows: dict[str, dict[str, Any]] = {}
     for _, scrape in pairs:
-        oldest = scrape.by("veltrix_oldest_undecided_estimate_seconds", "partition")
-        for partition, undecided in scrape.by("veltrix_undecided_estimate", "partition").items():
+        oldest = scrape.sum_by("veltrix_oldest_undecided_estimate_seconds", "partition")
+        for partition, undecided in scrape.sum_by("veltrix_undecided_estimate", "partition").items():
             row = rows.setdefault(partition, _empty_partition_row(partition))
             row["undecided"] = max(row["undecided"], undecided)
             row["oldest_s"] = max(row["oldest_s"], oldest.get(partition, 0.0))
     for before, scrape in pairs:
-        offsets = scrape.by("veltrix_next_offset", "partition")
-        oldest = scrape.by("veltrix_oldest_undecided_seconds", "partition")
-        unpublished = scrape.by("veltrix_facts_unpublished", "partition")
-        for partition, undecided in scrape.by("veltrix_undecided_commands", "partition").items():
+        offsets = scrape.sum_by("veltrix_next_offset", "partition")
+        oldest = scrape.sum_by("veltrix_oldest_undecided_seconds", "partition")
+        unpublished = scrape.sum_by("veltrix_facts_unpublished", "partition")
+        for partition, undecided in scrape.sum_by("veltrix_undecided_commands", "partition").items():
             row = rows.setdefault(partition, _empty_partition_row(partition))
             previous_offset = (
-                before.by("veltrix_next_offset", "partition").get(partition) if before is not None else None
+                before.sum_by("veltrix_next_offset", "partition").get(partition)
+                if before is not None
+                else None
             )
             processed_count = (
                 None
@@ -278,12 +280,12 @@ def _empty_partition_row(partition: str) -> dict[str, Any]:
             "next_offset": None, "per_second": None}  # fmt: skip
 
 
-def _resource_limits(scrapes: Sequence[Page]) -> list[dict[str, Any]]:
+def _resource_limits(scrapes: Sequence[Scrape]) -> list[dict[str, Any]]:
     """Return the limited resources that are in use, highest utilization first."""
     rows = []
     for scrape in scrapes:
-        maximums = scrape.by("veltrix_bound_max", "bound")
-        for bound, used in scrape.by("veltrix_bound_used", "bound").items():
+        maximums = scrape.sum_by("veltrix_bound_max", "bound")
+        for bound, used in scrape.sum_by("veltrix_bound_used", "bound").items():
             if used and maximums.get(bound):
                 share = used / maximums[bound]
                 rows.append({"process": scrape.name, "bound": bound, "used": used, "max": maximums[bound],
@@ -291,12 +293,12 @@ def _resource_limits(scrapes: Sequence[Page]) -> list[dict[str, Any]]:
     return sorted(rows, key=lambda row: -row["share"])
 
 
-def _busiest_events(scrapes: Sequence[Page]) -> list[dict[str, Any]]:
+def _busiest_events(scrapes: Sequence[Scrape]) -> list[dict[str, Any]]:
     """Return the ten busiest events, preferring the processing service's counts if it reports any."""
     processing_scrapes = [scrape for scrape in scrapes if "veltrix_decisions_total" in scrape.samples]
     totals_by_event: dict[str, dict[str, Any]] = {}
     for scrape in processing_scrapes or scrapes:
-        for row in scrape.hot:
+        for row in scrape.hot_events:
             sums = totals_by_event.setdefault(row["event"], dict.fromkeys(row, 0) | {"event": row["event"]})
             for name, value in row.items():
                 if name != "event":
@@ -304,19 +306,19 @@ def _busiest_events(scrapes: Sequence[Page]) -> list[dict[str, Any]]:
     return sorted(totals_by_event.values(), key=lambda row: -row["per_second"])[:10]
 
 
-def _notices(scrapes: Sequence[Page]) -> dict[str, float]:
+def _notices(scrapes: Sequence[Scrape]) -> dict[str, float]:
     counts: dict[str, float] = {}
     for scrape in scrapes:
         if scrape.error:
             continue
-        for status, count in scrape.by("veltrix_notices", "status").items():
+        for status, count in scrape.sum_by("veltrix_notices", "status").items():
             counts[status] = max(counts.get(status, 0.0), count)  # each process counts the same store
         oldest_s = scrape.sum("veltrix_notice_oldest_pending_seconds")
         counts["oldest_pending_s"] = max(counts.get("oldest_pending_s", 0.0), round(oldest_s, 3))
     return counts
 
 
-def _incidents(before: Page | None, scrape: Page) -> list[Incident]:
+def _incidents(before: Scrape | None, scrape: Scrape) -> list[Incident]:
     """Return the incidents of a process since its previous scrape."""
     name = scrape.name
     if scrape.error:
@@ -329,11 +331,11 @@ def _incidents(before: Page | None, scrape: Page) -> list[Incident]:
         return [Incident(name, "was started anew")]
     incidents = [
         Incident(name, description, round(count))
-        for metric, labels, description in INCIDENTS
+        for metric, labels, description in INCIDENT_COUNTERS
         if (count := _delta(before, scrape, metric, **labels))
     ]
-    for metric, label, recovered_text, failed_text in STATES:
-        previous, current = (snapshot.by(metric, label) for snapshot in (before, scrape))
+    for metric, label, recovered_text, failed_text in BOOLEAN_METRICS:
+        previous, current = (snapshot.sum_by(metric, label) for snapshot in (before, scrape))
         incidents += [
             Incident(name, f"{ENGINES.get(subject, subject)} {recovered_text if passes else failed_text}")
             for subject, passes in current.items()

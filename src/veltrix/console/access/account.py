@@ -65,7 +65,7 @@ class AccountPages:
         if "session" not in fields:
             raise Problem("invalid_body")
         # `visitor.visit` is the current session, which stays. An empty field selects all other sessions.
-        await self.console.sign_ins.end_others(visitor.visit, fields["session"])
+        await self.console.sign_ins.end_other_sessions(visitor.visit, fields["session"])
         return visitor.redirect("/console/account", "sessions_ended")
 
     @console_page("GET", "/account/passkey", "passkeyOptions", ANY_ROLE)

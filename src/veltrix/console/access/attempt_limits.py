@@ -19,13 +19,13 @@ _WRITE_ATTEMPTS_MAX: Final = 10
 _WINDOW_MS: Final = limits.SIGN_IN_WINDOW_S * 1000
 
 
-class Recent(msgspec.Struct):
+class RecentAttempts(msgspec.Struct):
     """The times of recent attempts, the oldest first."""
 
     times_ms: list[int]
 
 
-class Attempts:
+class AttemptLimiter:
     """A sliding-window rate limiter over `limits.SIGN_IN_WINDOW_S`.
 
     Counter names are stored as keyed hashes.
@@ -34,7 +34,7 @@ class Attempts:
     def __init__(self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer) -> None:
         self._clock = clock
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-attempts").digest()
-        self._records = RecordStore(documents, signer, entropy, "attempts", Recent)
+        self._records = RecordStore(documents, signer, entropy, "attempts", RecentAttempts)
 
     async def take(self, *counters: tuple[str, int]) -> int:
         """Count an attempt against each (name, limit) counter.
@@ -58,7 +58,7 @@ class Attempts:
             if len(times_ms) >= limit:
                 return self._wait_s(times_ms)
             now_ms = self._clock.now_ms()
-            value, expires_ms = Recent([*times_ms, now_ms]), now_ms + _WINDOW_MS
+            value, expires_ms = RecentAttempts([*times_ms, now_ms]), now_ms + _WINDOW_MS
             record_id = self._record_id(name)
             if await self._records.put(
                 _NO_ORGANIZER, record_id, record, value, now_ms, expires_ms=expires_ms
@@ -66,7 +66,7 @@ class Attempts:
                 return 0
         return 1
 
-    async def _recent(self, name: str) -> tuple[Record[Recent] | None, list[int]]:
+    async def _recent(self, name: str) -> tuple[Record[RecentAttempts] | None, list[int]]:
         """Return a counter's record and the attempt times within the window."""
         record, now_ms = await self._records.get(_NO_ORGANIZER, self._record_id(name)), self._clock.now_ms()
         times_ms = [] if record is None else record.value.times_ms

@@ -24,7 +24,7 @@ _NO_ORGANIZER: Final = "-"  # no organizer has this name
 _LINKED_MAX: Final = 50
 
 
-class Linked(msgspec.Struct):
+class LinkedAccount(msgspec.Struct):
     """A provider account that is linked to a member."""
 
     issuer: str
@@ -40,10 +40,10 @@ class Identities:
     ) -> None:
         self._sign_ins = sign_ins
         self._clock = clock
-        self._records = RecordStore(documents, signer, entropy, "identity", Linked)
+        self._records = RecordStore(documents, signer, entropy, "identity", LinkedAccount)
         self._index = RecordStore(documents, signer, entropy, "identity-member", str)
 
-    async def for_member(self, member: Member) -> list[Record[Linked]]:
+    async def for_member(self, member: Member) -> list[Record[LinkedAccount]]:
         """The accounts that a member is linked with."""
         return await self._records.page(member.organizer, _LINKED_MAX, about=member.id)
 
@@ -59,7 +59,7 @@ class Identities:
     async def link(self, member: Member, identity: Identity) -> None:
         """Link a member with an account. Doing so again changes nothing."""
         key, now_ms = _account_key(identity), self._clock.now_ms()
-        value = Linked(identity.issuer, identity.subject, identity.name)
+        value = LinkedAccount(identity.issuer, identity.subject, identity.name)
         record_id = f"{key}.{member.id}"
         # `about` is the secondary key by which `RecordStore.page` finds a record.
         await self._index.add(self._index.new(_NO_ORGANIZER, record_id, member.id, now_ms, about=key))

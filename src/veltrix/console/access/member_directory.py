@@ -23,5 +23,5 @@ class ConsoleMembers:
 
     async def session_key(self, session: str) -> ApiKey | None:
         """The key with which a session's member uses the API; None after the session has ended."""
-        member = await self._sign_ins.member_in(session)
+        member = await self._sign_ins.session_member(session)
         return None if member is None else key_of(member)

@@ -32,7 +32,7 @@ _Ids = Annotated[
     list[Annotated[str, Meta(max_length=64)]], Meta(description="Only these events and series; empty for all")
 ]
 EventIds = Annotated[_Ids, Meta(max_length=limits.EVENTS_PER_MEMBER_MAX)]
-KeptEventIds = Annotated[_Ids, Meta(max_length=limits.EVENTS_PER_MEMBER_MAX * limits.SERIES_DATES_MAX)]
+UpdatedEventIds = Annotated[_Ids, Meta(max_length=limits.EVENTS_PER_MEMBER_MAX * limits.SERIES_DATES_MAX)]
 """Event ids in an update.
 
 The limit is higher, because dissolving a series replaces its id with those of its events.
@@ -53,7 +53,7 @@ class MemberChange(msgspec.Struct, forbid_unknown_fields=True):
     dissolved may keep that number of events."""
 
     role: Role | UnsetType = UNSET
-    events: KeptEventIds | UnsetType = UNSET
+    events: UpdatedEventIds | UnsetType = UNSET
     notifications: Notifications | UnsetType = UNSET
 
 
@@ -144,7 +144,7 @@ class MemberHandlers:
         await self._check_events(organizer, body.events)
         profile = Profile(body.name, body.email)
         # The id is derived from the request, so that a retry does not create a second member.
-        invitee = self._sign_ins.new_member(organizer, body.role, profile, request.derive("member", 16))
+        invitee = self._sign_ins.new_member(organizer, body.role, profile, request.derive_bytes("member", 16))
         team = [
             member for member in await self._sign_ins.members.members(organizer) if member.id != invitee.id
         ]
@@ -311,4 +311,4 @@ def _event_faults(role: Role, events: list[str]) -> Iterator[FieldFault]:
 
 def _link_token(request: HttpRequest) -> str:
     """Derive the sign-in token from the request, so that a retry gets the same token."""
-    return base64.urlsafe_b64encode(request.derive("sign-in link", 32)).decode().rstrip("=")
+    return base64.urlsafe_b64encode(request.derive_bytes("sign-in link", 32)).decode().rstrip("=")

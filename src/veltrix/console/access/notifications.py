@@ -28,15 +28,15 @@ class Subscribers:
             preferences = self.sign_ins.notifications(member)
             if member.address and member.role is not Role.DOOR and (preferences.tasks or preferences.summary):
                 # The member's permissions as an API key, including the occurrences of their series.
-                key = key_of(await self.sign_ins.with_dates(member))
+                key = key_of(await self.sign_ins.with_occurrence_access(member))
                 subscribers.append(
                     Subscriber(member, key, preferences.language, preferences.tasks, preferences.summary)
                 )
         return subscribers
 
-    async def tell(self, member: Member, mail: DirectMail, once: str) -> None:
-        """Mail a member. `once` is the deduplication key."""
-        await self.mails.send(member, mail, once)
+    async def send_mail(self, member: Member, mail: DirectMail, dedup_key: str) -> None:
+        """Mail a member. `dedup_key` is the deduplication key."""
+        await self.mails.send(member, mail, dedup_key)
 
 
 class NotificationPages:

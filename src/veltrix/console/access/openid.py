@@ -37,7 +37,7 @@ from veltrix.web.url_repair import lenient_query
 
 _log = get_logger("registration")
 _COOKIE: Final = "veltrix_openid"
-_PATH: Final = "/console/sign-in/openid"
+_CALLBACK_PATH: Final = "/console/sign-in/openid"
 _TOKEN_BYTES: Final = 32
 
 
@@ -90,7 +90,9 @@ class OpenIdPages:
         ):
             raise Problem("openid_refused")
         try:
-            identity = await self.provider.identity(self._request(attempt), query.get("code", ""))
+            identity = await self.provider.identity(
+                self._authorization_request(attempt), query.get("code", "")
+            )
         except Rejected as error:
             _log.warning("openid_refused", error=str(error)[: limits.DETAIL_MAX_CHARS])
             raise Problem("openid_refused") from None
@@ -102,7 +104,7 @@ class OpenIdPages:
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Start linking a provider account to the member, or unlink an account."""
         if fields.get("action") != "remove":
-            return await self.redirect_to_provider(visitor.call, member=visitor.member.id)
+            return await self.redirect_to_provider(visitor.request, member=visitor.member.id)
         await self._identities.unlink(visitor.member, fields.get("account", ""))
         return visitor.redirect("/console/account", "openid_removed")
 
@@ -113,7 +115,7 @@ class OpenIdPages:
         state, nonce, verifier = (self._random_bytes.token(_TOKEN_BYTES).hex() for _ in range(3))
         until_ms = self.console.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
         attempt = Attempt(state, nonce, verifier, until_ms, member, link)
-        authorization_url = await self.provider.address(self._request(attempt))
+        authorization_url = await self.provider.address(self._authorization_request(attempt))
         encrypted = encrypt_secret(
             msgspec.json.encode(attempt), self._key, self._random_bytes.token(NONCE_BYTES), "", _COOKIE
         )
@@ -129,7 +131,7 @@ class OpenIdPages:
     ) -> HttpResponse:
         sign_ins = self.console.sign_ins
         if attempt.member:
-            session = await sign_ins.visit(request)
+            session = await sign_ins.authenticate(request)
             if session is None or session.member.id != attempt.member:
                 raise Problem("openid_refused")
             await self._identities.link(session.member, identity)
@@ -137,8 +139,8 @@ class OpenIdPages:
             return HttpResponse(303, b"", [(b"location", location), *SECURITY_HEADERS], HTML)
         if attempt.link:
             link = await sign_ins.find_valid_link(attempt.link)
-            members = [] if link is None else await sign_ins.of_link(link)
-            if len(members) != 1 or not await sign_ins.use(attempt.link):
+            members = [] if link is None else await sign_ins.members_for_link(link)
+            if len(members) != 1 or not await sign_ins.consume_link(attempt.link):
                 raise Problem("openid_refused")
             await self._identities.link(members[0], identity)
         else:
@@ -151,11 +153,11 @@ class OpenIdPages:
 
     async def _team_choice_page(self, request: HttpRequest, members: list[Member]) -> HttpResponse:
         """A page to choose a team. Each choice is a sign-in link."""
-        links = [(member, await self.console.sign_ins.link(member.id)) for member in members]
+        links = [(member, await self.console.sign_ins.create_link(member.id)) for member in members]
         return self.console.render(request, "choose_team.html", links=links)
 
-    def _request(self, attempt: Attempt) -> Request:
-        redirect_uri = f"{self.console.settings.current.base_url}{_PATH}"
+    def _authorization_request(self, attempt: Attempt) -> Request:
+        redirect_uri = f"{self.console.settings.current.base_url}{_CALLBACK_PATH}"
         return Request(redirect_uri, attempt.state, attempt.nonce, attempt.verifier)
 
     def _read_attempt(self, request: HttpRequest) -> Attempt | None:

@@ -26,7 +26,7 @@ from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
-_SIGN_IN: Final = ""
+_SIGN_IN_PURPOSE: Final = ""
 """The purpose that sign-in challenges are signed with. Registration challenges use the member's id."""
 _RANDOM_BYTES: Final = 16
 _TIME_BYTES: Final = 8
@@ -128,7 +128,7 @@ class Passkeys:
         return options_to_json(
             generate_authentication_options(
                 rp_id=self._host,
-                challenge=self._challenge(_SIGN_IN),
+                challenge=self._challenge(_SIGN_IN_PURPOSE),
                 user_verification=structs.UserVerificationRequirement.REQUIRED,
             )
         )
@@ -162,7 +162,7 @@ class Passkeys:
         from webauthn import verify_authentication_response
         from webauthn.helpers.exceptions import WebAuthnException
 
-        credential, challenge = await self._consume_challenge(credential_json, _SIGN_IN)
+        credential, challenge = await self._consume_challenge(credential_json, _SIGN_IN_PURPOSE)
         member = await self._sign_ins.members.member(_decode_text(credential.response.user_handle or ""))
         record = None
         if member is not None:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from veltrix.commands.settings import LiveSettings
-from veltrix.console.access.attempt_limits import Attempts
+from veltrix.console.access.attempt_limits import AttemptLimiter
 from veltrix.console.common.sessions import SignIns
 from veltrix.domain import limits
 from veltrix.domain.mail.kinds import NoticeKind
@@ -29,7 +29,7 @@ from veltrix.web.rate_limits import RateLimiter, client_network
 from veltrix.web.requests import HttpRequest
 
 _log = get_logger("registration")
-_MAILS_AT_ONCE: Final = 100
+_PENDING_MAILS_MAX: Final = 100
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,7 @@ class SignInMails:
         mailer: DirectMailer,
         notification: NotificationPorts,
         sign_ins: SignIns,
-        attempts: Attempts,
+        attempts: AttemptLimiter,
         mail_states: MailStates,
         brandings: BrandingStore,
     ) -> None:
@@ -86,12 +86,12 @@ class SignInMails:
         """
         # The access code limiter is used only to determine the client's IP address.
         network = client_network(self._code_guesses.address(request.scope, request.headers))
-        email_hash = self._sign_ins.address(email)
+        email_hash = self._sign_ins.address_hash(email)
         wait_s = await self._attempts.take(
             (f"network {network}", limits.SIGN_INS_PER_NETWORK),
             (f"address {email_hash}", limits.SIGN_INS_PER_ADDRESS),
         )
-        if wait_s or len(self._tasks) >= _MAILS_AT_ONCE:
+        if wait_s or len(self._tasks) >= _PENDING_MAILS_MAX:
             raise Problem("too_many_requests").retry_after(wait_s or 1)
         task = asyncio.create_task(self._send_link(email, language), name="console/sign-in mail")
         self._tasks.add(task)
@@ -99,7 +99,7 @@ class SignInMails:
 
     async def invite(self, member: Member, language: str) -> None:
         """Mail an invitation to a new member."""
-        token = await self._sign_ins.link(member.id, limits.INVITATION_S)
+        token = await self._sign_ins.create_link(member.id, limits.INVITATION_S)
         organizer = (await self._brandings.find(member.organizer)).name or member.organizer
         await self.send(member, InvitationMail(language, self._url(token), organizer))
 
@@ -117,16 +117,16 @@ class SignInMails:
         team. This grants nothing new, because a team's owners can create such a link anyway.
         """
         try:
-            members = await self._sign_ins.of_mailbox(email)
+            members = await self._sign_ins.members_with_mailbox(email)
             if not members:
                 return
             url = self._url(await self._sign_ins.create_mailbox_link(members[0]))
             await self.send(members[0], SignInMail(language, url))
-            if await self._mail_states.of_deployment() is MailState.WORKING:
+            if await self._mail_states.deployment_state() is MailState.WORKING:
                 return
             for member in members:
                 if await self._mail_states.has_account(member.organizer):
-                    url = self._url(await self._sign_ins.link(member.id))
+                    url = self._url(await self._sign_ins.create_link(member.id))
                     await self.send(member, TeamSignInMail(language, url))
         except PortError as error:
             _log.warning("sign_in_not_mailed", error=str(error))
@@ -134,7 +134,7 @@ class SignInMails:
     def _url(self, token: str) -> str:
         return f"{self._settings.current.base_url}/console/sign-in/{token}"
 
-    async def send(self, member: Member, mail: DirectMail, once: str = "") -> None:
-        """Mail a member. `once` is an optional deduplication key."""
+    async def send(self, member: Member, mail: DirectMail, dedup_key: str = "") -> None:
+        """Mail a member. `dedup_key` is an optional deduplication key."""
         profile = self._sign_ins.profile(member)
-        await self._mailer.send_to_member(member, profile.email, profile.name, mail, once)
+        await self._mailer.send_to_member(member, profile.email, profile.name, mail, dedup_key)

@@ -14,7 +14,7 @@ import msgspec
 from veltrix.console.access.openid import OpenIdPages
 from veltrix.console.access.passkeys import Passkeys
 from veltrix.console.access.sign_in_mails import SignInMails
-from veltrix.console.common.forms import short_name
+from veltrix.console.common.forms import slugify
 from veltrix.console.common.pages import (
     ANY_ROLE,
     HTML,
@@ -25,9 +25,9 @@ from veltrix.console.common.pages import (
     faults_of,
     open_page,
 )
-from veltrix.console.common.sessions import COOKIE, Profile
+from veltrix.console.common.sessions import SESSION_COOKIE, Profile
 from veltrix.domain import limits
-from veltrix.messaging.mail_state import ANYBODY
+from veltrix.messaging.mail_state import ANY_ORGANIZER
 from veltrix.ports.access import Access
 from veltrix.ports.members import Member, Role, SignIn
 from veltrix.ports.queries import Queries
@@ -96,7 +96,7 @@ class SignInPages:
             return await self._page(request, problem=problem)
         return await self.console.begin_session(request, member)
 
-    @open_page("GET", "/sign-in/{token}", "signInLink", Audience.INVITED)
+    @open_page("GET", "/sign-in/{token}", "signInLink", Audience.SIGN_IN_LINK)
     async def link_page(self, request: HttpRequest) -> HttpResponse:
         """The page of a sign-in link. It only shows a button, because mail scanners open links."""
         link = await self.console.sign_ins.find_valid_link(request.params["token"])
@@ -104,7 +104,7 @@ class SignInPages:
         response.status = 410 if link is None else 200
         return response
 
-    @open_page("POST", "/sign-in/{token}", "signInForm", Audience.INVITED)
+    @open_page("POST", "/sign-in/{token}", "signInForm", Audience.SIGN_IN_LINK)
     async def sign_in(self, request: HttpRequest) -> HttpResponse:
         """Consume a sign-in link and start a session. A setup link first creates the owner."""
         sign_ins, token = self.console.sign_ins, request.params["token"]
@@ -118,7 +118,7 @@ class SignInPages:
             member = await self._find_or_create_member(link, fields)
         except Problem as problem:
             return await self._page(request, link=link, problem=problem, fields=fields)
-        if member is None or not await sign_ins.use(token):
+        if member is None or not await sign_ins.consume_link(token):
             return await self.link_page(request)
         if not link.member:
             await self._save_organizer_name(member.organizer, fields.get("organizer", "").strip())
@@ -126,9 +126,9 @@ class SignInPages:
 
     @console_form("/sign-out", "signOut", ANY_ROLE)
     async def sign_out(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
-        await self.console.sign_ins.end(visitor.visit)
+        await self.console.sign_ins.end_session(visitor.visit)
         response = visitor.redirect("/console/sign-in")
-        response.headers.append(self.console.cookie(COOKIE, "", 0))
+        response.headers.append(self.console.cookie(SESSION_COOKIE, "", 0))
         return response
 
     async def _find_or_create_member(self, link: SignIn, fields: Fields) -> Member | None:
@@ -138,10 +138,10 @@ class SignInPages:
         """
         sign_ins = self.console.sign_ins
         if link.member:
-            members = await sign_ins.of_link(link)
+            members = await sign_ins.members_for_link(link)
             chosen = [candidate for candidate in members if candidate.id == fields.get("member")] or members
             return chosen[0] if len(chosen) == 1 else None
-        organizer = short_name(fields.get("organizer", "")) or fields.get("existing", "")
+        organizer = slugify(fields.get("organizer", "")) or fields.get("existing", "")
         faults = list(check_line("name", fields.get("name", "")))
         if fields.get("email", "").strip():
             faults += check_email("email", fields["email"], self.console.settings.current.private_domains)
@@ -188,12 +188,12 @@ class SignInPages:
         console = self.console
         language = console.language(request)
         faults = {} if problem is None else faults_of(problem, language)
-        request.mail_state = await console.mail_states.of(ANYBODY)
+        request.mail_state = await console.mail_states.of(ANY_ORGANIZER)
         response = console.render(
             request,
             "sign_in.html",
             link=link,
-            members=[] if link is None else await console.sign_ins.of_link(link),
+            members=[] if link is None else await console.sign_ins.members_for_link(link),
             organizers=[] if link is None or link.member else await self._organizers(),
             expired=expired,
             by_passkey=self._passkeys.is_supported,

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from veltrix.console.access.member_operations import MemberOut, MemberPage, SignInLink
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import text_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.domain.identifiers import EVENT, is_id
@@ -63,21 +63,21 @@ class TeamPages:
             if problem.code == "forbidden":
                 raise
             return await _access_form(visitor, "invite.html", fields, problem)
-        mailed = bool(link.member.email) and visitor.call.mail_state is MailState.WORKING
+        mailed = bool(link.member.email) and visitor.request.mail_state is MailState.WORKING
         return visitor.page("sign_in_link.html", link=link, mailed=mailed)
 
     @console_page("GET", "/team/{member}", "member", Scope.ADMIN)
     async def member(self, visitor: Visitor) -> HttpResponse:
         """A member's role and events."""
-        member = await visitor.api.read(MemberOut, f"/v1/members/{visitor.call.params['member']}")
+        member = await visitor.api.read(MemberOut, f"/v1/members/{visitor.request.params['member']}")
         return await _access_form(visitor, "member.html", _fields_of(member), shown=member)
 
     @console_form("/team/{member}", "memberForm", Scope.ADMIN)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Change or remove a member, or create a sign-in link for them."""
-        path = f"/v1/members/{visitor.call.params['member']}"
+        path = f"/v1/members/{visitor.request.params['member']}"
         member, action = await visitor.api.read(MemberOut, path), fields.get("action")
-        if action == "remove" and not confirmed(fields):
+        if action == "remove" and not has_confirmed(fields):
             return ask_confirmation(
                 visitor, None, fields, "remove_member", people=0, who=member.name or member.email
             )
@@ -110,7 +110,7 @@ class TeamPages:
     async def change_keys(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create or revoke a key."""
         if fields.get("action") == "revoke":
-            if not confirmed(fields):
+            if not has_confirmed(fields):
                 return ask_confirmation(visitor, None, fields, "revoke_key", people=0)
             await visitor.api.delete(f"/v1/keys/{fields.get('key', '')}")
             return visitor.redirect("/console/keys", "key_revoked")

@@ -23,7 +23,7 @@ from veltrix.web.requests import HttpRequest, HttpResponse, Sendable
 from veltrix.web.routing import InProcessRouter
 from veltrix.web.url_repair import lenient_query
 
-SCOPES: Final[Mapping[Role, frozenset[Scope]]] = {
+SCOPES_BY_ROLE: Final[Mapping[Role, frozenset[Scope]]] = {
     Role.OWNER: frozenset({Scope.WRITE, Scope.DOOR, Scope.ADMIN}),
     Role.MANAGER: frozenset({Scope.WRITE, Scope.DOOR}),
     Role.VIEWER: frozenset({Scope.READ}),
@@ -35,7 +35,7 @@ _Response = TypeVar("_Response")
 
 def key_of(member: Member) -> ApiKey:
     """The key that a member uses the API with. It is not stored, and has no secret."""
-    scopes, events = SCOPES[member.role], frozenset(member.events)
+    scopes, events = SCOPES_BY_ROLE[member.role], frozenset(member.events)
     return ApiKey(member.id, member.organizer, scopes, "", member.created_ms, "console", events)
 
 
@@ -49,15 +49,15 @@ class MemberApi:
     def __init__(self, router: InProcessRouter, member: Member, request: HttpRequest) -> None:
         self._router = router
         self._request = request
-        self._key = key_of(member)
+        self._api_key = key_of(member)
 
     def may(self, scope: Scope) -> bool:
         """Whether the member has this scope."""
-        return has_scope(self._key, scope)
+        return has_scope(self._api_key, scope)
 
     def sees(self, event: str) -> bool:
         """Whether the member may access this event. True for an empty id."""
-        return not event or self._key.sees(event)
+        return not event or self._api_key.can_access_event(event)
 
     async def read(self, response_type: type[_Response], path: str, /, **query: object) -> _Response:
         """The response to a GET request. Empty query parameters are left out."""
@@ -116,7 +116,7 @@ class MemberApi:
         if faults := list(_parse_faults(body)):
             raise invalid_body(*faults)
         encoded_body = b"" if body is None else msgspec.json.encode(body)
-        retry_budget = self._request.patience
+        retry_budget = self._request.retry_policy
         key = key or retry_budget.new_key()
         attempt = partial(self.send, method, path, encoded_body, key=key, query=query, headers=headers)
         response = await retry_budget.retry(attempt, lambda response: response.status == 202)
@@ -166,7 +166,7 @@ class MemberApi:
             return messages.pop() if messages else await self._request.receive()
 
         request = HttpRequest(scope, receive, params, self._request.trace_id, self._request.trace)
-        return await call_as(self._key, operation, request)
+        return await call_as(self._api_key, operation, request)
 
 
 def _if_match(version: int | None) -> dict[str, str]:

@@ -21,8 +21,8 @@ from veltrix.web.requests import HttpResponse
 ANNOUNCED_FIELDS: Final = ("starts_at", "ends_at", "time_zone", "venue", "days")
 """The event fields whose changes are mailed to attendees."""
 _CONTROL_FIELDS: Final = ("csrf", "lang", "sure")
-_ACTIVE: Final = ("confirmed", "held", "waitlisted", "applied", "entered")
-_HARMLESS: Final = (
+_ACTIVE_STATUSES: Final = ("confirmed", "held", "waitlisted", "applied", "entered")
+_NON_DESTRUCTIVE_CONFIRMATIONS: Final = (
     "open_event",
     "approve_person",
     "confirm_person",
@@ -38,7 +38,7 @@ _HARMLESS: Final = (
 """The names of the confirmations that are not shown as destructive."""
 
 
-def confirmed(fields: Fields) -> bool:
+def has_confirmed(fields: Fields) -> bool:
     """Whether the member has already confirmed the form."""
     return "sure" in fields
 
@@ -52,12 +52,12 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     who: str = "",
     money: str = "",
     choice: str = "",
-    later: bool = False,
+    offer_later_occurrences: bool = False,
     preview: Mapping[str, Any] | None = None,
     *,
     note: str = "",
-    seats: Sequence[tuple[int, str, str]] = (),
-    back: str = "",
+    tickets: Sequence[tuple[int, str, str]] = (),
+    back_url: str = "",
     announced: Sequence[tuple[str, str, str]] | None = None,
     preselected: bool = True,
     options: Sequence[tuple[str, str]] = (),
@@ -69,10 +69,10 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     - `choice`: the name of an optional extra field and of its label.
     - `options`: the (value, label) pairs of the extra field, with the default first.
     - `note`: a text below the extra field.
-    - `later`: whether to offer applying the action to later occurrences of the series.
+    - `offer_later_occurrences`: whether to offer applying the action to later occurrences of the series.
     - `preview`: the changes (`new`) and the affected occurrences (`dates`).
-    - `seats`: tickets as (number, name, price), of which one must be selected.
-    - `back`: the URL of the previous page, if it differs from the form's URL.
+    - `tickets`: tickets as (number, name, price), of which one must be selected.
+    - `back_url`: the URL of the previous page, if it differs from the form's URL.
     - `announced`: changes as (field, old, new), which can be announced with a note or made silently.
     """
     texts = visitor.text["questions"]
@@ -81,7 +81,7 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
     if fields.get("notify") == "no" and name == "later_dates":
         mail_notice = texts["mails_zero"]
     elif people or custom_notice:
-        mail_notice = visitor.promise(f"{mail_notice} {texts[name].get('mail_content', '')}".strip())
+        mail_notice = visitor.mail_notice(f"{mail_notice} {texts[name].get('mail_content', '')}".strip())
     control_fields = _CONTROL_FIELDS if announced is None else (*_CONTROL_FIELDS, "change_note")
     return visitor.page(
         "confirmation.html",
@@ -92,20 +92,22 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
         note_max_chars=limits.CHANGE_NOTE_MAX_CHARS,
         preselected=preselected,
         sure=f"{fields.get('sure', '')} {name}".strip(),
-        harmless=name in _HARMLESS,
+        harmless=name in _NON_DESTRUCTIVE_CONFIRMATIONS,
         choice=choice,
         options=options,
-        later=later,
+        later=offer_later_occurrences,
         note=note,
-        seats=seats,
-        page_before=back,
+        seats=tickets,
+        page_before=back_url,
         preview=preview,
         choice_text=texts["choices"][choice].format(money=money, who=who) if choice else "",
         **{part: text.format(told=mail_notice, who=who, money=money) for part, text in texts[name].items()},
     )
 
 
-async def count_recipients(visitor: Visitor, event: EventOut, statuses: Sequence[str] = _ACTIVE) -> int:
+async def count_recipients(
+    visitor: Visitor, event: EventOut, statuses: Sequence[str] = _ACTIVE_STATUSES
+) -> int:
     """Count the registrations that are notified about changes to the event."""
     if event.status == "draft":
         return 0
@@ -122,12 +124,12 @@ async def unanswered_invitations(visitor: Visitor, event: EventOut) -> int:
     return invited.none - invited.unsent
 
 
-async def settings_question(
-    visitor: Visitor, event: EventOut, changes: dict[str, Any], sure: str = ""
+async def next_settings_confirmation(
+    visitor: Visitor, event: EventOut, changes: dict[str, Any], given_confirmations: str = ""
 ) -> tuple[str, int] | None:
     """Return the next confirmation that these changes need, and the number of people affected.
 
-    `sure` lists the confirmations already given.
+    `given_confirmations` lists the confirmations already given.
     """
     if event.status not in ("open", "closed"):  # a draft concerns nobody, and the API refuses the others
         return None
@@ -147,7 +149,7 @@ async def settings_question(
         "lock_event": any(code.get("locks", True) for code in new_codes),
         "close_event": closes_sale and event.status == "open",
     }
-    answered = sure.split()
+    answered = given_confirmations.split()
     # `join_url` is the link to an online event. Its change concerns only confirmed attendees.
     has_new_link = "join_url" in changes and changes["join_url"] != current.get("join_url")
     if has_new_link and not changes_time_or_place and "new_join_url" not in answered:

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from veltrix.console.common.pages import Visitor
 from veltrix.payments.online.operations import PaymentShown
-from veltrix.payments.online.records import ACCEPTED
+from veltrix.payments.online.records import ACCEPTED_REFUND_STATES
 
 
 def describe_dispute(visitor: Visitor, zone: str, payment: PaymentShown) -> str:
@@ -16,7 +16,9 @@ def describe_dispute(visitor: Visitor, zone: str, payment: PaymentShown) -> str:
         sentences.append(
             texts["respond_by"].format(time=visitor.fmt.when(payment.respond_by, zone, short=True))
         )
-    refunded_minor = sum(refund.amount_minor for refund in payment.refunds if refund.state in ACCEPTED)
+    refunded_minor = sum(
+        refund.amount_minor for refund in payment.refunds if refund.state in ACCEPTED_REFUND_STATES
+    )
     if refunded_minor and payment.is_contested:
         sentences.append(
             texts["already_refunded"].format(amount=visitor.fmt.money(refunded_minor, payment.currency))

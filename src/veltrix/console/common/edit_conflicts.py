@@ -10,9 +10,9 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.web.form_merging import MergeResult, merge_form
 from veltrix.web.problems import Problem
 
-OUTDATED: Final = ("precondition_failed", Refusal.VERSION_CONFLICT.value)
+VERSION_CONFLICT_CODES: Final = ("precondition_failed", Refusal.VERSION_CONFLICT.value)
 """Problem codes for a change based on an outdated version."""
-CHANGED: Final = Problem(OUTDATED[0])
+EDIT_CONFLICT_PROBLEM: Final = Problem(VERSION_CONFLICT_CODES[0])
 """The problem shown for conflicting edits; `layout.html` has a dedicated message for it."""
 
 
@@ -20,7 +20,7 @@ class EditConflict(Problem):
     """Two people changed the same field. `merge` holds both versions."""
 
     def __init__(self, merge: MergeResult) -> None:
-        super().__init__(OUTDATED[0])
+        super().__init__(VERSION_CONFLICT_CODES[0])
         self.merge = merge
 
 
@@ -32,7 +32,7 @@ def merge_edits(submitted: Mapping[str, str], current: Mapping[str, str]) -> Fie
     return merge.fields
 
 
-def faults_in(visitor: Visitor, problem: Problem | None) -> dict[str, str]:
+def form_error_messages(visitor: Visitor, problem: Problem | None) -> dict[str, str]:
     """Return error messages by JSON pointer or, for an edit conflict, by field name."""
     if isinstance(problem, EditConflict):
         return conflict_messages(visitor, problem.merge)
@@ -43,6 +43,6 @@ def conflict_messages(visitor: Visitor, merge: MergeResult) -> dict[str, str]:
     """Return a message for each conflicting field, quoting the other person's value."""
     words = visitor.text["merging"]
     faults = {
-        name: words["theirs"].format(text=text or words["nothing"]) for name, text in merge.theirs.items()
+        name: words["theirs"].format(text=text or words["nothing"]) for name, text in merge.conflicts.items()
     }
-    return faults | ({"removed": words["removed"]} if merge.removed else {})
+    return faults | ({"removed": words["removed"]} if merge.removed_rows else {})

@@ -14,8 +14,8 @@ from veltrix.schemas.events import EventOut
 from veltrix.schemas.payment_methods import TextOut
 
 _FULL_PERCENT: Final = 100
-_MINUTES_IN: Final = (("days", 24 * 60), ("hours", 60), ("minutes", 1))
-_NAMED_MAX: Final = 3
+_MINUTES_PER_UNIT: Final = (("days", 24 * 60), ("hours", 60), ("minutes", 1))
+_LISTED_NAMES_MAX: Final = 3
 
 
 class EventSentences:
@@ -46,7 +46,7 @@ class EventSentences:
         return Text(text.default, text.values).best(self._fmt.language)
 
     def duration(self, minutes: int) -> str:
-        unit, size = next((unit, size) for unit, size in _MINUTES_IN if minutes % size == 0)
+        unit, size = next((unit, size) for unit, size in _MINUTES_PER_UNIT if minutes % size == 0)
         return self.say(unit, count=minutes // size)
 
     def before_start(self, hours: int) -> str:
@@ -158,8 +158,8 @@ class EventSentences:
 
     def _join_truncated(self, names: Iterable[str], separator: str = ", ") -> str:
         listed = list(names)
-        text = separator.join(listed[:_NAMED_MAX])
-        rest = len(listed) - _NAMED_MAX
+        text = separator.join(listed[:_LISTED_NAMES_MAX])
+        rest = len(listed) - _LISTED_NAMES_MAX
         return self.say("and_more", names=text, count=rest) if rest > 0 else text
 
 

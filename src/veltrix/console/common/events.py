@@ -95,7 +95,9 @@ async def uses_test_payments(visitor: Visitor, event: EventOut) -> bool:
     return account is not None and account.provider == "practice"
 
 
-async def names_of(visitor: Visitor, event: str, registrations: Collection[str]) -> dict[str, str | None]:
+async def contact_names_by_id(
+    visitor: Visitor, event: str, registrations: Collection[str]
+) -> dict[str, str | None]:
     """Return contact names by registration id."""
     people = await registrations_by_id(visitor, event, registrations)
     return {key: person.contact.name if person.contact else None for key, person in people.items()}
@@ -119,7 +121,7 @@ def takes_applications(event: EventOut) -> bool:
     return event.needs_approval or any(ticket_type.needs_approval for ticket_type in event.categories)
 
 
-def entered_tickets(event: EventOut, totals: EventSummary) -> int:
+def count_draw_tickets(event: EventOut, totals: EventSummary) -> int:
     """Count the tickets, excluding add-ons, that are requested in the event's pending draw (ticket
     lottery).
     """

@@ -25,7 +25,7 @@ def price_of(fields: Fields, name: str) -> dict[str, Any]:
     return {"amount_minor": minor, "currency": currency}
 
 
-def returning_until(fields: Fields) -> int | ParseFailure | None:
+def parse_cancellation_deadline(fields: Fields) -> int | ParseFailure | None:
     """Parse the cancellation deadline, in hours before the event."""
     text = fields.get("returning_until", "")
     return parse_count(text) if text else None
@@ -60,6 +60,6 @@ def unique_key(key: str, taken: set[str]) -> str:
     return candidate
 
 
-def short_name(name: str) -> str:
+def slugify(name: str) -> str:
     """Return a URL slug: `Müller & Söhne` becomes `mueller-soehne`."""
     return re.sub(r"[^a-z0-9]+", "-", fold_with_umlauts(name)).strip("-")[:64].strip("-")

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.console.common.api import SCOPES
+from veltrix.console.common.api import SCOPES_BY_ROLE
 from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, WholeSeries
@@ -62,8 +62,8 @@ _TAB_OF_PAGE: Final = {
 _TABS: Final = ("slots", "seating", "people", "tickets", "payments", "messages", "door", "settings")
 """The tabs after an event's overview, or after the dates of a series."""
 _SERIES_PAGE_OF_TAB: Final = {"people": "attendees", "payments": "money"}
-_TONES: Final[Mapping[str, Tone]] = {"open": "good", "planned": "warn", "cancelled": "bad"}
-_FINISHED: Final = ("ended", "cancelled")
+_BADGE_TONES: Final[Mapping[str, Tone]] = {"open": "good", "planned": "warn", "cancelled": "bad"}
+_FINISHED_STATUSES: Final = ("ended", "cancelled")
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +125,7 @@ class Navigation:
         self._member = member
         self._fmt = fmt
         self._text = texts(fmt.language, "console")
-        self._may_write = Scope.WRITE in SCOPES[member.role]
+        self._may_write = Scope.WRITE in SCOPES_BY_ROLE[member.role]
         # /console/{section}/{id}/{page}
         self._section, _, self._page = (*path.split("/")[2:], "", "", "")[:3]
 
@@ -190,7 +190,7 @@ class Navigation:
         return Header(
             self._translated(series.title),
             self._series_tabs(whole_series),
-            Badge(self._text["status"][state], _TONES.get(state, "plain")),
+            Badge(self._text["status"][state], _BADGE_TONES.get(state, "plain")),
             " · ".join([whole_series.describe(self._fmt.language), *venue]),
             self.all_events,
             buttons,
@@ -222,7 +222,9 @@ class Navigation:
         """The state of an event's sale."""
         sale = sale_of(event, self._fmt.now_ms)
         opens = self._fmt.when(sale.opens_ms, event.time_zone, short=True) if sale.opens_ms else ""
-        return Badge(self._text["status"][sale.state].format(time=opens), _TONES.get(sale.state, "plain"))
+        return Badge(
+            self._text["status"][sale.state].format(time=opens), _BADGE_TONES.get(sale.state, "plain")
+        )
 
     def standing_notice(self, mail_state: MailState) -> Notice | None:
         """Return the warning shown on every page while mail delivery is not working."""
@@ -312,7 +314,9 @@ class Navigation:
         if self._may_write and not self._member.events:
             yield Link(self._text["nav"]["duplicate"], f"{base_path}/copy", "copy", dialog=True)
             sells_passes = event.categories[0].card
-            if not (event.series or event.days or event.draw or sells_passes or event.status in _FINISHED):
+            if not (
+                event.series or event.days or event.draw or sells_passes or event.status in _FINISHED_STATUSES
+            ):
                 yield Link(self._text["series"]["repeat"], f"{base_path}/repeat", "calendar", dialog=True)
         if "tickets" in _unused_tabs(event):
             yield Link(self._text["tabs"]["tickets"], f"{base_path}/tickets", "ticket")
@@ -323,7 +327,7 @@ class Navigation:
             yield Link(self._text["reports"]["title"], f"{base_path}/reports", "document")
         if event.status == "open":
             yield Link(self._text["live"]["title"], f"{base_path}/live", "clock")
-        if event.status not in _FINISHED:
+        if event.status not in _FINISHED_STATUSES:
             yield Link(self._text["plan"]["title"], f"{base_path}/plan", "shield")
         yield Link(self._text["print"]["title"], f"{base_path}/print", "print")
         yield Link(self._text["files"]["title"], f"{base_path}/files", "download", dialog=True)
@@ -332,7 +336,7 @@ class Navigation:
 
     def _ending_actions(self, event: EventOut, base_path: str) -> Iterator[Link]:
         words, status = self._text["event"], event.status
-        if status in _FINISHED:
+        if status in _FINISHED_STATUSES:
             action = "restore" if event.archived else "archive"
             yield Link(words[action], base_path, "document", action=action)
             # An event that has ended can still be rescheduled or cancelled until this time.

@@ -22,7 +22,7 @@ from veltrix.commands.submitter import RandomBytes
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.navigation import Header, Navigation
-from veltrix.console.common.sessions import COOKIE, SESSION_S, SignIns, Visit
+from veltrix.console.common.sessions import SESSION_COOKIE, SESSION_LIFETIME_S, SignIns, Visit
 from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, SeriesAsEventApi, WholeSeries, load_series
 from veltrix.domain import limits
 from veltrix.domain.events.event import Text
@@ -57,7 +57,7 @@ from veltrix.web.routing import InProcessRouter
 from veltrix.web.url_repair import lenient_query
 
 HTML: Final = b"text/html; charset=utf-8"
-_MAILED: Final = ("invited", "invited_reminded", "sent", "message_sent", "link_mailed")
+_MAIL_SUCCESS_KEYS: Final = ("invited", "invited_reminded", "sent", "message_sent", "link_mailed")
 """The success messages that report a sent mail. A warning replaces them while mail is not working."""
 _RETURN_TO_COOKIE: Final = "veltrix_wanted"
 """Cookie with the page that somebody asked for before they signed in."""
@@ -70,7 +70,7 @@ Fields = dict[str, str]
 class Visitor:
     """The context of a signed-in request, with helpers that build the response.
 
-    `call` is the HTTP request, `visit` the session, and `api` an API client with the member's permissions.
+    `request` is the HTTP request, `visit` the session, and `api` an API client with the member's permissions.
     `text` holds the translated console texts, and `fmt` formats dates and amounts.
     """
 
@@ -78,7 +78,7 @@ class Visitor:
         self, console: ConsolePages, request: HttpRequest, visit: Visit, router: InProcessRouter
     ) -> None:
         self.console = console
-        self.call = request
+        self.request = request
         self.visit = visit
         self.member = visit.member
         self.api = MemberApi(router, visit.member, request)
@@ -93,12 +93,12 @@ class Visitor:
 
     @property
     def query(self) -> Fields:
-        return lenient_query(self.call.scope)
+        return lenient_query(self.request.scope)
 
     @property
     def event_id(self) -> str:
         """The event in the page's path."""
-        return self.call.params["event"]
+        return self.request.params["event"]
 
     def new_key(self) -> str:
         """An Idempotency-Key for a form, so that sending it twice has one effect."""
@@ -109,20 +109,20 @@ class Visitor:
 
         Raises `Problem` unknown_series.
         """
-        series_id = self.call.params.get("series") or self.call.params["event"]
+        series_id = self.request.params.get("series") or self.request.params["event"]
         update_source_event = await running_update(self.console.jobs, self.member.organizer, series_id)
         whole_series = await load_series(self.api, series_id, self.fmt.now_ms, update_source_event)
         self._is_series_updating = whole_series.is_updating
         self._header = self.navigation.series_header(whole_series)
         return whole_series
 
-    def check(self) -> None:
+    def check_access(self) -> None:
         """Raise `Problem` if the member may not open this page, because of their role or their events."""
-        if self.call.operation.scope is not None:
-            self.require(self.call.operation.scope)
-        if not self.api.sees(self.call.params.get("event", "")):
+        if self.request.operation.scope is not None:
+            self.require(self.request.operation.scope)
+        if not self.api.sees(self.request.params.get("event", "")):
             raise Problem("unknown_event")
-        if not self.api.sees(self.call.params.get("series", "")):
+        if not self.api.sees(self.request.params.get("series", "")):
             raise Problem("unknown_series")
 
     def require(self, scope: Scope) -> None:
@@ -141,7 +141,7 @@ class Visitor:
         if problem is not None and problem.status >= 500 and self._submitted_key:
             values["key"] = self._submitted_key  # the request may still succeed, so a retry reuses its key
         response = self.console.render(
-            self.call,
+            self.request,
             template,
             member=self.member,
             profile=self.console.sign_ins.profile(self.member),
@@ -149,7 +149,7 @@ class Visitor:
             header=values.pop("header", self._header),
             whole_series=isinstance(self.api, SeriesAsEventApi),
             series_updating=self._is_series_updating,
-            standing_notice=None if problem else self.navigation.standing_notice(self.call.mail_state),
+            standing_notice=None if problem else self.navigation.standing_notice(self.request.mail_state),
             csrf=self.visit.csrf,
             may_write=self.api.may(Scope.WRITE),
             problem=None if problem is None else self._problem_body(problem),
@@ -161,16 +161,16 @@ class Visitor:
 
     def _problem_body(self, problem: Problem) -> ProblemBody:
         """Localize a problem. Validation errors get a generic text, as details appear at the fields."""
-        body = problem.body(self.language, self.call.trace_id)
+        body = problem.body(self.language, self.request.trace_id)
         if problem.code == "invalid_body":
             body.title, body.detail = self.text["faulty"]["title"], self.text["faulty"]["text"]
         return body
 
-    def promise(self, text: str) -> str:
+    def mail_notice(self, text: str) -> str:
         """Return `text`, which says that a mail will be sent, or a warning if mail delivery is not
         working.
         """
-        return _mail_notice(self.text, self.call.mail_state, text)
+        return _mail_notice(self.text, self.request.mail_state, text)
 
     def redirect(self, path: str, done: str = "") -> HttpResponse:
         """Redirect after a form; `done` names the text that confirms it."""
@@ -184,9 +184,9 @@ class Visitor:
         """
         # Percent-encoding can triple the size of the body.
         encoded_max_bytes = len("%C3") * self.console.settings.current.body_max_bytes
-        fields = await form_of(self.call, max(max_bytes, encoded_max_bytes))
+        fields = await parse_form(self.request, max(max_bytes, encoded_max_bytes))
         is_same_origin = (
-            self.call.headers.get(b"sec-fetch-site") == b"same-origin"
+            self.request.headers.get(b"sec-fetch-site") == b"same-origin"
         )  # then the CSRF token is not needed, and may be from an earlier session
         if not is_same_origin and not self.visit.is_valid_csrf(fields.get("csrf", "")):
             raise Problem("form_expired")
@@ -202,7 +202,7 @@ class Visitor:
         return {pointer.rpartition("/")[2]: text for pointer, text in self.faults(problem).items()}
 
 
-async def form_of(request: HttpRequest, max_bytes: int) -> Fields:
+async def parse_form(request: HttpRequest, max_bytes: int) -> Fields:
     """Parse the fields of a submitted form. Raises `Problem`."""
     require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
     raw = await request.body(max_bytes)
@@ -251,15 +251,15 @@ def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handl
 
     @wraps(method)
     async def handler(request: HttpRequest) -> Sendable:
-        visit = await console.sign_ins.visit(request)
+        visit = await console.sign_ins.authenticate(request)
         if visit is None:
-            return await console.sign_in_first(request)
+            return await console.redirect_to_sign_in(request)
         request.branding = await console.brandings.find(visit.member.organizer)
         visitor = Visitor(console, request, visit, console.router)
-        visitor.check()
+        visitor.check_access()
         request.mail_state = await console.mail_states.of(visit.member.organizer)
         # Long-running responses call `still` to check that the member has not lost access.
-        request.still = partial(_recheck_access, console, request)
+        request.recheck_access = partial(_recheck_access, console, request)
         if request.params.get("event", "").startswith(SERIES) and not await _act_on_series(visitor):
             return visitor.redirect(f"/console/series/{quote(request.params['event'])}")
         form = () if form_max_bytes is None else (await visitor.form(form_max_bytes),)
@@ -279,23 +279,28 @@ async def _act_on_series(visitor: Visitor) -> bool:
     Return False if the page does not support this, or if the series has no editable occurrence.
     """
     # The path is /console/events/{id}/{page}.
-    console, page = visitor.console, [*str(visitor.call.scope["path"]).split("/"), ""][4]
+    console, page = visitor.console, [*str(visitor.request.scope["path"]).split("/"), ""][4]
     if page not in SERIES_WIDE_PAGES:
         return page == "cover"  # the cover image needs only the id
     whole_series = await visitor.enter_series()
     if whole_series.model is not None:
         visitor.api = SeriesAsEventApi(
-            console.router, visitor.member, visitor.call, console.brandings, whole_series, whole_series.model
+            console.router,
+            visitor.member,
+            visitor.request,
+            console.brandings,
+            whole_series,
+            whole_series.model,
         )
     return whole_series.model is not None
 
 
 async def _recheck_access(console: ConsolePages, request: HttpRequest) -> None:
     """Raise `Problem` if the member has signed out or may not open the page any more."""
-    visit = await console.sign_ins.visit(request)
+    visit = await console.sign_ins.authenticate(request)
     if visit is None:
         raise Problem("unauthorized")
-    Visitor(console, request, visit, console.router).check()
+    Visitor(console, request, visit, console.router).check_access()
 
 
 def console_page(method: str, path: str, name: str, scope: Scope | None) -> Operation:
@@ -367,23 +372,25 @@ class ConsolePages:
 
     async def begin_session(self, request: HttpRequest, member: Member) -> HttpResponse:
         """Sign a member in, and redirect to the page they requested or to the event list."""
-        secret = await self.sign_ins.begin(member, request.headers.get(b"user-agent", b"").decode("latin-1"))
+        secret = await self.sign_ins.start_session(
+            member, request.headers.get(b"user-agent", b"").decode("latin-1")
+        )
         cookie, return_to = (
-            self.cookie(COOKIE, secret, SESSION_S),
+            self.cookie(SESSION_COOKIE, secret, SESSION_LIFETIME_S),
             unquote(cookies_of(request).get(_RETURN_TO_COOKIE, "")),
         )
         location = return_to if _CONSOLE_PATH.fullmatch(return_to) else "/console"
         headers = [cookie, self.cookie(_RETURN_TO_COOKIE, "", seconds=0), (b"location", location.encode())]
         return HttpResponse(303, b"", [*headers, *SECURITY_HEADERS], HTML)
 
-    async def sign_in_first(self, request: HttpRequest) -> HttpResponse:
+    async def redirect_to_sign_in(self, request: HttpRequest) -> HttpResponse:
         """Redirect an anonymous user to the sign-in page, and remember the requested page in a cookie.
 
         A submitted form is instead shown again, so that the user can resubmit it after signing in.
         """
         if request.scope["method"] == "POST":
             try:
-                submitted = await form_of(request, self.settings.current.body_max_bytes)
+                submitted = await parse_form(request, self.settings.current.body_max_bytes)
             except Problem:  # a file upload cannot be preserved
                 submitted = {}
             if submitted and request.headers.get(b"sec-fetch-site") == b"same-origin":
@@ -397,7 +404,7 @@ class ConsolePages:
         cookie = self.cookie(_RETURN_TO_COOKIE, quote(return_to), limits.SIGN_IN_LINK_S if return_to else 0)
         return HttpResponse(303, b"", [cookie, (b"location", b"/console/sign-in"), *SECURITY_HEADERS], HTML)
 
-    async def is_upgraded(self, event_id: str) -> bool:
+    async def supports_journal(self, event_id: str) -> bool:
         """Return whether the event's rules version supports the journal of money movements."""
         return await self.has_rules(event_id, Since.JOURNAL)
 
@@ -457,7 +464,7 @@ class ConsolePages:
 
 def _confirmation(words: Mapping[str, Any], name: str, mail_state: MailState) -> str:
     """Return a form's success message, or a warning if its mail cannot be sent."""
-    if name in _MAILED and mail_state is not MailState.WORKING:
+    if name in _MAIL_SUCCESS_KEYS and mail_state is not MailState.WORKING:
         return str(words["mail"]["not_sent"][mail_state.value])
     return str(words["done"].get(name, ""))
 

@@ -36,7 +36,7 @@ async def taken_seat_keys(visitor: Visitor, event: EventOut) -> set[str]:
     plan = await visitor.api.read(SpotsOut, f"/v1/events/{event.id}/spots")
     # `plan.taken` is a bitmap with one bit per seat in plan order, the most significant bit first.
     bits, hall = b64decode(plan.taken), parse_hall(plan.hall) if plan.hall else Hall(())
-    taken = [seat for index, seat in enumerate(hall.spots.values()) if bits[index // 8] & 0x80 >> index % 8]
+    taken = [seat for index, seat in enumerate(hall.seats.values()) if bits[index // 8] & 0x80 >> index % 8]
     return {seat.key for seat in (*taken, *map(hall.companion_of, taken)) if seat}
 
 
@@ -44,7 +44,7 @@ async def free_seat_options(visitor: Visitor, event: EventOut) -> dict[str, list
     """Return the keys and labels of the free seats, by price area."""
     options: dict[str, list[tuple[str, str]]] = {}
     taken = await taken_seat_keys(visitor, event)
-    for key, seat in parse_hall(event.hall).spots.items() if event.hall else ():
+    for key, seat in parse_hall(event.hall).seats.items() if event.hall else ():
         if seat.is_for_sale and key not in taken:
             options.setdefault(seat.pool, []).append((key, reserved_seats_label([key], visitor.language)))
     return options

@@ -35,13 +35,13 @@ from veltrix.ports.members import Member, Members, Role, Session, SignIn
 from veltrix.ports.system import Clock, Entropy
 from veltrix.web.requests import HttpRequest
 
-COOKIE: Final = "veltrix_console"
-SESSION_S: Final = 14 * 24 * 3600
-_SESSION_MS: Final = SESSION_S * 1000
-_SEEN_EVERY_MS: Final = 5 * 60 * 1000
+SESSION_COOKIE: Final = "veltrix_console"
+SESSION_LIFETIME_S: Final = 14 * 24 * 3600
+_SESSION_LIFETIME_MS: Final = SESSION_LIFETIME_S * 1000
+_LAST_SEEN_INTERVAL_MS: Final = 5 * 60 * 1000
 """A session's time of last use is written at most this often."""
 _TOKEN_BYTES: Final = 32
-_AGENT_CHARS: Final = 200
+_USER_AGENT_MAX_CHARS: Final = 200
 _TOKEN: Final = re.compile(r"[A-Za-z0-9_-]{43}", re.ASCII)
 _MAILBOX_PREFIX: Final = "mailbox "
 """Prefix of `SignIn.member` for links that were sent by mail."""
@@ -121,7 +121,7 @@ class SignIns:
         """Return a copy of the member that holds the encrypted profile."""
         nonce, content = self._entropy.token(NONCE_BYTES), msgspec.json.encode(profile)
         encrypted = encrypt_secret(content, self._key, nonce, member.organizer, member.id)
-        return replace(member, address=self.address(profile.email), sealed=encrypted)
+        return replace(member, address=self.address_hash(profile.email), sealed=encrypted)
 
     def profile(self, member: Member) -> Profile:
         """A member's name and address; empty if they cannot be read."""
@@ -141,14 +141,14 @@ class SignIns:
             member, msgspec.structs.replace(self.profile(member), notifications=preferences)
         )
 
-    def address(self, email: str) -> str:
+    def address_hash(self, email: str) -> str:
         """Return the keyed hash under which an e-mail address is looked up; empty for a missing or invalid
         address.
         """
         canonical = canonical_email(email) if email else None
         return "" if canonical is None else self._addresses.of("", canonical)
 
-    async def link(self, member: str, lifetime_s: int = limits.SIGN_IN_LINK_S, token: str = "") -> str:
+    async def create_link(self, member: str, lifetime_s: int = limits.SIGN_IN_LINK_S, token: str = "") -> str:
         """Create a sign-in link for the member with this id, and return its token.
 
         If `member` is empty, the person who uses the link becomes the first owner.
@@ -157,32 +157,36 @@ class SignIns:
         await self.members.add_sign_in(SignIn(_hash(token), member, self._clock.now_ms() + lifetime_s * 1000))
         return token
 
-    async def of_mailbox(self, email: str) -> list[Member]:
+    async def members_with_mailbox(self, email: str) -> list[Member]:
         """Return the members with this mailbox, across all organizers.
 
         The address hash normalizes more than letter case, so different mailboxes can share a hash.
         """
-        candidates = await self.members.by_address(self.address(email)) if email else []
-        return [member for member in candidates if _mailbox(self.profile(member).email) == _mailbox(email)]
+        candidates = await self.members.by_address(self.address_hash(email)) if email else []
+        return [
+            member
+            for member in candidates
+            if _normalize_mailbox(self.profile(member).email) == _normalize_mailbox(email)
+        ]
 
     async def create_mailbox_link(self, member: Member) -> str:
         """Create a link for all members who share this member's mailbox, and return its token.
 
         The link proves control of the mailbox, so it must be sent only there.
         """
-        return await self.link(_MAILBOX_PREFIX + member.id)
+        return await self.create_link(_MAILBOX_PREFIX + member.id)
 
     async def create_delegated_link(self, creator: str, member: Member, token: str) -> None:
         """Store a link that `creator` will pass on to `member`.
 
         A link created by an owner expires when they lose that role, because they may have kept a copy.
         """
-        await self.link(
+        await self.create_link(
             member.id + (_CREATOR_SEPARATOR + creator if creator.startswith(MEMBER_PREFIX) else ""),
             token=token,
         )
 
-    async def of_link(self, link: SignIn) -> list[Member]:
+    async def members_for_link(self, link: SignIn) -> list[Member]:
         """The members that a link may sign in: several if it was mailed to somebody in several teams."""
         member_id, _, creator = link.member.removeprefix(_MAILBOX_PREFIX).partition(_CREATOR_SEPARATOR)
         member = await self.members.member(member_id)
@@ -193,7 +197,7 @@ class SignIns:
             if owner is None or owner.role is not Role.OWNER or owner.organizer != member.organizer:
                 return []
         return (
-            await self.of_mailbox(self.profile(member).email)
+            await self.members_with_mailbox(self.profile(member).email)
             if link.member.startswith(_MAILBOX_PREFIX)
             else [member]
         )
@@ -205,43 +209,45 @@ class SignIns:
             return None
         # A member's link is obsolete once it matches no member. A link for the first owner is obsolete once
         # any member exists.
-        is_obsolete = not await self.of_link(link) if link.member else await self.members.has_any()
+        is_obsolete = not await self.members_for_link(link) if link.member else await self.members.has_any()
         return None if is_obsolete else link
 
-    async def use(self, token: str) -> bool:
+    async def consume_link(self, token: str) -> bool:
         """Consume a link. Only one of several concurrent callers gets True."""
         return await self.members.use_sign_in(_hash(token))
 
-    async def begin(self, member: Member, agent: str) -> str:
+    async def start_session(self, member: Member, agent: str) -> str:
         """Start a session and return its cookie secret. Expired and excess sessions are ended."""
         token, now_ms = self._token(), self._clock.now_ms()
         sessions = await self.members.sessions(member.id)
         for number, session in enumerate(sessions, 1):
-            if session.seen_ms + _SESSION_MS <= now_ms or number >= limits.SESSIONS_PER_MEMBER_MAX:
+            if session.seen_ms + _SESSION_LIFETIME_MS <= now_ms or number >= limits.SESSIONS_PER_MEMBER_MAX:
                 await self.members.end_session(session.token)
-        await self.members.add_session(Session(_hash(token), member.id, now_ms, now_ms, agent[:_AGENT_CHARS]))
+        await self.members.add_session(
+            Session(_hash(token), member.id, now_ms, now_ms, agent[:_USER_AGENT_MAX_CHARS])
+        )
         return token
 
-    async def visit(self, request: HttpRequest) -> Visit | None:
+    async def authenticate(self, request: HttpRequest) -> Visit | None:
         """Return the request's member and session token, or None if nobody is signed in."""
-        token = cookies_of(request).get(COOKIE, "")
-        member = await self.member_in(_hash(token), used=True) if _TOKEN.fullmatch(token) else None
+        token = cookies_of(request).get(SESSION_COOKIE, "")
+        member = await self.session_member(_hash(token), used=True) if _TOKEN.fullmatch(token) else None
         return None if member is None else Visit(member, token)
 
-    async def member_in(self, session: str, *, used: bool = False) -> Member | None:
+    async def session_member(self, session: str, *, used: bool = False) -> Member | None:
         """Return the member of the session with this token hash, or None if the session has ended.
 
         If `used` is true, the session's lifetime is extended.
         """
         stored, now_ms = await self.members.session(session), self._clock.now_ms()
-        if stored is None or stored.seen_ms + _SESSION_MS <= now_ms:
+        if stored is None or stored.seen_ms + _SESSION_LIFETIME_MS <= now_ms:
             return None
         member = await self.members.member(stored.member)
-        if used and member is not None and stored.seen_ms + _SEEN_EVERY_MS <= now_ms:
+        if used and member is not None and stored.seen_ms + _LAST_SEEN_INTERVAL_MS <= now_ms:
             await self.members.seen(session, now_ms)
-        return None if member is None else await self.with_dates(member)
+        return None if member is None else await self.with_occurrence_access(member)
 
-    async def with_dates(self, member: Member) -> Member:
+    async def with_occurrence_access(self, member: Member) -> Member:
         """Return the member with access to every current occurrence of their series."""
         series = {event_id for event_id in member.events if event_id.startswith(SERIES)}
         if not series or self._series_reader is None:
@@ -260,7 +266,7 @@ class SignIns:
                 others = (event_id for event_id in member.events if event_id != series)
                 await self.members.save(replace(member, events=tuple(dict.fromkeys((*others, *events)))))
 
-    async def end(self, visit: Visit) -> None:
+    async def end_session(self, visit: Visit) -> None:
         """End the session of this browser."""
         await self.members.end_session(visit.session)
 
@@ -268,9 +274,9 @@ class SignIns:
         """A member's sessions that still work, the last used first."""
         now_ms = self._clock.now_ms()
         sessions = await self.members.sessions(member)
-        return [session for session in sessions if session.seen_ms + _SESSION_MS > now_ms]
+        return [session for session in sessions if session.seen_ms + _SESSION_LIFETIME_MS > now_ms]
 
-    async def end_others(self, visit: Visit, only: str = "") -> None:
+    async def end_other_sessions(self, visit: Visit, only: str = "") -> None:
         """End the member's other sessions, or only the one with this token (a hash)."""
         for session in await self.members.sessions(visit.member.id):
             if session.token != visit.session and only in ("", session.token):
@@ -280,7 +286,7 @@ class SignIns:
         return base64.urlsafe_b64encode(self._entropy.token(_TOKEN_BYTES)).decode().rstrip("=")
 
 
-def _mailbox(email: str) -> str:
+def _normalize_mailbox(email: str) -> str:
     """Normalize an address as most mail servers do: only ASCII addresses are case-insensitive."""
     address = mailable_email(email) or ""
     return address.lower() if address.isascii() else address

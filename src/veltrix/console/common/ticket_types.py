@@ -12,7 +12,7 @@ from datetime import datetime
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from veltrix.console.common.forms import short_name
+from veltrix.console.common.forms import slugify
 from veltrix.domain.seats.hall import DEFAULT_POOL, parse_hall
 from veltrix.schemas.access_codes import AccessCodeOut, CodeBatchOut
 from veltrix.schemas.events import CategoryOut, EventOut
@@ -85,7 +85,7 @@ def _group_price_steps(event: EventOut, *, extras: bool) -> list[SteppedTicketTy
         and _is_step_of(step, ticket_type, pool_use_counts)
     }
     step_keys, types = {step.key for step in previous_steps.values()}, []
-    shared_pools = {house_pool(event), *price_areas(event), *(day.key for day in event.days)}
+    shared_pools = {venue_pool(event), *price_areas(event), *(day.key for day in event.days)}
     for key, last in by_key.items():
         if key not in step_keys:
             steps = _steps(last, previous_steps)
@@ -110,7 +110,7 @@ def vat_rate(event: EventOut) -> float:
     return max(counts, key=lambda rate: (counts[rate], rate))
 
 
-def with_own_vat(event: EventOut) -> list[SteppedTicketType]:
+def types_with_other_vat(event: EventOut) -> list[SteppedTicketType]:
     """Return the paid ticket types and extras whose VAT rate differs from the event's rate."""
     rate = vat_rate(event)
     return [ticket for ticket in ticket_types(event) if ticket.may_cost and ticket.last.tax_percent != rate]
@@ -121,7 +121,7 @@ def currency_of(event: EventOut) -> str:
     return next((price for price in prices if price.amount_minor), prices[0]).currency
 
 
-def house_pool(event: EventOut) -> str:
+def venue_pool(event: EventOut) -> str:
     """Return the key of the pool that all admission tickets share (the venue's capacity), or an empty
     string.
     """
@@ -140,7 +140,7 @@ def area_names(event: EventOut, words: Mapping[str, str]) -> dict[str, str]:
     Pools have only keys, derived from ticket titles. `words` supplies the names of default pools.
     """
     titles = (title for ticket_type in event.categories for title in ticket_type.title.values.values())
-    names = {**{short_name(title): title for title in titles}, **words, "all": words[DEFAULT_POOL]}
+    names = {**{slugify(title): title for title in titles}, **words, "all": words[DEFAULT_POOL]}
     return {pool: names.get(pool, pool.replace("-", " ").title()) for pool in price_areas(event)}
 
 
@@ -151,7 +151,7 @@ def area_of(event: EventOut, ticket: SteppedTicketType) -> str:
 
 def seats_pool(event: EventOut, ticket: SteppedTicketType) -> str:
     """Return the key of the shared pool that the ticket type's seats come from, or an empty string."""
-    return "" if not ticket.last.is_for_people else area_of(event, ticket) or house_pool(event)
+    return "" if not ticket.last.is_for_people else area_of(event, ticket) or venue_pool(event)
 
 
 def seat_limit(event: EventOut, ticket: SteppedTicketType, listed: Sequence[SteppedTicketType]) -> int:
@@ -179,7 +179,7 @@ def key_of(code: Code) -> str:
     return code.id if isinstance(code, AccessCodeOut) else code.key
 
 
-def closed_to_public(event: EventOut) -> set[str]:
+def code_protected_keys(event: EventOut) -> set[str]:
     """Return the keys of the ticket types that require an access code."""
     if event.needs_access_code:
         return {ticket_type.key for ticket_type in event.categories}

@@ -28,7 +28,7 @@ async def read_upload(visitor: Visitor, max_bytes: int = 0) -> Upload:
     `max_bytes` defaults to the size limit of imports.
     """
     max_bytes = max_bytes or visitor.console.settings.current.import_max_bytes
-    fields, files = await read_multipart(visitor.call, max_bytes)
+    fields, files = await read_multipart(visitor.request, max_bytes)
     name, content = next(reversed(files.values()), ("", b""))
     if not visitor.visit.is_valid_csrf(fields.get("csrf", "")):
         raise Problem("form_expired")
@@ -54,13 +54,13 @@ async def upload_image(visitor: Visitor, content: bytes, use: str) -> str:
     try:
         response = await visitor.api.send("POST", "/v1/images", content, query={"use": use}, headers=headers)
     except Problem as problem:
-        raise about_field(problem, use) from None
+        raise attach_errors_to_field(problem, use) from None
     assert isinstance(response, HttpResponse), "this operation does not stream"
     location = dict(response.headers)[b"location"].decode("ascii")
     return location.rpartition("/")[2]
 
 
-def about_field(problem: Problem, name: str) -> Problem:
+def attach_errors_to_field(problem: Problem, name: str) -> Problem:
     """Attach all errors of an upload problem to the form field `name`."""
     problem.errors = [fault._replace(field=f"/{name}") for fault in problem.errors]
     return problem

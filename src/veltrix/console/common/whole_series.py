@@ -38,7 +38,7 @@ SERIES_WIDE_PAGES: Final = (
     "picture",
     "branding",
 )
-_EDITABLE: Final = ("draft", "open", "closed")
+_EDITABLE_STATUSES: Final = ("draft", "open", "closed")
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,9 @@ class WholeSeries:
     @property
     def next_event(self) -> str:
         """The id of the first date that is not over or cancelled; empty if there is none."""
-        return next((date.event for date in self.upcoming if date.event and date.status in _EDITABLE), "")
+        return next(
+            (date.event for date in self.upcoming if date.event and date.status in _EDITABLE_STATUSES), ""
+        )
 
     def describe(self, language: str) -> str:
         """Describe the recurrence, taking moved occurrences into account."""
@@ -84,7 +86,7 @@ async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) 
     query = {"from": now[:10], "limit": limits.PAGE_MAX_ROWS}
     upcoming = (await api.read(SeriesDatePage, f"/v1/series/{series_id}/dates", **query)).items
     # An `extra` occurrence is no longer part of the schedule.
-    editable = [date for date in upcoming if date.status in _EDITABLE and not date.extra]
+    editable = [date for date in upcoming if date.status in _EDITABLE_STATUSES and not date.extra]
     # Prefer an occurrence that has not started, and then one that was not edited individually.
     first = min(
         editable, key=lambda date: (date.starts_at < now, date.by_hand and date.event != source), default=None
@@ -112,9 +114,9 @@ class SeriesAsEventApi(MemberApi):
     ) -> None:
         super().__init__(router, member, request)
         self._brandings = brandings
-        self._whole = whole_series
+        self._whole_series = whole_series
         self._model = model
-        self._alias = f"/v1/events/{whole_series.series.id}"
+        self._alias_path = f"/v1/events/{whole_series.series.id}"
 
     async def _json(
         self,
@@ -126,15 +128,15 @@ class SeriesAsEventApi(MemberApi):
         query: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Any:
-        if (method, path) == ("PATCH", self._alias) and isinstance(body, dict):
+        if (method, path) == ("PATCH", self._alias_path) and isinstance(body, dict):
             await self._change_all(body, key, (headers or {}).get("if-match"))
             return await self._json("GET", path)
         response = await super()._json(method, path, body, key=key, query=query, headers=headers)
-        if path == self._alias:
-            return response | {"id": self._whole.series.id, "series": None}
-        if path == f"{self._alias}/summary":
+        if path == self._alias_path:
+            return response | {"id": self._whole_series.series.id, "series": None}
+        if path == f"{self._alias_path}/summary":
             return response | await self._totals()
-        if (method, path) == ("PUT", f"{self._alias}/branding"):
+        if (method, path) == ("PUT", f"{self._alias_path}/branding"):
             await self._share_branding()
         return response
 
@@ -148,17 +150,17 @@ class SeriesAsEventApi(MemberApi):
         query: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Sendable:
-        if method != "GET" and path.startswith(self._alias) and path != f"{self._alias}/branding":
+        if method != "GET" and path.startswith(self._alias_path) and path != f"{self._alias_path}/branding":
             raise Problem("not_found")  # it would change only one occurrence
-        path = path.replace(self._alias, f"/v1/events/{self._model.id}")
+        path = path.replace(self._alias_path, f"/v1/events/{self._model.id}")
         return await super().send(method, path, body, key=key, query=query, headers=headers)
 
     async def _change_all(self, patch: dict[str, Any], key: str, version: str | None) -> None:
         """Patch all occurrences, except those in which the patched fields were edited individually."""
-        if version not in (None, f'"{(await self.read(EventOut, self._alias)).version}"'):
+        if version not in (None, f'"{(await self.read(EventOut, self._alias_path)).version}"'):
             raise Problem("precondition_failed")
         body = {"event": self._model.id, "patch": patch, "merge": True}
-        await self.post(f"{self._whole.api_path}/changes", body, key=key)
+        await self.post(f"{self._whole_series.api_path}/changes", body, key=key)
 
     async def _totals(self) -> dict[str, Any]:
         """Return the summary fields for the whole series.
@@ -167,8 +169,8 @@ class SeriesAsEventApi(MemberApi):
         occurrence where it sold best, because that number limits how the ticket type can be changed.
         """
         registrations, tickets = Counter[str](), list[TicketTotals]()
-        for date in self._whole.upcoming:
-            if date.status in _EDITABLE and (date.taken or date.waiting):
+        for date in self._whole_series.upcoming:
+            if date.status in _EDITABLE_STATUSES and (date.taken or date.waiting):
                 summary = await self.read(EventSummary, f"/v1/events/{date.event}/summary")
                 registrations.update(summary.registrations)
                 tickets += summary.tickets
@@ -178,7 +180,7 @@ class SeriesAsEventApi(MemberApi):
 
     async def _share_branding(self) -> None:
         """Move the branding that was just saved for the model to the series."""
-        organizer, series_id = self._model.organizer, self._whole.series.id
+        organizer, series_id = self._model.organizer, self._whole_series.series.id
         await self._brandings.save(
             organizer, series_id, await self._brandings.stored(organizer, self._model.id)
         )

@@ -18,14 +18,14 @@ from dateutil.rrule import rrulestr
 from veltrix.console.common.pages import Fields
 from veltrix.console.setup.event_presets import standard_text
 from veltrix.console.tickets.form_values import Row, edited_text
-from veltrix.console.tickets.hall_edits import count_up_to, hall_errors_at, with_rows
-from veltrix.console.tickets.slot_forms import named_rows
+from veltrix.console.tickets.hall_edits import hall_errors_at, parse_bounded_count, with_rows
+from veltrix.console.tickets.slot_forms import parse_row_titles
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import existing_times
 from veltrix.domain.seats.hall import parse_hall
 from veltrix.formatting.date_parsing import parse_clock, parse_date
 from veltrix.formatting.time_parsing import parse_local_time, resolve_period
-from veltrix.schemas.recurrence import DAYS, LOCAL_TIME_FORMAT
+from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, WEEKDAY_CODES
 from veltrix.texts import texts
 from veltrix.web.problems import FieldFault, invalid_body
 
@@ -36,7 +36,7 @@ _COURSE_RULES: Final = {
     "daily": "FREQ=DAILY",
     "weekly": "FREQ=WEEKLY",
 }
-_DATE_CHANGE_H: Final = 24
+_REBOOKING_DEADLINE_H: Final = 24
 """The deadline for rebooking a tour to another date, in hours before its start."""
 _Body = dict[str, Any]
 
@@ -63,7 +63,7 @@ class KindForm(Row):
         self.halls = halls
 
     def count(self, name: str, maximum: int) -> int:
-        return count_up_to(name, self.text(name), maximum)
+        return parse_bounded_count(name, self.text(name), maximum)
 
     @property
     def length(self) -> timedelta:
@@ -108,7 +108,7 @@ def _set_up_appointments(form: KindForm, event: _Body) -> Blueprint:
         event["title"]["default"],
     )
     slot_settings: _Body = {"minutes": minutes, "count": slot_count, "capacity": slot_capacity}
-    hosts = named_rows(form.text("titles"), set())
+    hosts = parse_row_titles(form.text("titles"), set())
     total = (len(hosts) or 1) * slot_count * slot_capacity
     event |= {"starts_at": period.starts_at, "ends_at": period.ends_at, "seats_per_registration": 1}
     event["pools"][0]["capacity"] = total
@@ -193,7 +193,7 @@ def _sale_by_area(tickets: list[_Body], areas: Mapping[str, int]) -> _Body:
 
 def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
     """Set up tours as an open-ended series. Several times on a day become entry times of one occurrence."""
-    weekdays = [code for number, code in enumerate(DAYS, 1) if form.text(f"weekday.{number}")]
+    weekdays = [code for number, code in enumerate(WEEKDAY_CODES, 1) if form.text(f"weekday.{number}")]
     if not weekdays:
         raise invalid_body(FieldFault("/weekdays", "missing"))
     times = sorted(
@@ -204,20 +204,20 @@ def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
     event |= form.period(first, datetime.combine(first, times[-1]) + form.length)
     event["pools"][0]["capacity"] = len(times) * slot_capacity
     if len(times) > 1:
-        minutes = form.whole("minutes")
+        minutes = form.integer("minutes")
         event["programme"] = [
             _entry_item(event, start, minutes=minutes, capacity=slot_capacity) for start in times
         ]
     summary = form.summary(
         "{days} × {times} = {weekly}", days=len(weekdays), times=len(times), weekly=len(weekdays) * len(times)
     )
-    return Blueprint(event, summary, {"rule": rule, "changeable_until": _DATE_CHANGE_H})
+    return Blueprint(event, summary, {"rule": rule, "changeable_until": _REBOOKING_DEADLINE_H})
 
 
 def _set_up_course(form: KindForm, event: _Body) -> Blueprint:
     """Set up a course, using the start and end times as the hours of each day."""
     if form.text("children"):
-        event |= _for_children(form, event["languages"])
+        event |= _children_course_settings(form, event["languages"])
     # `meets` is how often the course takes place, such as daily or weekly.
     start, rule = form.local_time("begins"), _COURSE_RULES.get(form.text("meets"))
     end = form.local_time("ends") if form.text("ends") else start
@@ -234,7 +234,7 @@ def _set_up_course(form: KindForm, event: _Body) -> Blueprint:
     return Blueprint(event, form.summary("{course_days}", course_days=len(days)))
 
 
-def _for_children(form: KindForm, languages: list[str]) -> _Body:
+def _children_course_settings(form: KindForm, languages: list[str]) -> _Body:
     """Return the settings of a children's course: questions for parents, and an optional sibling discount."""
     kinds: dict[str, _Body] = {
         "born": {"kind": "date", "scope": "seat", "max_age": limits.ADULT_MIN_AGE - 1},

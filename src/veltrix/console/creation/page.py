@@ -24,13 +24,13 @@ from veltrix.console.common.forms import CURRENCIES, unique_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.seats import SavedHall, saved_halls
 from veltrix.console.creation.event_kinds import EVENT_KINDS, ONE_EVENT, Blueprint, KindForm, date_fields
-from veltrix.console.setup.event_presets import FREE, KINDS, OFFERED
+from veltrix.console.setup.event_presets import FREE_PRESET, PRESETS, SINGLE_EVENT_PRESETS
 from veltrix.console.setup.new_event import (
     ACCOUNT_FIELDS,
-    WAYS_TO_PAY,
+    PAYMENT_METHOD_FIELDS,
+    build_event_body,
+    convert_legacy_form,
     create,
-    event_of,
-    from_earlier_form,
     validate_basics,
 )
 from veltrix.domain import limits
@@ -52,9 +52,9 @@ _NEWEST_DEFAULTS: Final = {
 """Default event settings that older versions of the business rules do not support."""
 _DRAFT_ID_PATTERN: Final = r"[0-9a-f]{16,64}"
 _UNSAVED_FIELDS: Final = frozenset({"csrf", "key", "later", "lang"})
-_SOON: Final = timedelta(days=30)
+_EXAMPLE_DATE_OFFSET: Final = timedelta(days=30)
 """How far in the future the preview's example date lies."""
-_FIELD_OF: Final = {
+_FIELD_BY_POINTER: Final = {
     "title": "title",
     "slug": "title",
     "venue": "venue",
@@ -85,7 +85,7 @@ class NewEventPages:
         if re.fullmatch(_DRAFT_ID_PATTERN, draft):
             draft_fields = (await visitor.api.read(DraftOut, f"/v1/drafts/{draft}")).fields
             return await self._form(visitor, draft_fields | {"draft": draft})
-        chosen = {"kind": visitor.query.get("kind", FREE)}
+        chosen = {"kind": visitor.query.get("kind", FREE_PRESET)}
         return await self._form(
             visitor, await _default_fields(visitor) | EVENT_KINDS[_kind_of(chosen)].initial | chosen
         )
@@ -110,7 +110,7 @@ class NewEventPages:
     @console_form("/events/new", "createEvent", Scope.WRITE)
     async def create(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create the draft event. The `look` (preview) and `add_date` buttons only redisplay the form."""
-        fields = _with_ways_to_pay(from_earlier_form(fields))
+        fields = _expand_payment_methods(convert_legacy_form(fields))
         if "look" in fields:
             return await self._form(visitor, fields)
         if "add_date" in fields:
@@ -118,12 +118,14 @@ class NewEventPages:
             return await self._form(visitor, fields | {new_date_field: ""})
         if faults := validate_basics(fields, visitor.text["new_event"]):
             return await self._form(visitor, fields, invalid_body(), faults)
-        language_fields = {f"language.{tag}": "1" for tag in visitor.call.branding.languages}
+        language_fields = {f"language.{tag}": "1" for tag in visitor.request.branding.languages}
         try:
             blueprint = _blueprint(language_fields | fields, await _halls(visitor, fields), self._now())
             response = await _create_blueprint(visitor, blueprint, fields)
         except Problem as problem:
-            return await self._form(visitor, fields, problem, by_field(visitor.faults(problem), fields))
+            return await self._form(
+                visitor, fields, problem, errors_by_field(visitor.faults(problem), fields)
+            )
         # Discard the autosaved form. `member.events` is set for members who are restricted to certain events.
         if re.fullmatch(_DRAFT_ID_PATTERN, fields.get("draft", "")) and not visitor.member.events:
             await visitor.api.delete(f"/v1/drafts/{fields['draft']}")
@@ -136,10 +138,10 @@ class NewEventPages:
         """Render the event page with examples for empty fields; None if the input is invalid."""
         now = self._now()
         examples = {"title": visitor.text["events"]["unnamed"], "at_door": "1", "time_zone": "UTC"}
-        examples["begins"] = f"{now + _SOON:%Y-%m-%dT19:00}"
+        examples["begins"] = f"{now + _EXAMPLE_DATE_OFFSET:%Y-%m-%dT19:00}"
         filled = {name: text for name, text in fields.items() if text.strip()} | {"transfer": ""}
         try:
-            body = msgspec.json.encode(event_of(examples | filled, now))
+            body = msgspec.json.encode(build_event_body(examples | filled, now))
             response = await visitor.api.send("POST", "/v1/preview", body)
         except (Problem, TypeError):  # an unparsable amount cannot be encoded as JSON
             return None
@@ -153,28 +155,30 @@ class NewEventPages:
         problem: Problem | None = None,
         faults: Mapping[str, str] | None = None,
     ) -> HttpResponse:
-        fields = _with_ways_to_pay(from_earlier_form(fields))
-        fields["pay"] = " ".join(filter(fields.get, WAYS_TO_PAY))
+        fields = _expand_payment_methods(convert_legacy_form(fields))
+        fields["pay"] = " ".join(filter(fields.get, PAYMENT_METHOD_FIELDS))
         fields.setdefault("draft", visitor.new_key())
         kind, halls = _kind_of(fields), await _halls(visitor, fields)
-        if kind == ONE_EVENT and fields.get("kind") not in OFFERED:
-            fields["kind"] = "other" if fields.get("price") else FREE
+        if kind == ONE_EVENT and fields.get("kind") not in SINGLE_EVENT_PRESETS:
+            fields["kind"] = "other" if fields.get("price") else FREE_PRESET
         submitted = fields | {"lang": visitor.language}
         try:
             blueprint = _blueprint(submitted, halls, self._now())
         except Problem:  # the form is not complete yet
-            blueprint = Blueprint(event_of(submitted | {"begins": ""}, self._now()))
+            blueprint = Blueprint(build_event_body(submitted | {"begins": ""}, self._now()))
         return visitor.page(
             "new_event.html",
             problem,
             fields=fields,
             kind=kind,
             kinds=EVENT_KINDS,
-            presets={name: KINDS[name] for name in (OFFERED if kind == ONE_EVENT else (kind,))},
+            presets={
+                name: PRESETS[name] for name in (SINGLE_EVENT_PRESETS if kind == ONE_EVENT else (kind,))
+            },
             halls=[(hall.event, hall.label) for hall in halls],
             date_fields=date_fields(fields),
             summary=blueprint.summary,
-            ways_to_pay=_ways_to_pay(visitor.text["new_event"]),
+            ways_to_pay=_payment_method_options(visitor.text["new_event"]),
             currencies=[(code, code) for code in CURRENCIES],
             faults=faults or {},
             card=_build_preview_card(visitor, fields, blueprint.event),
@@ -196,7 +200,7 @@ def _blueprint(fields: Fields, halls: list[SavedHall], now: datetime) -> Bluepri
     if kind != ONE_EVENT and not is_time_zone(zone):
         raise invalid_body(FieldFault("/time_zone", "no_time_zone", {"given": zone}))
     form = KindForm(fields, {hall.event: hall.plan for hall in halls})
-    return EVENT_KINDS[kind].complete(form, event_of(fields, now))
+    return EVENT_KINDS[kind].complete(form, build_event_body(fields, now))
 
 
 async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fields) -> HttpResponse:
@@ -249,7 +253,7 @@ def _build_preview_card(visitor: Visitor, fields: Fields, event: dict[str, Any])
         and isinstance(ticket["price"]["amount_minor"], int)
         and ticket["price"]["currency"] in CURRENCIES
     ]
-    cover = Markup(cover_svg(fields["kind"], visitor.call.branding.colour))  # noqa: S704 - it has no user text
+    cover = Markup(cover_svg(fields["kind"], visitor.request.branding.colour))  # noqa: S704 - it has no user text
     return PreviewCard(
         cover,
         fields.get("title", "").strip() or visitor.text["events"]["unnamed"],
@@ -265,7 +269,7 @@ def _unpaid_limit(body: dict[str, Any], fields: Fields) -> dict[str, int]:
     class.
     """
     seats = body["pools"][0]["capacity"]
-    if [way for way in WAYS_TO_PAY if fields.get(way)] != ["at_door"] or not isinstance(seats, int):
+    if [way for way in PAYMENT_METHOD_FIELDS if fields.get(way)] != ["at_door"] or not isinstance(seats, int):
         return {}
     percent = ceil(100 * limits.UNPAID_CLASS_SEATS / max(seats, limits.UNPAID_CLASS_SEATS))
     return {
@@ -292,21 +296,27 @@ async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fiel
     return await create(visitor, body, key)
 
 
-def _ways_to_pay(words: Mapping[str, Any]) -> list[tuple[str, str]]:
+def _payment_method_options(words: Mapping[str, Any]) -> list[tuple[str, str]]:
     """Return the options of the `pay` field: each payment method, followed by their combinations."""
-    choices = (ways for count in range(len(WAYS_TO_PAY)) for ways in combinations(WAYS_TO_PAY, count + 1))
+    choices = (
+        ways
+        for count in range(len(PAYMENT_METHOD_FIELDS))
+        for ways in combinations(PAYMENT_METHOD_FIELDS, count + 1)
+    )
     return [(" ".join(ways), " + ".join(words[way] for way in ways)) for ways in choices]
 
 
-def _with_ways_to_pay(fields: Fields) -> Fields:
+def _expand_payment_methods(fields: Fields) -> Fields:
     """Expand the space-separated `pay` field into one field per payment method."""
-    return fields | {way: "1" for way in WAYS_TO_PAY if way in fields.get("pay", "").split()}
+    return fields | {way: "1" for way in PAYMENT_METHOD_FIELDS if way in fields.get("pay", "").split()}
 
 
-def by_field(faults: Mapping[str, str], fields: Fields) -> dict[str, str]:
+def errors_by_field(faults: Mapping[str, str], fields: Fields) -> dict[str, str]:
     """Map errors from JSON pointers to form fields. Errors without a field get the empty key."""
     form_names = {name: name for name in (*fields, "weekdays")}
-    field_of = form_names | {pointer: name for pointer, name in _FIELD_OF.items() if name in form_names}
+    field_of = form_names | {
+        pointer: name for pointer, name in _FIELD_BY_POINTER.items() if name in form_names
+    }
     if fields.get("reduced"):
         field_of["categories/1"] = "reduced"
     by_name = {}
@@ -325,7 +335,7 @@ async def _default_fields(visitor: Visitor) -> Fields:
     """
     events = (await visitor.api.read(EventPage, "/v1/events", limit=200)).items[::-1]
     fields = {"time_zone": "Europe/Berlin", "currency": "EUR"}
-    fields["account_holder"] = visitor.call.branding.name
+    fields["account_holder"] = visitor.request.branding.name
     for event in events:
         if tickets := [ticket for ticket in event.categories if ticket.price.amount_minor]:
             rate_bp = round(max(ticket.tax_percent for ticket in tickets) * 100)
@@ -334,7 +344,7 @@ async def _default_fields(visitor: Visitor) -> Fields:
     payments = [event.payment for event in events if event.payment]
     if account := next((payment.transfer for payment in payments if payment.transfer), None):
         fields |= {name: getattr(account, name) for name in ACCOUNT_FIELDS}
-    return fields | {way: "1" for way in WAYS_TO_PAY if payments and getattr(payments[0], way)}
+    return fields | {way: "1" for way in PAYMENT_METHOD_FIELDS if payments and getattr(payments[0], way)}
 
 
 async def _save_draft(visitor: Visitor, draft: str, fields: Fields) -> None:

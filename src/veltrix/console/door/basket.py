@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec, TicketType
 from veltrix.domain.money.pricing import TicketChoice, is_past_step, price_steps, prorated, quote
-from veltrix.domain.orders.groups import first_seats
+from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.policies import SalesChannel, is_offered, slot_offered_until_ms
 from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.slots.timetable import Slot, event_slots
@@ -77,8 +77,8 @@ class Basket:
                     upcoming_slots,
                 )
             )
-        self.offers = _admitted(spec, self.offers, rights)
-        admitted = _admitted(spec, self.offers, DoorRights([list_key] if list_key else []))
+        self.offers = _admitted_offers(spec, self.offers, rights)
+        admitted = _admitted_offers(spec, self.offers, DoorRights([list_key] if list_key else []))
         self.is_filtered = admitted != self.offers and any(
             offer.category.addon_to is None for offer in admitted
         )
@@ -113,7 +113,9 @@ class Basket:
         requested = self.order()
         requested_seats = [requested[ticket].spot for ticket, _ in seated_tickets]
         # For each seat, the index of the first seat of its group ticket.
-        group_starts = first_seats(self._spec, (requested[ticket].category for ticket, _ in seated_tickets))
+        group_starts = group_start_indexes(
+            self._spec, (requested[ticket].category for ticket, _ in seated_tickets)
+        )
         for (ticket, _), key in zip(
             seated_tickets, occupancy.choose(pools, requested_seats, firsts=group_starts), strict=True
         ):
@@ -168,7 +170,7 @@ def is_sold_now(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: Map
     )
 
 
-def _admitted(spec: EventSpec, offers: list[Offer], rights: DoorRights) -> list[Offer]:
+def _admitted_offers(spec: EventSpec, offers: list[Offer], rights: DoorRights) -> list[Offer]:
     """Filter the offers and their time slots to what the check-in lists in `rights` admit.
 
     A ticket also qualifies if it is admitted together with an add-on. Add-ons are always kept.

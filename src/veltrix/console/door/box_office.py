@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 import msgspec
 
 from veltrix.commands.feature_interfaces import OnlineSales
-from veltrix.console.common.pages import HTML, ConsolePages, Fields, faults_of, form_of
+from veltrix.console.common.pages import HTML, ConsolePages, Fields, faults_of, parse_form
 from veltrix.console.door.basket import Basket
 from veltrix.console.door.devices import Devices, Helper, no_access_page
 from veltrix.domain.accounts.account import MoneySource
@@ -90,7 +90,7 @@ class BoxOfficePages:
 
     @_page("GET", "", "boxOffice")
     async def basket(self, request: HttpRequest) -> HttpResponse:
-        helper = await self._devices.required(request)
+        helper = await self._devices.require_helper(request)
         rights = await self._devices.access.device_rights(helper.device)
         if helper.cached_event.event.status is EventStatus.CANCELLED or not rights.may_sell:
             return _redirect(_url(request, "/refund" if rights.may_refund else "/summary"))
@@ -138,14 +138,14 @@ class BoxOfficePages:
     async def change_date(self, request: HttpRequest) -> HttpResponse:
         helper, fields = await self._form(request)
         event = fields.get("date", "")
-        cookie = await self._devices.open_date(request, helper, event)
+        cookie = await self._devices.join_occurrence(request, helper, event)
         response = _redirect(_url(request, event=event))
         response.headers.append(cookie)
         return response
 
     @_page("GET", "/sales/{sale}", "sale")
     async def sale(self, request: HttpRequest) -> HttpResponse:
-        return await self._sale_page(request, await self._devices.required(request), {})
+        return await self._sale_page(request, await self._devices.require_helper(request), {})
 
     @_page("POST", "/sales/{sale}", "changeSale")
     async def change(self, request: HttpRequest) -> HttpResponse:
@@ -168,7 +168,7 @@ class BoxOfficePages:
 
     @_page("GET", "/refund", "refundPage")
     async def refund_page(self, request: HttpRequest) -> HttpResponse:
-        helper = await self._devices.required(request)
+        helper = await self._devices.require_helper(request)
         return await self._render(request, helper, "box_office_refund.html", {}, refund=None)
 
     @_page("POST", "/refund", "refund")
@@ -190,17 +190,17 @@ class BoxOfficePages:
     @_page("GET", "/summary", "summary")
     async def summary(self, request: HttpRequest) -> HttpResponse:
         """Show the helper's takings for all occurrences together, since they share one cash drawer."""
-        helper = await self._devices.required(request)
+        helper = await self._devices.require_helper(request)
         summary = await _summary(helper)
         for date in await self._devices.dates(helper):
             is_other = date.event != helper.cached_event.event.id
-            if is_other and (other := await self._devices.at_date(request, helper, date.event)):
+            if is_other and (other := await self._devices.helper_for_occurrence(request, helper, date.event)):
                 summary.totals += (await _summary(other)).totals
         return await self._render(request, helper, "box_office_summary.html", {}, summary=summary)
 
     @_page("GET", "/reservations", "reservations")
     async def reservations(self, request: HttpRequest) -> HttpResponse:
-        helper = await self._devices.required(request)
+        helper = await self._devices.require_helper(request)
         summary = await _summary(helper)
         return await self._render(request, helper, "box_office_reservations.html", {}, summary=summary)
 
@@ -256,10 +256,10 @@ class BoxOfficePages:
         )
 
     async def _form(self, request: HttpRequest) -> tuple[Helper, Fields]:
-        helper = await self._devices.helper(request, request.params["event"])
+        helper = await self._devices.find_helper(request, request.params["event"])
         if helper is None:
             raise Problem("unauthorized")
-        fields = await form_of(request, self.console.settings.current.body_max_bytes)
+        fields = await parse_form(request, self.console.settings.current.body_max_bytes)
         if not hmac.compare_digest(fields.get("csrf", "").encode(), helper.csrf.encode()):
             raise Problem("form_expired")
         return helper, fields

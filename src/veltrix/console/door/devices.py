@@ -24,7 +24,7 @@ from veltrix.series.records import Occurrence
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 
-CLOSED: Final = (b"x-door", b"closed")
+ACCESS_LOST_HEADER: Final = (b"x-door", b"closed")
 """Response header telling the page that the device has lost access and must delete its ticket list."""
 
 
@@ -61,7 +61,7 @@ class Devices:
     def formatter(self, helper: Helper) -> Formatter:
         return Formatter(helper.language, self._console.clock.now_ms())
 
-    async def helper(self, request: HttpRequest, event: str) -> Helper | None:
+    async def find_helper(self, request: HttpRequest, event: str) -> Helper | None:
         """Return the request's helper, or None if the browser is not a door device of the event."""
         cached_event = await self._event_cache.find(event)
         secret = cookies_of(request).get(_cookie_name(event), "")
@@ -74,11 +74,11 @@ class Devices:
         api = MemberApi(self._console.router, member, request)
         return Helper(cached_event, device, secret, api, self._console.language(request))
 
-    async def required(self, request: HttpRequest) -> Helper:
+    async def require_helper(self, request: HttpRequest) -> Helper:
         """Return the request's helper. Raises `Problem` if authentication or the CSRF check fails."""
-        helper = await self.helper(request, request.params["event"])
+        helper = await self.find_helper(request, request.params["event"])
         if helper is None:
-            raise Problem("unauthorized", headers=[CLOSED])
+            raise Problem("unauthorized", headers=[ACCESS_LOST_HEADER])
         if request.method == "POST":
             token = request.headers.get(b"x-door", b"")
             if not hmac.compare_digest(token, helper.csrf.encode()):
@@ -91,17 +91,17 @@ class Devices:
         series = event.spec.series.id if helper.device.value.of_series and event.spec.series else ""
         return await self.access.dates_of(event.organizer, series)
 
-    async def at_date(self, request: HttpRequest, helper: Helper, event: str) -> Helper | None:
+    async def helper_for_occurrence(self, request: HttpRequest, helper: Helper, event: str) -> Helper | None:
         """Return the helper's device for another occurrence, if this browser has opened it."""
-        other = await self.helper(request, event) if _cookie_name(event) in cookies_of(request) else None
+        other = await self.find_helper(request, event) if _cookie_name(event) in cookies_of(request) else None
         return other if other and other.device.value.name == helper.device.value.name else None
 
-    async def open_date(self, request: HttpRequest, helper: Helper, event: str) -> tuple[bytes, bytes]:
+    async def join_occurrence(self, request: HttpRequest, helper: Helper, event: str) -> tuple[bytes, bytes]:
         """Return the Set-Cookie header for another occurrence, registering the phone if necessary.
 
         Raises `Problem` if the helper's link does not cover that occurrence.
         """
-        if existing := await self.at_date(request, helper, event):
+        if existing := await self.helper_for_occurrence(request, helper, event):
             return self.cookie(event, existing.secret, existing.device.value.until_ms)
         device, cached_event = helper.device.value, await self._event_cache.find(event)
         link = (
@@ -116,7 +116,7 @@ class Devices:
             event, await self.access.join(cached_event, link, device.name, user_agent), device.until_ms
         )
 
-    def reader(self, helper: Helper, request: HttpRequest) -> MemberApi:
+    def read_only_api(self, helper: Helper, request: HttpRequest) -> MemberApi:
         """Return an API client with read access to the event. Callers must filter what reaches the device."""
         event = helper.cached_event.event
         member = Member(helper.device.id, event.organizer, Role.VIEWER, created_ms=0, events=(event.id,))
@@ -135,7 +135,7 @@ def no_access_page(console: ConsolePages, request: HttpRequest) -> HttpResponse:
     """Render the page that explains how to get check-in access."""
     response = console.render(request, "door_join.html", link=None, title="", name="", faults={}, closed=True)
     response.status = 403
-    response.headers.append(CLOSED)
+    response.headers.append(ACCESS_LOST_HEADER)
     return response
 
 

@@ -19,7 +19,7 @@ from veltrix.commands.holder_versions import verify_ticket
 from veltrix.console.common.pages import HTML, ConsolePages, faults_of
 from veltrix.console.door.devices import Devices, Helper, no_access_page
 from veltrix.console.door.legacy_sales import Sale, sale_settings
-from veltrix.console.door.scans import Result, Scanner, Scans, ticket_of
+from veltrix.console.door.scans import Result, Scanner, Scans, ticket_json
 from veltrix.console.door.slot_settings import row_titles, schedule_rule, slot_settings
 from veltrix.domain import limits
 from veltrix.domain.credentials import read_short_event, short_event
@@ -77,7 +77,7 @@ def _page(method: str, path: str, name: str, open_to: Audience) -> Operation:
     return html_page(method, path, f"door_{name}", open_to)
 
 
-def _request(method: str, path: str, name: str) -> Operation:
+def _json_endpoint(method: str, path: str, name: str) -> Operation:
     """Declare a JSON endpoint used by the check-in page."""
     path = f"/door/{{event}}/{path}"
     return Operation(method, path, f"door_{name}", name, open_to=Audience.DOOR, documented=False)
@@ -126,7 +126,7 @@ class HelperPages:
         link = await access.find_link(cached_event, request.params["secret"])
         if link is None:
             return await self._render_join_form(request)
-        existing = await self._devices.helper(request, event) if link.value.series else None
+        existing = await self._devices.find_helper(request, event) if link.value.series else None
         if existing and (existing.device.value.link, existing.device.value.name) == (link.id, name):
             return self.redirect_to_check_in(event, existing.secret, link.value.until_ms)
         user_agent = request.headers.get(b"user-agent", b"").decode("latin-1")
@@ -165,7 +165,7 @@ class HelperPages:
             (date.event, fmt.when(date.starts, spec.time_zone, short=True))
             for date in upcoming or all_dates[-1:]
         ]
-        if dates and (existing := await self._devices.helper(request, cached_event.event.id)):
+        if dates and (existing := await self._devices.find_helper(request, cached_event.event.id)):
             name = name or existing.device.value.name
         faults = {} if problem is None else faults_of(problem, language)
         response = self.console.render(
@@ -184,7 +184,7 @@ class HelperPages:
     @_page("GET", "/door/{event}", "page", Audience.DOOR)
     async def page(self, request: HttpRequest) -> HttpResponse:
         """Render the check-in page. It contains no attendee names, so that the phone may cache it."""
-        helper = await self._devices.helper(request, request.params["event"])
+        helper = await self._devices.find_helper(request, request.params["event"])
         if helper is None:
             return no_access_page(self.console, request)
         settings = await self._settings(helper, request)
@@ -208,15 +208,15 @@ class HelperPages:
         )
         return f"/door/{event.id}/join/{link.value.secret}" if link else ""
 
-    @_request("GET", "settings", "settings")
+    @_json_endpoint("GET", "settings", "settings")
     async def settings(self, request: HttpRequest) -> HttpResponse:
         """Return the event's check-in lists, ticket types and payment methods."""
-        return json_response(await self._settings(await self._devices.required(request), request))
+        return json_response(await self._settings(await self._devices.require_helper(request), request))
 
-    @_request("GET", "tickets", "tickets")
+    @_json_endpoint("GET", "tickets", "tickets")
     async def tickets(self, request: HttpRequest) -> HttpResponse:
         """List all tickets or, given a cursor, the changes since then."""
-        helper = await self._devices.required(request)
+        helper = await self._devices.require_helper(request)
         event, cursor = helper.cached_event.event, lenient_query(request.scope).get("cursor", "")
         query = {"limit": str(limits.PAGE_MAX_ROWS)} | ({"cursor": cursor} if cursor else {})
         response = await helper.api.send("GET", f"/v1/events/{event.id}/check-ins", query=query)
@@ -225,31 +225,33 @@ class HelperPages:
         response.body = response.body[:-1] + b',"version":%d}' % event.version
         return response
 
-    @_request("POST", "scans", "scans")
+    @_json_endpoint("POST", "scans", "scans")
     async def scans(self, request: HttpRequest) -> HttpResponse:
         """Check tickets in, or undo that."""
-        helper = await self._devices.required(request)
+        helper = await self._devices.require_helper(request)
         batch = await request.json(_scans_decoder, self.console.settings.current.body_max_bytes)
         return json_response({"results": await self._scanner.scan_all(helper, batch.scans)})
 
-    @_request("POST", "find", "find")
+    @_json_endpoint("POST", "find", "find")
     async def find(self, request: HttpRequest) -> HttpResponse:
         """Search registrations by e-mail address, since phones do not store addresses.
 
         `ticketless_names` in the response names matching contacts who no longer have a valid ticket.
         """
-        helper = await self._devices.required(request)
+        helper = await self._devices.require_helper(request)
         words = (
             (await request.json(_search_decoder, self.console.settings.current.body_max_bytes))
             .text.casefold()
             .split()
         )
         path = f"/v1/events/{helper.cached_event.event.id}/registrations"
-        page = await self._devices.reader(helper, request).read(
+        page = await self._devices.read_only_api(helper, request).read(
             RegistrationPage, path, q=" ".join(words), limit=_RESULTS_MAX
         )
         matches = [order for order in page.items if all(word in _addresses(order) for word in words)]
-        ticketless_names = {order.id: _without_ticket(order, words) for order in page.items} if words else {}
+        ticketless_names = (
+            {order.id: _name_if_ticketless(order, words) for order in page.items} if words else {}
+        )
         matches += [order for order in page.items if ticketless_names.get(order.id) and order not in matches]
         return json_response(
             {
@@ -258,17 +260,17 @@ class HelperPages:
             }
         )
 
-    @_request("POST", "namesakes", "namesakes")
+    @_json_endpoint("POST", "namesakes", "namesakes")
     async def email_hints(self, request: HttpRequest) -> HttpResponse:
         """Return masked e-mail addresses by ticket number, to distinguish people with the same name.
 
         Phones display the addresses without storing them.
         """
-        helper = await self._devices.required(request)
+        helper = await self._devices.require_helper(request)
         registration_ids = (
             await request.json(_namesakes_decoder, self.console.settings.current.body_max_bytes)
         ).registrations
-        reader, hints = self._devices.reader(helper, request), {}
+        reader, hints = self._devices.read_only_api(helper, request), {}
         for registration_id in registration_ids:
             view = await reader.read(RegistrationView, f"/v1/registrations/{registration_id}")
             for ticket in view.registration.seats:
@@ -276,10 +278,10 @@ class HelperPages:
                 hints[ticket.number] = _mask_email(email or "")
         return json_response({"seats": hints})
 
-    @_request("GET", "payers/{registration}", "payers")
+    @_json_endpoint("GET", "payers/{registration}", "payers")
     async def payer(self, request: HttpRequest) -> HttpResponse:
         """Return an SVG QR code that opens the registration's payment page on the guest's phone."""
-        helper = await self._devices.required(request)
+        helper = await self._devices.require_helper(request)
         registration_id = request.params["registration"]
         registration = (
             await self._queries.registration(registration_id)
@@ -292,13 +294,13 @@ class HelperPages:
             200, qr_code(self._links.payer_page(registration)).svg().encode(), [*SECURITY_HEADERS], _SVG
         )
 
-    @_request("POST", "sales", "sales")
+    @_json_endpoint("POST", "sales", "sales")
     async def sell(self, request: HttpRequest) -> HttpResponse:
         """Make or undo a walk-in sale.
 
         Only cached pages of release 0.8.0 and earlier call this (see `legacy_sales.py`).
         """
-        helper = await self._devices.required(request)
+        helper = await self._devices.require_helper(request)
         sale = await request.json(_sale_decoder, self.console.settings.current.body_max_bytes)
         if not helper.may_use(sale.list):
             return json_response(Result(sale.scan_id, "not_on_list"))
@@ -308,10 +310,10 @@ class HelperPages:
                 CheckedIn, "POST", f"/v1/events/{helper.cached_event.event.id}/walk-ins", body
             )
         except Problem as problem:
-            return json_response(await self._scanner.refused(helper, sale.scan_id, problem))
-        return json_response(Result(sale.scan_id, "out" if sale.undo else "in", ticket_of(checked_in)))
+            return json_response(await self._scanner.result_for_problem(helper, sale.scan_id, problem))
+        return json_response(Result(sale.scan_id, "out" if sale.undo else "in", ticket_json(checked_in)))
 
-    @_page("GET", "/t/{code}/{ticket}", "ticket", Audience.FINDER)
+    @_page("GET", "/t/{code}/{ticket}", "ticket", Audience.TICKET_CODE)
     async def ticket(self, request: HttpRequest) -> HttpResponse:
         """Handle the URL in a ticket's QR code.
 
@@ -321,7 +323,7 @@ class HelperPages:
         event = read_short_event(request.params["code"].upper())
         if event is None:
             raise Problem("invalid_ticket")
-        if await self._devices.helper(request, event) is not None:
+        if await self._devices.find_helper(request, event) is not None:
             return HttpResponse(
                 303, b"", [(b"location", f"/door/{event}#{ticket}".encode()), *SECURITY_HEADERS], HTML
             )
@@ -408,7 +410,7 @@ def _day_titles(spec: EventSpec, fmt: Formatter) -> dict[str, str]:
     }
 
 
-def _without_ticket(registration: RegistrationOut, words: list[str]) -> str:
+def _name_if_ticketless(registration: RegistrationOut, words: list[str]) -> str:
     """Return the contact's name if the contact matches the search words but no longer has a valid ticket.
 
     This is so when all tickets in their name were cancelled or transferred. Otherwise return an empty string.

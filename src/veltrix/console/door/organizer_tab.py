@@ -11,15 +11,15 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.console.common.confirmation import ask_confirmation, confirmed, count_recipients
+from veltrix.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
 from veltrix.console.common.event_days import split_into_days
 from veltrix.console.common.events import read_event, text_of, ticket_type_titles
-from veltrix.console.common.forms import short_name, unique_key
+from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.ticket_types import is_over
 from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
-from veltrix.console.door.scans import RESULTS, scan_result
+from veltrix.console.door.scans import RESULT_BY_PROBLEM_CODE, scan_result
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.outcomes import Refusal
@@ -37,7 +37,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _MEMBER_DEVICE_LIFETIME_MS: Final = 18 * 3_600_000
-_FORMS: Final = {"link": "new_door_link.html", "lists": "new_check_in_list.html"}
+_DIALOG_TEMPLATES: Final = {"link": "new_door_link.html", "lists": "new_check_in_list.html"}
 """The template of each dialog, by the value of `show` or `action`."""
 _LIST_FIELDS: Final = {"opens_at": "opens", "closes_at": "closes", "times": "times"}
 """The form field that shows the errors of each API field of a check-in list."""
@@ -72,11 +72,11 @@ class DoorPages:
                 for device in {total.device for total in summary.totals}
             }
             return _render(visitor, "door_takings.html", event, summary=summary, names=names)
-        if dialog in _FORMS:
+        if dialog in _DIALOG_TEMPLATES:
             visitor.require(Scope.WRITE)
             return _render(
                 visitor,
-                _FORMS[dialog],
+                _DIALOG_TEMPLATES[dialog],
                 event,
                 fields={"times": "1", "all_dates": visitor.query.get("all_dates", "")},
             )
@@ -138,14 +138,14 @@ class DoorPages:
     async def open_on_this_device(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
         """Open the check-in page on this device, under the member's name, until they sign out."""
         event = await read_event(visitor)
-        existing = await self._devices.helper(visitor.call, event.id)
+        existing = await self._devices.find_helper(visitor.request, event.id)
         if existing is not None:
             await self._devices.access.bind_to_session(existing.device, visitor.visit.session)
             return visitor.redirect(f"/door/{event.id}")
         cached_event = await self._event_cache.find(event.id)
         name = self.console.sign_ins.profile(visitor.member).name or visitor.member.organizer
         until_ms = self.console.clock.now_ms() + _MEMBER_DEVICE_LIFETIME_MS
-        user_agent = visitor.call.headers.get(b"user-agent", b"").decode("latin-1")
+        user_agent = visitor.request.headers.get(b"user-agent", b"").decode("latin-1")
         secret = await self._devices.access.create_device(
             cached_event, name, user_agent, until_ms, lists=[], session=visitor.visit.session
         )
@@ -173,25 +173,30 @@ class DoorPages:
             if action == "end":
                 await visitor.api.delete(f"{path}/doors/{fields.get('door', '')}")
             elif action == "days":
-                if (people := await count_recipients(visitor, event)) and not confirmed(fields):
+                if (people := await count_recipients(visitor, event)) and not has_confirmed(fields):
                     return ask_confirmation(
-                        visitor, event, fields, "move_event", people, back=f"/console/events/{event.id}/door"
+                        visitor,
+                        event,
+                        fields,
+                        "move_event",
+                        people,
+                        back_url=f"/console/events/{event.id}/door",
                     )
                 await visitor.api.patch(
-                    path, {"days": event.days or _possible_days(event)}, version=event.version
+                    path, {"days": event.days or _suggested_days(event)}, version=event.version
                 )
             else:
                 changed = _changed_lists(event, fields)
                 await visitor.api.patch(path, {"check_in_lists": changed}, version=event.version)
         except Problem as problem:
-            if action not in _FORMS or fields.get("remove"):
+            if action not in _DIALOG_TEMPLATES or fields.get("remove"):
                 return await self._page(visitor, event, problem)
             default_field = "label" if action == "link" else "title"
             faults = {
                 _LIST_FIELDS.get(pointer.rpartition("/")[2], default_field): text
                 for pointer, text in visitor.faults(problem).items()
             }
-            return _render(visitor, _FORMS[action], event, problem, fields=fields, faults=faults)
+            return _render(visitor, _DIALOG_TEMPLATES[action], event, problem, fields=fields, faults=faults)
         return visitor.redirect(f"/console/events/{event.id}/door", "saved")
 
     async def _page(
@@ -208,12 +213,12 @@ class DoorPages:
             event,
             problem,
             doors=doors,
-            reasons=RESULTS,
+            reasons=RESULT_BY_PROBLEM_CODE,
             rules={
-                check_in_list.key: " · ".join(_rules(visitor, event, check_in_list))
+                check_in_list.key: " · ".join(_describe_list_rules(visitor, event, check_in_list))
                 for check_in_list in event.check_in_lists
             },
-            offers_days=bool(_possible_days(event)),
+            offers_days=bool(_suggested_days(event)),
             secure=_can_scan(self.console.settings.current.base_url),
         )
 
@@ -266,7 +271,7 @@ def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
     return {key: title for key, title in titles.items() if key not in cancelled}
 
 
-def _possible_days(event: EventOut) -> list[dict[str, str]]:
+def _suggested_days(event: EventOut) -> list[dict[str, str]]:
     """Suggest days for a multi-day event whose tickets would otherwise admit only once."""
     needs_no_suggestion = event.days or event.check_in_lists or event.series
     return [] if needs_no_suggestion else split_into_days(event.starts_at, event.ends_at)
@@ -277,7 +282,7 @@ def _can_scan(base_url: str) -> bool:
     return base_url.startswith(("https://", "http://localhost", "http://127.0.0.1"))
 
 
-def _rules(visitor: Visitor, event: EventOut, check_in_list: CheckInListOut) -> Iterator[str]:
+def _describe_list_rules(visitor: Visitor, event: EventOut, check_in_list: CheckInListOut) -> Iterator[str]:
     """Yield descriptions of whom a list admits, how often and when."""
     words, fmt, zone = visitor.text["door"], visitor.fmt, event.time_zone
     titles = ticket_type_titles(visitor, event) if check_in_list.categories else {}
@@ -297,7 +302,7 @@ def _changed_lists(event: EventOut, fields: Fields) -> list[Any]:
     title, times = fields.get("title", "").strip(), fields.get("times", "").strip()
     added = {
         "key": unique_key(
-            short_name(title) or "list",
+            slugify(title) or "list",
             {*(check_in_list.key for check_in_list in lists), *(day.key for day in event.days)},
         ),
         "title": title,

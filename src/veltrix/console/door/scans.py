@@ -22,9 +22,9 @@ from veltrix.schemas.registration_requests import parse_instant
 from veltrix.schemas.registration_responses import CheckedIn
 from veltrix.web.problems import Problem
 
-AGAIN: Final = "again"
+RETRY_RESULT: Final = "again"
 """The result of a scan that was not decided: the phone sends it again."""
-RESULTS: Final[dict[str, str]] = {
+RESULT_BY_PROBLEM_CODE: Final[dict[str, str]] = {
     "invalid_ticket": "unreadable",
     Refusal.EVENT_CANCELLED: "event_cancelled",
     Refusal.UNKNOWN_SEAT: "cancelled",
@@ -38,7 +38,7 @@ RESULTS: Final[dict[str, str]] = {
     Refusal.PAYMENT_REFUSED: "no_payment",
 }
 """The results of refusals and other problems, by code."""
-_NOT_CONFIRMED: Final = {
+_UNCONFIRMED_RESULTS: Final = {
     "held": "unpaid",
     "waitlisted": "waiting",
     "applied": "waiting",
@@ -127,11 +127,11 @@ class Scanner:
         try:
             checked_in = await helper.api.call(CheckedIn, "POST", f"/v1/events/{event}/check-ins", body)
         except Problem as problem:
-            result = await self.refused(helper, scan.scan_id, problem)
-            if scan.offline and not scan.undo and result.result != AGAIN:
+            result = await self.result_for_problem(helper, scan.scan_id, problem)
+            if scan.offline and not scan.undo and result.result != RETRY_RESULT:
                 await self._record_offline_conflict(helper, scan, problem)
             return result
-        return Result(scan.scan_id, "out" if scan.undo else "in", ticket_of(checked_in))
+        return Result(scan.scan_id, "out" if scan.undo else "in", ticket_json(checked_in))
 
     async def _pay(self, helper: Helper, scan: Scan) -> Result:
         """Record a cash payment. The result's `ticket` field contains the amount that is still owed."""
@@ -142,16 +142,16 @@ class Scanner:
                 DoorPaymentOut, "POST", f"/v1/events/{helper.cached_event.event.id}/door-payments", body
             )
         except Problem as problem:
-            result = await self.refused(helper, scan.scan_id, problem)
-            if scan.undo and result.result == RESULTS[Refusal.PAYMENT_REFUSED]:
+            result = await self.result_for_problem(helper, scan.scan_id, problem)
+            if scan.undo and result.result == RESULT_BY_PROBLEM_CODE[Refusal.PAYMENT_REFUSED]:
                 result.result = "no_cash"
             return result
         return Result(scan.scan_id, "unpaid" if scan.undo else "paid", msgspec.to_builtins(paid))
 
-    async def refused(self, helper: Helper, scan_id: str, problem: Problem) -> Result:
+    async def result_for_problem(self, helper: Helper, scan_id: str, problem: Problem) -> Result:
         """Convert an API problem into a scan result, with details from its extra JSON fields (`members`)."""
         if problem.status >= 500 or problem.status == _TOO_MANY_REQUESTS:
-            return Result(scan_id, AGAIN)
+            return Result(scan_id, RETRY_RESULT)
         result = Result(scan_id, scan_result(problem))
         other_event = problem.members.get("other_event")
         if other_event is not None:
@@ -194,7 +194,7 @@ class Scanner:
         await self._devices.access.record_conflict(helper.cached_event, scan.scan_id, conflict)
 
 
-def ticket_of(checked_in: CheckedIn) -> dict[str, Any]:
+def ticket_json(checked_in: CheckedIn) -> dict[str, Any]:
     """A checked-in ticket as the page shows it."""
     payment = checked_in.payment
     return {
@@ -214,5 +214,5 @@ def scan_result(problem: Problem) -> str:
     if problem.code == Refusal.NOT_CONFIRMED:
         # The last word of the explanation is the registration's status.
         status = str(problem.members.get("explanation", "")).rpartition(" ")[2]
-        return _NOT_CONFIRMED.get(status, "cancelled")
-    return RESULTS.get(problem.code, "unknown")
+        return _UNCONFIRMED_RESULTS.get(status, "cancelled")
+    return RESULT_BY_PROBLEM_CODE.get(problem.code, "unknown")

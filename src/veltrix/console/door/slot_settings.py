@@ -15,7 +15,7 @@ from veltrix.formatting.formatter import Formatter
 
 
 def schedule_rule(spec: EventSpec, key: str) -> dict[str, Any]:
-    """Return the admission rule of a day's or row's check-in list. Mirrors `schedule.admissions`.
+    """Return the admission rule of a day's or row's check-in list. Mirrors `schedule.allowed_check_ins`.
 
     The list admits tickets with a slot in one of `rows`, and slotless tickets of the types in `whole`.
     """

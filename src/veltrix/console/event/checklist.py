@@ -29,7 +29,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.notification.accounts import MailState
 from veltrix.schemas.events import EventOut
 
-SELLER: Final = ("name", "address", "imprint", "privacy", "terms")
+SELLER_FIELDS: Final = ("name", "address", "imprint", "privacy", "terms")
 """The branding fields that identify the seller to buyers."""
 _PAYMENT_ACCOUNT: Final = "/console/payment-account"
 
@@ -70,7 +70,7 @@ class Checklist:
 async def checklist_of(visitor: Visitor, event: EventOut) -> Checklist:
     # Find out when the sale would start if the draft were opened now.
     sale = sale_of(msgspec.structs.replace(event, status=EventStatus.OPEN), visitor.fmt.now_ms)
-    steps = _Steps(visitor, event, sale.opens_ms or visitor.fmt.now_ms)
+    steps = _StepBuilder(visitor, event, sale.opens_ms or visitor.fmt.now_ms)
     opens = visitor.fmt.when(sale.opens_ms, event.time_zone) if sale.opens_ms else ""
     return Checklist(event, [step async for step in steps.all()], opens, steps.is_test, visitor.new_key())
 
@@ -82,32 +82,34 @@ async def missing_seller_details(visitor: Visitor, event_id: str) -> list[str]:
         await brandings.stored(organizer, event_id),
     )
     return [
-        name for name in SELLER if not (getattr(event_branding, name) or getattr(organizer_branding, name))
+        name
+        for name in SELLER_FIELDS
+        if not (getattr(event_branding, name) or getattr(organizer_branding, name))
     ]
 
 
-class _Steps:
+class _StepBuilder:
     def __init__(self, visitor: Visitor, event: EventOut, opens_ms: int) -> None:
         self._visitor = visitor
         self._opens_ms = opens_ms
         self._event = event
         self._sentences = EventSentences(visitor, event)
         self._words = visitor.text["checklist"]
-        self._base = f"/console/events/{event.id}"
+        self._event_path = f"/console/events/{event.id}"
         self.is_test = False
 
     async def all(self) -> AsyncIterator[Step]:
         sentences = self._sentences
         tickets = f"{sentences.tickets()} · {self._seats()}"
-        yield self._step("tickets", tickets, f"{self._base}/tickets", dialog=False)
+        yield self._step("tickets", tickets, f"{self._event_path}/tickets", dialog=False)
         if draw := await self._draw():
             yield draw
         if questions := [text_of(question.label, self._visitor) for question in self._event.form.questions]:
             yield self._step(
-                "questions", ", ".join(questions), f"{self._base}/settings/questions", dialog=False
+                "questions", ", ".join(questions), f"{self._event_path}/settings/questions", dialog=False
             )
         if sentences.is_paid:
-            methods, href = sentences.payment_methods(), f"{self._base}/settings/methods?from=overview"
+            methods, href = sentences.payment_methods(), f"{self._event_path}/settings/methods?from=overview"
             if methods:
                 yield self._step("methods", methods, href)
             else:
@@ -115,7 +117,9 @@ class _Steps:
             if account := await self._account():
                 yield account
             yield await self._vat()
-            yield self._step("refunds", sentences.refunds(), f"{self._base}/settings/refunds?from=overview")
+            yield self._step(
+                "refunds", sentences.refunds(), f"{self._event_path}/settings/refunds?from=overview"
+            )
             yield await self._seller()
             if self._visitor.api.may(Scope.ADMIN) and not self._visitor.member.events:
                 yield await self._invoices()
@@ -144,7 +148,7 @@ class _Steps:
 
     async def _draw(self) -> Step | None:
         """Return the draw step. A draw that closes before the sale opens blocks it, as nobody could enter."""
-        draw, href = self._event.draw, f"{self._base}/settings/draw?from=overview"
+        draw, href = self._event.draw, f"{self._event_path}/settings/draw?from=overview"
         if draw is None:
             return None
         if datetime.fromisoformat(draw.closes_at).timestamp() * 1000 <= self._opens_ms:
@@ -165,21 +169,23 @@ class _Steps:
         if visitor.member.events or payment is None or payment.online is None:
             return None
         account = await payment_account(visitor, self._event)
-        href = with_origin(_PAYMENT_ACCOUNT, self._base)
+        href = with_origin(_PAYMENT_ACCOUNT, self._event_path)
         if account is None:
             return self._step("account", words["no_account"], href, "to_do", "connect")
         is_test_mode = account.provider == "practice"
         # Unlike test mode, a real provider's test key issues valid tickets without real payment.
         self.is_test = account.test and not is_test_mode
         if price_warning := refused_price_text(visitor, self._event, account.provider):
-            return self._step("account", price_warning, f"{self._base}/tickets", "warning", dialog=False)
+            return self._step(
+                "account", price_warning, f"{self._event_path}/tickets", "warning", dialog=False
+            )
         if not account.test:
             return None
         detail = words["practice" if is_test_mode else "test"]
         return self._step("account", detail, href, "warning", "go_live", dialog=is_test_mode)
 
     async def _vat(self) -> Step:
-        href, sentences = f"{self._base}/vat", self._sentences
+        href, sentences = f"{self._event_path}/vat", self._sentences
         details = None if sentences.tax_rates_bp else await invoice_details(self._visitor)
         if sentences.tax_rates_bp or (details and (details.exempt or details.receipts)):
             return self._step("vat", sentences.vat(), href)
@@ -190,7 +196,9 @@ class _Steps:
     async def _seller(self) -> Step:
         visitor = self._visitor
         href = (
-            f"{self._base}/branding" if visitor.member.events else with_origin("/console/legal", self._base)
+            f"{self._event_path}/branding"
+            if visitor.member.events
+            else with_origin("/console/legal", self._event_path)
         )
         if missing := await missing_seller_details(visitor, self._event.id):
             parts = ", ".join(self._words["seller"][name] for name in missing)
@@ -201,10 +209,12 @@ class _Steps:
     async def _invoices(self) -> Step:
         if await invoice_details(self._visitor):
             return self._step("invoices", "", "/console/invoices", dialog=False)
-        return self._step("invoices", "", with_origin("/console/invoices", self._base), "optional", "set_up")
+        return self._step(
+            "invoices", "", with_origin("/console/invoices", self._event_path), "optional", "set_up"
+        )
 
     def _mail(self) -> Step:
-        visitor, state = self._visitor, self._visitor.call.mail_state
+        visitor, state = self._visitor, self._visitor.request.mail_state
         href = "" if visitor.member.events else "/console/mail-account"
         if state is MailState.WORKING:
             return self._step("mail", "", href, action="test", dialog=False)

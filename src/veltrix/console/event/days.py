@@ -57,7 +57,7 @@ class DayPages:
     async def new(self, visitor: Visitor) -> HttpResponse:
         """Show the form for a new day, prefilled with one week after the last day."""
         event = await _event_with_days(visitor)
-        last = _scheduled(event)[-1]
+        last = _uncancelled_days(event)[-1]
         times = day_entry(*(datetime.fromisoformat(at) + _WEEK for at in (last.starts_at, last.ends_at)))
         return await _times_dialog(visitor, event, None, times)
 
@@ -83,7 +83,7 @@ class DayPages:
         with on_problem(_times_dialog, visitor, event, day, fields):
             if event.status == "draft":
                 await _save_days(
-                    visitor, event, [*_others(event, day), _times(fields) | {"key": day.key}], fields
+                    visitor, event, [*_other_days_json(event, day), _times(fields) | {"key": day.key}], fields
                 )
             else:
                 await visitor.api.post(
@@ -104,7 +104,7 @@ class DayPages:
         (event, day) = await _event_and_day(visitor)
         with on_problem(_cancel_dialog, visitor, event, day, fields):
             if event.status == "draft":
-                await _save_days(visitor, event, _others(event, day), fields)
+                await _save_days(visitor, event, _other_days_json(event, day), fields)
             else:
                 body = {"refund": bool(fields.get("refund"))}
                 await visitor.api.post(f"{_api_path(event, day)}/cancel", body, key=fields.get("key", ""))
@@ -145,7 +145,7 @@ async def _event_with_days(visitor: Visitor) -> EventOut:
 
 async def _event_and_day(visitor: Visitor) -> tuple[EventOut, DayOut]:
     event = await read_event(visitor)
-    day = next((day for day in event.days if day.key == visitor.call.params["day"]), None)
+    day = next((day for day in event.days if day.key == visitor.request.params["day"]), None)
     if day is None:
         raise Problem("not_found")
     return event, day
@@ -159,11 +159,11 @@ def _api_path(event: EventOut, day: DayOut) -> str:
     return f"/v1/events/{event.id}/days/{day.key}"
 
 
-def _scheduled(event: EventOut) -> list[DayOut]:
+def _uncancelled_days(event: EventOut) -> list[DayOut]:
     return [day for day in event.days if not day.cancelled]
 
 
-def _others(event: EventOut, day: DayOut) -> list[dict[str, Any]]:
+def _other_days_json(event: EventOut, day: DayOut) -> list[dict[str, Any]]:
     return [msgspec.to_builtins(other) for other in event.days if other is not day]
 
 
@@ -183,7 +183,9 @@ def _row(visitor: Visitor, event: EventOut, day: DayOut) -> DayRow:
         badge = Badge(visitor.text["series"]["past"], "plain")
     date, hours = fmt.day(day.starts_at, zone, weekday=True), fmt.hours(day.starts_at, day.ends_at, zone)
     may_move = not day.cancelled and (badge is None or event.status == "draft")
-    return DayRow(day.key, date, hours, badge, may_move, not day.cancelled and len(_scheduled(event)) > 1)
+    return DayRow(
+        day.key, date, hours, badge, may_move, not day.cancelled and len(_uncancelled_days(event)) > 1
+    )
 
 
 async def _save_days(visitor: Visitor, event: EventOut, days: list[dict[str, Any]], fields: Fields) -> None:
@@ -193,7 +195,7 @@ async def _save_days(visitor: Visitor, event: EventOut, days: list[dict[str, Any
 
 def _mail_sentence(visitor: Visitor, people: int) -> str:
     """Return the sentence that says how many people get a mail, or a warning if mail is not working."""
-    return visitor.promise(visitor.text["questions"]["mails"].format(count=people)) if people else ""
+    return visitor.mail_notice(visitor.text["questions"]["mails"].format(count=people)) if people else ""
 
 
 async def _impact(visitor: Visitor, event: EventOut, day: DayOut) -> DayImpact | None:
@@ -206,7 +208,7 @@ async def _impact(visitor: Visitor, event: EventOut, day: DayOut) -> DayImpact |
 async def _times_dialog(
     visitor: Visitor, event: EventOut, day: DayOut | None, fields: Fields, problem: Problem | None = None
 ) -> HttpResponse:
-    impact = await _impact(visitor, event, day or _scheduled(event)[-1])
+    impact = await _impact(visitor, event, day or _uncancelled_days(event)[-1])
     faults = visitor.faults(problem)
     return visitor.page(
         "day_times.html",

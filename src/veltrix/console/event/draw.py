@@ -6,8 +6,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed, count_recipients
-from veltrix.console.common.events import entered_tickets, read_event, ticket_type_titles
+from veltrix.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
+from veltrix.console.common.events import count_draw_tickets, read_event, ticket_type_titles
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.ticket_types import ticket_types
 from veltrix.domain.events.event import DrawPhase, Event
@@ -53,7 +53,7 @@ def draw_card(
     if totals and not is_done:
         statuses = totals.registrations
         counts = DrawCounts(
-            statuses.get("entered", 0), entered_tickets(event, totals), statuses.get("unverified", 0)
+            statuses.get("entered", 0), count_draw_tickets(event, totals), statuses.get("unverified", 0)
         )
     is_running = phase in (DrawPhase.CLOSED, DrawPhase.DRAWING) and not domain_event.is_beacon_overdue(now_ms)
     return DrawCard(
@@ -100,7 +100,7 @@ class DrawPages:
     async def give_up(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Run the draw without the beacon, unless the beacon has responded in the meantime."""
         event = await read_event(visitor)
-        if not (confirmed(fields) and await _awaits_beacon(visitor, event)):
+        if not (has_confirmed(fields) and await _awaits_beacon(visitor, event)):
             return await _ask_to_give_up(visitor)
         await visitor.api.post(f"/v1/events/{event.id}/draw/give-up-beacon", key=fields.get("key", ""))
         return visitor.redirect(f"/console/events/{event.id}", "beacon_given_up")
@@ -123,5 +123,5 @@ async def _ask_to_give_up(visitor: Visitor) -> HttpResponse:
     entries = await count_recipients(visitor, event, ["entered"])
     note = visitor.text["draw"]["decides"].format(count=entries)
     return ask_confirmation(
-        visitor, event, {"key": visitor.new_key()}, "give_up_beacon", entries, note, back=overview
+        visitor, event, {"key": visitor.new_key()}, "give_up_beacon", entries, note, back_url=overview
     )

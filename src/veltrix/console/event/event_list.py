@@ -32,13 +32,13 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _FILTERS: Final = ("coming", "drafts", "past", "archived")
-_IN_STANDING_NOTICE: Final = (TaskKind.MAIL_NOT_SET_UP, TaskKind.MAIL_FAILING)
+_OMITTED_TASK_KINDS: Final = (TaskKind.MAIL_NOT_SET_UP, TaskKind.MAIL_FAILING)
 """The tasks that the list omits, because every page already shows a warning about them."""
-_EARLIER_DAYS: Final = 100
+_LOOKBACK_DAYS: Final = 100
 """How many days `earlier_dates` looks back."""
 _NEXT_DATES: Final = 5
 """How many upcoming occurrences are read to describe a series."""
-_COUNTING_S: Final = 0.5
+_REVENUE_BUDGET_S: Final = 0.5
 """Time budget for computing revenue; after it, the page is shown with incomplete figures."""
 
 
@@ -52,7 +52,7 @@ class ListedSeries(msgspec.Struct):
     series: SeriesOut
 
 
-Listed = EventOut | ListedSeries
+EventOrSeries = EventOut | ListedSeries
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +77,7 @@ class EventListPages:
     @console_page("GET", "", "events", ANY_ROLE)
     async def list_events(self, visitor: Visitor) -> HttpResponse:
         """List one page of the events under a filter. A search ignores the filter."""
-        query, groups = visitor.query, await _by_filter(visitor)
+        query, groups = visitor.query, await _group_by_filter(visitor)
         search = query.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]
         search_words, active_filter = fold_name(search).split(), query.get("show", "")
         if active_filter not in _FILTERS:
@@ -101,7 +101,7 @@ class EventListPages:
                 tasks = await visitor.api.read(OpenTasks, "/v1/tasks")
         return visitor.page(
             "events.html",
-            tasks=[task_line(visitor, task) for task in tasks.tasks if task.kind not in _IN_STANDING_NOTICE],
+            tasks=[task_line(visitor, task) for task in tasks.tasks if task.kind not in _OMITTED_TASK_KINDS],
             found=search_result,
             filters=[
                 Link(
@@ -122,7 +122,7 @@ class EventListPages:
             unfinished=(await visitor.api.read(DraftList, "/v1/drafts")).items if shows_saved_forms else [],
         )
 
-    async def _cards(self, visitor: Visitor, events: list[Listed]) -> tuple[list[EventListCard], bool]:
+    async def _cards(self, visitor: Visitor, events: list[EventOrSeries]) -> tuple[list[EventListCard], bool]:
         """Return the list entries, and whether their revenue was computed within the time budget."""
         now_s, fmt, cards, is_complete = (
             self.console.clock.monotonic_s,
@@ -130,7 +130,7 @@ class EventListPages:
             list[EventListCard](),
             True,
         )
-        deadline_s, summaries_left = now_s() + _COUNTING_S, limits.SEARCHED_EVENTS_MAX
+        deadline_s, summaries_left = now_s() + _REVENUE_BUDGET_S, limits.SEARCHED_EVENTS_MAX
         for event in events:
             if isinstance(event, ListedSeries):
                 cards.append(await _series_card(visitor, event.series))
@@ -185,9 +185,9 @@ async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
     )
 
 
-async def _by_filter(visitor: Visitor) -> dict[str, list[Listed]]:
-    groups: dict[str, list[Listed]] = {name: [] for name in _FILTERS}
-    listed: list[Listed] = [*await all_events(visitor), *await all_series(visitor)]
+async def _group_by_filter(visitor: Visitor) -> dict[str, list[EventOrSeries]]:
+    groups: dict[str, list[EventOrSeries]] = {name: [] for name in _FILTERS}
+    listed: list[EventOrSeries] = [*await all_events(visitor), *await all_series(visitor)]
     for event in sorted(listed, key=lambda event: datetime.fromisoformat(event.start_time)):
         name = {"draft": "drafts", "ended": "past", "cancelled": "past"}.get(event.status, "coming")
         groups["archived" if isinstance(event, EventOut) and event.archived else name].append(event)
@@ -217,7 +217,7 @@ async def earlier_dates(visitor: Visitor, event: EventOut) -> list[EventOut]:
     if not event.series:
         return []
     starts = datetime.fromisoformat(event.starts_at)
-    path, first = f"/v1/series/{event.series}/dates", starts - timedelta(days=_EARLIER_DAYS)
+    path, first = f"/v1/series/{event.series}/dates", starts - timedelta(days=_LOOKBACK_DAYS)
     days = {"from": f"{first:%Y-%m-%d}", "to": f"{starts - timedelta(days=1):%Y-%m-%d}"}
     try:
         dates = (await visitor.api.read(SeriesDatePage, path, **days, limit=200)).items
@@ -244,7 +244,7 @@ def _start_of(series: SeriesOut) -> str:
     return local.replace(tzinfo=ZoneInfo(series.time_zone)).isoformat()
 
 
-def _matches(event: Listed, words: list[str]) -> bool:
+def _matches(event: EventOrSeries, words: list[str]) -> bool:
     """Whether each search word is a prefix of a word in the event's title, venue, slug or date."""
     texts = [*event.title.values.values(), event.start_time[:10]]
     if isinstance(event, EventOut):

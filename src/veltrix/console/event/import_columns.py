@@ -23,10 +23,10 @@ from veltrix.spreadsheets.reader_protocol import SeenColumn
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_KEEP: Final = "metadata"
+_METADATA_OPTION: Final = "metadata"
 """The option that imports a column as free-form metadata."""
 _KEY_MAX_CHARS: Final = 64
-_LEAVE_OUT: Final = "-"
+_EXCLUDE_OPTION: Final = "-"
 """The option that excludes a status or ticket name from the import. The API expects "" for it."""
 
 
@@ -54,13 +54,13 @@ class ImportPages:
         mapping.
         """
         event = visitor.event_id
-        upload = quote(visitor.call.params["upload"])
+        upload = quote(visitor.request.params["upload"])
         mapping = {name.removeprefix("column."): field for name, field in fields.items()
                   if name.startswith("column.") and field}  # fmt: skip
         for column, field in mapping.items():
-            if field == _KEEP:
+            if field == _METADATA_OPTION:
                 name = fields.get(f"heading.{column}") or column
-                mapping[column] = f"{_KEEP}.{name[:_KEY_MAX_CHARS]}"
+                mapping[column] = f"{_METADATA_OPTION}.{name[:_KEY_MAX_CHARS]}"
         body: dict[str, Any] = {
             "columns": mapping, "category": fields.get("category", ""), "again": bool(fields.get("again")),
             "incomplete": bool(fields.get("incomplete")),
@@ -89,7 +89,7 @@ class ImportPages:
             )  # the page has not asked for these names yet
         choices = {name: fields[field] for field, name in unknown_ticket_names.items() if fields.get(field)}
         if choices:
-            body["tickets"] = {name: "" if key == _LEAVE_OUT else key for name, key in choices.items()}
+            body["tickets"] = {name: "" if key == _EXCLUDE_OPTION else key for name, key in choices.items()}
         path = f"/v1/events/{event}/uploads/{upload}/import"
         with on_problem(self._render_mapping_page, visitor, fields):
             job = await visitor.api.call(JobOut, "POST", path, body, key=fields.get("key", ""))
@@ -114,19 +114,19 @@ class ImportPages:
             upload=upload,
             fields={field: status.suggested for field, status in statuses.items()} | fields,
             statuses=statuses,
-            status_options=[("", ""), *words["statuses"].items(), (_LEAVE_OUT, words["leave_out"])],
+            status_options=[("", ""), *words["statuses"].items(), (_EXCLUDE_OPTION, words["leave_out"])],
             faults=visitor.faults(problem),
             meanings=[("", words["ignore"]), *_field_labels(visitor, event, upload).items()],
             tickets=tickets,
             unknown_tickets=_unknown_tickets(_column(upload, fields, "categories")),
-            replacements=[("", ""), *titles.items(), (_LEAVE_OUT, words["leave_out"])],
+            replacements=[("", ""), *titles.items(), (_EXCLUDE_OPTION, words["leave_out"])],
             asks_date=any(column.ambiguous_dates for column in upload.columns),
             has_required=bool(required),
         )
 
 
 async def _read_upload(visitor: Visitor) -> UploadOut:
-    params = visitor.call.params
+    params = visitor.request.params
     return await visitor.api.read(
         UploadOut, f"/v1/events/{params['event']}/uploads/{quote(params['upload'])}"
     )
@@ -151,7 +151,9 @@ def _statuses(upload: UploadOut, fields: Fields) -> dict[str, _Status]:
     if column is None:
         return {}
     return {
-        f"status.{column.column}.{index}": _Status(text, "" if meaning is None else meaning or _LEAVE_OUT)
+        f"status.{column.column}.{index}": _Status(
+            text, "" if meaning is None else meaning or _EXCLUDE_OPTION
+        )
         for index, (text, meaning) in enumerate(column.statuses.items())
     }
 
@@ -163,9 +165,9 @@ def _mapped_statuses(statuses: dict[str, _Status], fields: Fields) -> dict[str, 
     """
     mapped = {}
     for field, (text, suggested) in statuses.items():
-        chosen = fields.get(field) or suggested or _LEAVE_OUT
+        chosen = fields.get(field) or suggested or _EXCLUDE_OPTION
         if chosen != suggested:
-            mapped[text] = "" if chosen == _LEAVE_OUT else chosen
+            mapped[text] = "" if chosen == _EXCLUDE_OPTION else chosen
     return mapped
 
 
@@ -176,4 +178,4 @@ def _field_labels(visitor: Visitor, event: EventOut, upload: UploadOut) -> dict[
         f"answers.{question.key}": text_of(question.label, visitor) for question in event.form.questions
     }
     names = {field: labels.get(field) or words.get(field, "") for field in upload.fields}
-    return {field: name for field, name in names.items() if name} | {_KEEP: words["keep"]}
+    return {field: name for field, name in names.items() if name} | {_METADATA_OPTION: words["keep"]}

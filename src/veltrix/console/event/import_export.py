@@ -15,7 +15,7 @@ from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
-_EXPORTS: Final = ("by", "format", "status", "payment", "category")
+_EXPORT_PARAMS: Final = ("by", "format", "status", "payment", "category")
 """The query parameters that are passed on to the export API."""
 _JOBS_SHOWN: Final = 10
 
@@ -34,7 +34,7 @@ class FilePages:
     async def export(self, visitor: Visitor) -> Sendable:
         """A file with the people that the filters select."""
         event, parameters = visitor.event_id, visitor.query
-        query = {name: parameters[name] for name in _EXPORTS if parameters.get(name)}
+        query = {name: parameters[name] for name in _EXPORT_PARAMS if parameters.get(name)}
         return await visitor.api.send("GET", f"/v1/events/{event}/export", query=query)
 
     @console_page("POST", "/events/{event}/files", "uploadFile", Scope.WRITE)

@@ -20,13 +20,13 @@ from veltrix.organizers.bulk.job_reports import EXPLAINED, ListedPerson, ReportP
 from veltrix.schemas.events import EventOut
 
 _ROWS_SHOWN: Final = 100
-_DANGEROUS: Final = (
+_DANGEROUS_ACTIONS: Final = (
     Action.CANCEL, Action.RELEASE_UNPAID, Action.CANCEL_TICKETS, Action.RETURN_MONEY, Action.RETURN_PART,
     Action.DECLINE, Action.RELEASE_OVERDUE,
 )  # fmt: skip
 _SUCCESS_RESULTS: Final = ("done", "accepted", "meant")
-_WOULD_CHANGE: Final = ("meant", "accepted", "waitlisted")
-_ENDED: Final = ("done", "stopped", "failed")
+_CHANGING_RESULTS: Final = ("meant", "accepted", "waitlisted")
+_ENDED_STATUSES: Final = ("done", "stopped", "failed")
 _ACTIONS_WITHOUT_MAIL: Final = (Action.CHECK_IN, Action.ADD_TAG, Action.REMOVE_TAG, Action.MARK_REFUNDED)
 _TONES: Final[dict[str, Tone]] = {"done": "good", "failed": "bad", "waiting": "warn", "running": "warn"}
 
@@ -87,7 +87,7 @@ def job_title(visitor: Visitor, event: EventOut, job: JobOut) -> str:
 
 def job_status(visitor: Visitor, job: JobOut) -> Badge:
     words = visitor.text["jobs"]
-    is_stopping = job.stopping and job.status not in _ENDED
+    is_stopping = job.stopping and job.status not in _ENDED_STATUSES
     return Badge(
         words["stopping"] if is_stopping else words["status"][job.status], _TONES.get(job.status, "plain")
     )
@@ -97,7 +97,7 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
     kind, path, is_preview = kind_of(job), f"/v1/jobs/{job.id}/report", job.status == "preview"
     notable_page = planned_page = ReportPage([], None)
     unusual_results = sorted(job.counts.keys() - _SUCCESS_RESULTS)
-    if is_preview or (unusual_results and job.begun and job.status in _ENDED):
+    if is_preview or (unusual_results and job.begun and job.status in _ENDED_STATUSES):
         results = ",".join([*unusual_results, EXPLAINED])
         notable_page = await visitor.api.read(ReportPage, path, result=results, limit=_ROWS_SHOWN)
     if is_preview and kind.planned:
@@ -108,7 +108,7 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
         if row.result == "accepted" and row.person
     ]
     action, button_label = job.order.get("action"), ""
-    if is_preview and (count := sum(job.counts.get(result, 0) for result in _WOULD_CHANGE)):
+    if is_preview and (count := sum(job.counts.get(result, 0) for result in _CHANGING_RESULTS)):
         button_label = visitor.text["bulk"]["buttons"].get(action) or visitor.text["jobs"]["import"].format(
             count=count
         )
@@ -121,7 +121,7 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
         kind,
         job_title(visitor, event, job),
         job_status(visitor, job),
-        job.status in _ENDED,
+        job.status in _ENDED_STATUSES,
         consequences,
         _hold_warning(visitor, event)
         if is_preview and any(_is_held(person, event) for person in accepted)
@@ -130,7 +130,7 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
         [row for row in planned_page.items if not row.explanation],
         bool(notable_page.next_cursor or planned_page.next_cursor),
         button_label,
-        action in _DANGEROUS,
+        action in _DANGEROUS_ACTIONS,
     )
 
 
@@ -141,7 +141,7 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
     if job.seats:
         yield words["seats"].format(count=job.seats)
     if job.total and params["action"] not in _ACTIONS_WITHOUT_MAIL:
-        yield visitor.promise(words["mailed"])
+        yield visitor.mail_notice(words["mailed"])
     # Whether only a part of the price is refunded after a cancellation, and the organizer keeps the rest.
     is_partial_cancellation_refund = (
         "from_day" in params

@@ -17,7 +17,7 @@ from veltrix.console.common.pages import (
 )
 from veltrix.console.event.job_view import job_view, kind_of
 from veltrix.console.people.answers_view import amount_paid_elsewhere
-from veltrix.console.people.selection import describe, search, selection_of
+from veltrix.console.people.selection import describe_selection, search_orders, selection_of
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.organizers.bulk.actions import APPLICATION_DECISIONS, DISCONTINUATIONS, TASK_ACTIONS, Action
 from veltrix.organizers.bulk.job_operations import JobOut
@@ -95,8 +95,8 @@ class JobPages:
             "bulk_action.html",
             problem,
             event=event,
-            group=await describe(visitor, event, selection),
-            orders=(await search(visitor, selection, limit=1)).total,
+            group=await describe_selection(visitor, event, selection),
+            orders=(await search_orders(visitor, selection, limit=1)).total,
             selection=urlencode(selection),
             from_day=from_day,
             actions=[action.value for action in offered if action not in hidden_actions],
@@ -124,7 +124,7 @@ class JobPages:
     async def job(self, visitor: Visitor) -> HttpResponse:
         """Show a job's preview, progress or result."""
         event = await read_event(visitor)
-        job = await visitor.api.read(JobOut, f"/v1/jobs/{quote(visitor.call.params['job'])}")
+        job = await visitor.api.read(JobOut, f"/v1/jobs/{quote(visitor.request.params['job'])}")
         if job.event not in (None, event.id):
             raise Problem("unknown_job")
         view = await job_view(visitor, event, job)
@@ -134,7 +134,7 @@ class JobPages:
     @console_form("/events/{event}/jobs/{job}", "jobAction", Scope.WRITE)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Start or stop a job."""
-        path = f"/v1/jobs/{quote(visitor.call.params['job'])}"
+        path = f"/v1/jobs/{quote(visitor.request.params['job'])}"
         if fields.get("action") == "begin":
             is_mail_optional = kind_of(await visitor.api.read(JobOut, path)).reads_file
             await visitor.api.post(
@@ -144,15 +144,15 @@ class JobPages:
             await visitor.api.delete(path)
         else:
             raise Problem("not_found")
-        return visitor.redirect(visitor.call.scope["path"])
+        return visitor.redirect(visitor.request.scope["path"])
 
     @console_page("GET", "/events/{event}/jobs/{job}/file", "jobFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:
         """Download the job's output file."""
-        return await visitor.api.send("GET", f"/v1/jobs/{quote(visitor.call.params['job'])}/file")
+        return await visitor.api.send("GET", f"/v1/jobs/{quote(visitor.request.params['job'])}/file")
 
     @console_page("GET", "/events/{event}/jobs/{job}/report", "jobReport", Scope.READ)
     async def report(self, visitor: Visitor) -> Sendable:
         """Download the job's per-person results as a spreadsheet."""
-        path = f"/v1/jobs/{quote(visitor.call.params['job'])}/report"
+        path = f"/v1/jobs/{quote(visitor.request.params['job'])}/report"
         return await visitor.api.send("GET", path, query={"format": "xlsx"})

@@ -12,13 +12,25 @@ from zoneinfo import ZoneInfo
 import msgspec
 from markupsafe import Markup
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import languages_of, read_event, text_of
 from veltrix.console.common.mail_forecast import mail_forecast
 from veltrix.console.common.mail_html import mail_body
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.event.past_attendees import EARLIER, asks_for_news, earlier_in, fields_of_earlier, reach
-from veltrix.console.people.selection import describe, everybody, filter_fields, search, selection_of
+from veltrix.console.event.past_attendees import (
+    PAST_ATTENDEES_AUDIENCE,
+    asks_for_news,
+    past_event_fields,
+    read_past_audience,
+    selected_past_events,
+)
+from veltrix.console.people.selection import (
+    default_selection,
+    describe_selection,
+    filter_fields,
+    search_orders,
+    selection_of,
+)
 from veltrix.domain import limits
 from veltrix.formatting.markdown import markdown_to_html
 from veltrix.formatting.number_parsing import parse_count
@@ -28,7 +40,7 @@ from veltrix.messaging.message_schemas import MessageOut, MessagePage, MessageVi
 from veltrix.messaging.messages import MessagePreview
 from veltrix.ports.access import Scope
 from veltrix.registrations.lists import RegistrationPage
-from veltrix.registrations.selections import SELECTION
+from veltrix.registrations.selections import SELECTION_PARAM_NAMES
 from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.events import EventOut
 from veltrix.series.schemas import SeriesDatePage
@@ -36,8 +48,8 @@ from veltrix.texts import LANGUAGES, as_message_template, texts
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_DAY_H: Final = 24
-_TITLE: Final = re.compile(r"\{\{\s*title\s*\}\}")
+_HOURS_PER_DAY: Final = 24
+_TITLE_PLACEHOLDER: Final = re.compile(r"\{\{\s*title\s*\}\}")
 _PREVIEW_RECIPIENTS_MAX: Final = 20  # people whose mail can be previewed
 _NAMED_RECIPIENTS_MAX: Final = 3
 _DEFAULT_DAYS: Final = {"before_start.days": "2", "after_end.days": "1"}
@@ -76,7 +88,7 @@ class MessagePages:
         )
 
     @console_page("GET", "/series/{series}/messages", "seriesMessages", Scope.READ)
-    async def of_series(self, visitor: Visitor) -> HttpResponse:
+    async def list_series_messages(self, visitor: Visitor) -> HttpResponse:
         """List the messages of a series' recent and upcoming occurrences.
 
         A new message goes to all upcoming ones.
@@ -112,7 +124,7 @@ class MessagePages:
         greetings = {f"text.{locale}": _greeting(locale) for locale in languages_of(visitor, event)}
         options = {"guests": "1", "dates": visitor.query.get("dates", "")}
         return await _form(
-            visitor, event, ({} if selection == everybody(event) else selection) | greetings | options
+            visitor, event, ({} if selection == default_selection(event) else selection) | greetings | options
         )
 
     @console_form("/events/{event}/messages/new", "writeMessage", Scope.WRITE)
@@ -144,7 +156,7 @@ class MessagePages:
         if fields.get("action") not in ("stop", "delete"):
             return await _handle_form(visitor, fields, message)
         stopping = fields["action"] == "stop"
-        if not stopping and not confirmed(fields):
+        if not stopping and not has_confirmed(fields):
             return ask_confirmation(visitor, await read_event(visitor), fields, "delete_message", people=0)
         # DELETE stops a message once sending has begun, and deletes it before that. Skip the request if
         # the form is stale, and the effect would not be the one that the member asked for.
@@ -202,7 +214,7 @@ async def _form(
     body, languages = body_of(visitor, fields, event), languages_of(visitor, event)
     people, preview = RegistrationPage([], None, 0, complete=True), None
     try:
-        people = await search(visitor, everybody(event) | body["to"], _PREVIEW_RECIPIENTS_MAX)
+        people = await search_orders(visitor, default_selection(event) | body["to"], _PREVIEW_RECIPIENTS_MAX)
         preview = await _preview(visitor, event, body["texts"], fields)
     except Problem as error:
         problem = problem or error
@@ -210,9 +222,9 @@ async def _form(
     if "texts" in faults:
         faults[f"subject.{languages[0]}"] = visitor.text["messages"]["no_text"]
     # The attendees of past events can be chosen as recipients instead.
-    past_audience = await reach(visitor, event, fields)
+    past_audience = await read_past_audience(visitor, event, fields)
     count_texts, count = visitor.text["messages"], people.total
-    if fields.get("audience") == EARLIER:
+    if fields.get("audience") == PAST_ATTENDEES_AUDIENCE:
         count_texts, count = (
             visitor.text["news"] if past_audience.complete else visitor.text["news"]["about"],
             past_audience.people,
@@ -280,7 +292,11 @@ async def _preview(
     """Preview the message; None until it has a subject and a text."""
     if not texts_by_locale or not all(all(words.values()) for words in texts_by_locale.values()):
         return None
-    body = {"texts": texts_by_locale, "registration": fields.get("as") or None, "earlier": earlier_in(fields)}
+    body = {
+        "texts": texts_by_locale,
+        "registration": fields.get("as") or None,
+        "earlier": selected_past_events(fields),
+    }
     return await visitor.api.call(MessagePreview, "POST", f"/v1/events/{event.id}/message-preview", body)
 
 
@@ -288,7 +304,7 @@ async def _recipients(visitor: Visitor, event: EventOut, selection: Fields, peop
     """Describe the recipients, by name if only a few were selected."""
     if selection.keys() == {"registrations"} and 0 < len(people.items) <= _NAMED_RECIPIENTS_MAX:
         return ", ".join(order.contact.name for order in people.items if order.contact)
-    return await describe(visitor, event, selection)
+    return await describe_selection(visitor, event, selection)
 
 
 def body_of(visitor: Visitor, fields: Fields, event: EventOut) -> dict[str, Any]:
@@ -304,10 +320,10 @@ def body_of(visitor: Visitor, fields: Fields, event: EventOut) -> dict[str, Any]
         send["time"] = typed_instant(fields.get("time", "")[:40], event.time_zone) or ""
     elif when != "now":
         days = parse_count(fields.get(f"{when}.days", ""))
-        send["hours"] = days * _DAY_H if isinstance(days, int) else days
-    recipient_filters = {name: fields[name] for name in SELECTION if fields.get(name, "").strip()}
+        send["hours"] = days * _HOURS_PER_DAY if isinstance(days, int) else days
+    recipient_filters = {name: fields[name] for name in SELECTION_PARAM_NAMES if fields.get(name, "").strip()}
     body = {"to": recipient_filters, "guests": bool(fields.get("guests")), "texts": texts, "send": send}
-    if past_event_ids := earlier_in(fields):
+    if past_event_ids := selected_past_events(fields):
         return body | {"to": {}, "earlier": past_event_ids}
     options = {"pinned": bool(fields.get("pinned")), "dates": fields.get("dates")}
     return body | {name: value for name, value in options.items() if value}
@@ -315,7 +331,7 @@ def body_of(visitor: Visitor, fields: Fields, event: EventOut) -> dict[str, Any]
 
 def fields_of(message: MessageOut, event: EventOut) -> Fields:
     """Convert a message to form fields."""
-    fields = {**message.to, "guests": "1" if message.guests else ""} | fields_of_earlier(message.earlier)
+    fields = {**message.to, "guests": "1" if message.guests else ""} | past_event_fields(message.earlier)
     fields |= {"pinned": "1" if message.pinned else "", "dates": message.dates or ""}
     for locale, words in message.texts.items():
         fields |= {f"subject.{locale}": words.subject, f"text.{locale}": words.text}
@@ -327,7 +343,7 @@ def fields_of(message: MessageOut, event: EventOut) -> Fields:
             f"{datetime.fromisoformat(send.time).astimezone(ZoneInfo(event.time_zone)):%Y-%m-%dT%H:%M}"
         )
     if send.hours is not None:
-        fields[f"{send.when}.days"] = str(send.hours // _DAY_H)
+        fields[f"{send.when}.days"] = str(send.hours // _HOURS_PER_DAY)
     return fields
 
 
@@ -360,8 +376,10 @@ async def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> Me
     status = "unsent" if message.unsent else _status(message)
     return MessageSummary(
         message,
-        _TITLE.sub(lambda _: text_of(event.title, visitor), words.subject),
-        visitor.text["news"]["earlier"] if message.earlier else await describe(visitor, event, message.to),
+        _TITLE_PLACEHOLDER.sub(lambda _: text_of(event.title, visitor), words.subject),
+        visitor.text["news"]["earlier"]
+        if message.earlier
+        else await describe_selection(visitor, event, message.to),
         Badge(visitor.text["message_status"][status], _TONES.get(status, "plain")),
         visitor.text["messages"]["dates"][message.dates]
         if message.dates
@@ -390,4 +408,4 @@ def _by_field(faults: dict[str, str]) -> dict[str, str]:
 
 
 def _path(visitor: Visitor) -> str:
-    return "/v1/events/{event}/messages/{message}".format_map(visitor.call.params)
+    return "/v1/events/{event}/messages/{message}".format_map(visitor.request.params)

@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.console.common.confirmation import ask_confirmation, confirmed, count_recipients
+from veltrix.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.events import is_paid, read_event, summary_of, text_of, ticket_type_titles
 from veltrix.console.common.mail_forecast import mail_forecast
@@ -30,9 +30,9 @@ from veltrix.console.event.checklist import checklist_of
 from veltrix.console.event.draw import draw_card
 from veltrix.console.event.event_list import all_events, earlier_dates
 from veltrix.console.event.reports import short_answers
-from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, choices_for, curve_of
+from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, comparable_events, curve_of
 from veltrix.console.event.tasks import event_task_lines
-from veltrix.console.people.invitations import read_invited
+from veltrix.console.people.invitations import read_invitations
 from veltrix.domain import limits
 from veltrix.domain.rescheduling import has_just_ended
 from veltrix.domain.rules_versions import Fix
@@ -50,13 +50,13 @@ from veltrix.web.requests import HttpResponse
 _ACTIONS: Final = ("open", "close", "cancel", "delete")
 _CANCEL_DATE: Final = "cancel_date"
 """The name of the confirmation for cancelling one occurrence of a series."""
-_ARCHIVING: Final = {"archive": True, "restore": False}
+_ARCHIVED_BY_ACTION: Final = {"archive": True, "restore": False}
 _COMPARISON_COOKIE: Final = "veltrix_beside"
 """Per-event cookie that stores the event chosen for comparison."""
-_NONE: Final = "none"
+_NO_COMPARISON: Final = "none"
 _COMPARISON_COOKIE_S: Final = 365 * 86_400
-_DAY_H: Final = 24
-_NAMED_ITEMS: Final = 4
+_HOURS_PER_DAY: Final = 24
+_LISTED_TITLES_MAX: Final = 4
 _SUMMARY_TIMEOUT_S: Final = 0.7
 
 
@@ -80,7 +80,7 @@ class OverviewPages:
     def __init__(self, console: ConsolePages, event_cache: EventCache) -> None:
         self._event_cache = event_cache
         self.console = console
-        self._counting: set[asyncio.Task[EventSummary]] = set()
+        self._summary_tasks: set[asyncio.Task[EventSummary]] = set()
 
     @console_page("GET", "/events/{event}", "event", Scope.READ)
     async def overview(self, visitor: Visitor) -> HttpResponse:
@@ -100,11 +100,11 @@ class OverviewPages:
         event_id = visitor.event_id
         action = fields.get("action", "")
         fields["key"] = fields.get("key") or visitor.new_key()
-        if action in _ARCHIVING:
+        if action in _ARCHIVED_BY_ACTION:
             return await self._archive(visitor, fields, action)
         if action not in _ACTIONS:
             raise Problem("not_found")
-        if not confirmed(fields):
+        if not has_confirmed(fields):
             current_event = await read_event(visitor)
             if (
                 action == "open"
@@ -152,7 +152,7 @@ class OverviewPages:
 
     async def _archive(self, visitor: Visitor, fields: Fields, action: str) -> HttpResponse:
         """Put an event that is over into the archive, or take it out."""
-        event, change = visitor.event_id, {"archived": _ARCHIVING[action]}
+        event, change = visitor.event_id, {"archived": _ARCHIVED_BY_ACTION[action]}
         try:
             await visitor.api.patch(f"/v1/events/{event}", change, key=fields["key"])
         except Problem as problem:
@@ -169,10 +169,10 @@ class OverviewPages:
         domain_event = (await self._event_cache.latest(event.id)).event
         curve = curve_of(event, totals.hours if totals else [])
         others = [*await all_events(visitor), *await earlier_dates(visitor, event)]
-        choices = choices_for(event, others, limits.COMPARED_EVENTS_MAX)
+        choices = comparable_events(event, others, limits.COMPARED_EVENTS_MAX)
         compared, same_hour_yesterday = (
             _comparison_event(visitor, event, choices),
-            visitor.fmt.now_ms // HOUR_MS - _DAY_H,
+            visitor.fmt.now_ms // HOUR_MS - _HOURS_PER_DAY,
         )
         response = visitor.page(
             "event.html",
@@ -186,14 +186,14 @@ class OverviewPages:
             draw=draw_card(visitor, event, domain_event, totals),
             lately=sum(count for hour, count in curve.hours.items() if hour > same_hour_yesterday),
             tasks=await event_task_lines(visitor, event) if totals else [],
-            invited=await read_invited(visitor, event) if totals and event.invited_only else None,
+            invited=await read_invitations(visitor, event) if totals and event.invited_only else None,
             answers=await short_answers(visitor, event) if totals else None,
             choices={choice.id: _label(visitor, event, choice) for choice in choices},
             beside=compared and compared.id,
             chart=await _chart(visitor, event, curve, compared),
         )
         if "beside" in visitor.query:
-            value, page = _NONE if compared is None else compared.id, f"/console/events/{event.id}"
+            value, page = _NO_COMPARISON if compared is None else compared.id, f"/console/events/{event.id}"
             response.headers.append(
                 self.console.cookie(_COMPARISON_COOKIE, value, _COMPARISON_COOKIE_S, path=page)
             )
@@ -206,12 +206,12 @@ class OverviewPages:
         """
 
         def on_done(task: asyncio.Task[EventSummary]) -> None:
-            self._counting.discard(task)
+            self._summary_tasks.discard(task)
             if not task.cancelled():
                 task.exception()  # a persistent error surfaces on the next request
 
         summary_task = asyncio.create_task(summary_of(visitor, event.id))
-        self._counting.add(summary_task)
+        self._summary_tasks.add(summary_task)
         summary_task.add_done_callback(on_done)
         done, _ = await asyncio.wait([summary_task], timeout=_SUMMARY_TIMEOUT_S)
         totals = summary_task.result() if done else None
@@ -248,7 +248,7 @@ def _programme_titles(visitor: Visitor, event: EventOut, ticket: SteppedTicketTy
         return ""
     items = (item for item in event.programme if item.slots and ticket.key in item.slots.categories)
     names = [*dict.fromkeys(text_of(item.title, visitor) for item in items)]
-    return ", ".join(names if len(names) <= _NAMED_ITEMS else [*names[:_NAMED_ITEMS], "…"])
+    return ", ".join(names if len(names) <= _LISTED_TITLES_MAX else [*names[:_LISTED_TITLES_MAX], "…"])
 
 
 def _waiting(event: EventOut, totals: EventSummary) -> int:
@@ -344,14 +344,18 @@ def _comparison_event(visitor: Visitor, event: EventOut, choices: list[EventOut]
     This is the event in the `beside` parameter or the cookie or, by default, the latest event of the same
     name.
     """
-    chosen = visitor.query.get("beside") or cookies_of(visitor.call).get(_COMPARISON_COOKIE, "")
-    if chosen == _NONE:
+    chosen = visitor.query.get("beside") or cookies_of(visitor.request).get(_COMPARISON_COOKIE, "")
+    if chosen == _NO_COMPARISON:
         return None
-    same_name_events = (choice for choice in choices if _name_of(choice, visitor) == _name_of(event, visitor))
+    same_name_events = (
+        choice
+        for choice in choices
+        if _title_without_year(choice, visitor) == _title_without_year(event, visitor)
+    )
     return next((choice for choice in choices if choice.id == chosen), next(same_name_events, None))
 
 
-def _name_of(event: EventOut, visitor: Visitor) -> str:
+def _title_without_year(event: EventOut, visitor: Visitor) -> str:
     return re.sub(r"\W*\d+\W*", "", fold_name(text_of(event.title, visitor)))
 
 

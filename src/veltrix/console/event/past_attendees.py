@@ -15,7 +15,7 @@ from veltrix.texts import texts
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-EARLIER: Final = "earlier"
+PAST_ATTENDEES_AUDIENCE: Final = "earlier"
 _EVENT_FIELD_PREFIX: Final = "earlier."
 
 
@@ -41,9 +41,9 @@ def asks_for_news(event: EventOut) -> bool:
     return any(question.key == NEWS_QUESTION for question in event.form.questions)
 
 
-def earlier_in(fields: Fields) -> list[str]:
+def selected_past_events(fields: Fields) -> list[str]:
     """Return the ids of the earlier events whose attendees the message form selects as recipients."""
-    if fields.get("audience") != EARLIER:
+    if fields.get("audience") != PAST_ATTENDEES_AUDIENCE:
         return []
     return [
         name.removeprefix(_EVENT_FIELD_PREFIX)
@@ -52,20 +52,22 @@ def earlier_in(fields: Fields) -> list[str]:
     ]
 
 
-def fields_of_earlier(events: list[str]) -> Fields:
+def past_event_fields(events: list[str]) -> Fields:
     """Return the form fields that select the attendees of `events` as recipients."""
     return (
-        {"audience": EARLIER, **{f"{_EVENT_FIELD_PREFIX}{event}": "1" for event in events}} if events else {}
+        {"audience": PAST_ATTENDEES_AUDIENCE, **{f"{_EVENT_FIELD_PREFIX}{event}": "1" for event in events}}
+        if events
+        else {}
     )
 
 
-async def reach(visitor: Visitor, event: EventOut, fields: Fields) -> EarlierReach:
+async def read_past_audience(visitor: Visitor, event: EventOut, fields: Fields) -> EarlierReach:
     """Return the earlier events that can be selected, and the number of recipients in the current
     selection.
     """
     path = f"/v1/events/{event.id}/earlier-people"
     try:
-        return await visitor.api.read(EarlierReach, path, events=",".join(earlier_in(fields)))
+        return await visitor.api.read(EarlierReach, path, events=",".join(selected_past_events(fields)))
     except Problem:  # a selected event or its consent question is gone; sending reports the error
         return await visitor.api.read(EarlierReach, path)
 

@@ -7,8 +7,8 @@ from typing import Final
 from veltrix.console.common.events import read_event, text_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.event.event_list import all_events, earlier_dates
-from veltrix.console.event.plan_view import PlanWords
-from veltrix.console.event.sales_chart import choices_for
+from veltrix.console.event.plan_view import PredictionPresenter
+from veltrix.console.event.sales_chart import comparable_events
 from veltrix.domain import limits
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.ports.access import Scope
@@ -51,9 +51,9 @@ class PlanPages:
             event=event,
             fields=fields,
             faults=faults,
-            arrivals=await _arrivals(visitor, event),
+            arrivals=await _arrival_options(visitor, event),
             plan=plan,
-            view=PlanWords(fmt).view(plan.prediction, plan) if plan and plan.prediction else None,
+            view=PredictionPresenter(fmt).view(plan.prediction, plan) if plan and plan.prediction else None,
         )
         if faults:
             response.status = 400
@@ -67,14 +67,14 @@ class PlanPages:
         return visitor.redirect(f"/console/events/{event.id}/plan")
 
 
-async def _arrivals(visitor: Visitor, event: EventOut) -> list[tuple[str, str]]:
+async def _arrival_options(visitor: Visitor, event: EventOut) -> list[tuple[str, str]]:
     """Return the options for how buyers arrive: all at once, within some minutes, or as at an earlier
     event.
     """
     words, others = visitor.text["plan"], [*await all_events(visitor), *await earlier_dates(visitor, event)]
     arrivals = [("0", words["at_once"])]
     arrivals += [(str(minutes * 60), words["within"].format(count=minutes)) for minutes in _WITHIN_MINUTES]
-    for earlier in choices_for(event, others, limits.COMPARED_EVENTS_MAX):
+    for earlier in comparable_events(event, others, limits.COMPARED_EVENTS_MAX):
         day = visitor.fmt.day(earlier.start_time, earlier.time_zone)
         arrivals.append((earlier.id, words["like"].format(event=text_of(earlier.title, visitor), day=day)))
     return arrivals

@@ -27,11 +27,11 @@ from veltrix.schemas.plans import (
 )
 from veltrix.texts import texts
 
-_UNITS_S: Final = {"seconds": 1, "minutes": 60, "hours": 3_600}
-_UNITS_UP_TO_S: Final = {"seconds": 300, "minutes": 5 * 3_600}
+_SECONDS_PER_UNIT: Final = {"seconds": 1, "minutes": 60, "hours": 3_600}
+_MAX_SECONDS_BY_UNIT: Final = {"seconds": 300, "minutes": 5 * 3_600}
 _MIB: Final = 2**20
 _GIB: Final = 2**30
-_WITH_SAME_QUEUE: Final = (ChangeKind.MEMORY, ChangeKind.MAIL_LIMIT, ChangeKind.PAY_LATER)
+_QUEUE_NEUTRAL_CHANGES: Final = (ChangeKind.MEMORY, ChangeKind.MAIL_LIMIT, ChangeKind.PAY_LATER)
 """The suggested changes that do not shorten the queue."""
 
 
@@ -60,7 +60,7 @@ class PlanView(NamedTuple):
     draw: str
 
 
-class PlanWords:
+class PredictionPresenter:
     """Formats a load prediction in the member's language."""
 
     def __init__(self, fmt: Formatter) -> None:
@@ -89,11 +89,13 @@ class PlanWords:
     def duration(self, seconds: float, unit: str = "") -> str:
         """Format a duration rounded up, such as "45 seconds"."""
         unit = unit or _unit_of(seconds)
-        return str(self._words["duration"][unit].format(count=max(1, math.ceil(seconds / _UNITS_S[unit]))))
+        return str(
+            self._words["duration"][unit].format(count=max(1, math.ceil(seconds / _SECONDS_PER_UNIT[unit])))
+        )
 
     def span(self, seconds: Estimate) -> str:
         """Format an estimate rounded outwards, such as "100 to 120 seconds"."""
-        low = math.floor(seconds.low / _UNITS_S[_unit_of(seconds.high)])
+        low = math.floor(seconds.low / _SECONDS_PER_UNIT[_unit_of(seconds.high)])
         return str(self._words["range" if low else "up_to"].format(low=low, high=self.duration(seconds.high)))
 
     def _describe_success(self, prediction: PredictionOut, seats: int) -> tuple[str, str]:
@@ -113,13 +115,13 @@ class PlanWords:
     def _describe_trouble(self, trouble: PlanTrouble, verdict: Verdict) -> tuple[str, str]:
         # Round to whole percent, at least 1. `format_percent` takes basis points.
         share = format_percent(max(1, round(trouble.share * 100)) * 100, self._fmt.language)
-        low, high = (self._rough(people) for people in (trouble.people.low, trouble.people.high))
+        low, high = (self._format_rounded(people) for people in (trouble.people.low, trouble.people.high))
         headline = self._words["close" if verdict is Verdict.CLOSE else "no"].format(share=share)
         if trouble.kind is TroubleKind.MEMORY and trouble.people.high < 1:
             return headline, self._words["no_memory"]
         return headline, self._words["trouble"][trouble.kind].format(low=low, high=high)
 
-    def _rough(self, count: float) -> str:
+    def _format_rounded(self, count: float) -> str:
         """Format a count with two significant digits."""
         return self._fmt.count(round(round(count), 2 - len(str(round(count)))))
 
@@ -137,7 +139,7 @@ class PlanWords:
             yield labels["bottleneck"], self._words["limits"][prediction.trouble.kind]
         elif prediction.bottleneck:
             yield labels["bottleneck"], self._words["resources"][prediction.bottleneck]
-        low, high = self._rough(memory.low / _MIB), self._rough(memory.high / _MIB)
+        low, high = self._format_rounded(memory.low / _MIB), self._format_rounded(memory.high / _MIB)
         yield labels["memory"], self._words["megabytes"].format(low=low, high=high)
         assumed = (
             self._words["cache"]["yes" if prediction.cache else "no"],
@@ -161,7 +163,7 @@ class PlanWords:
 
     def _effect(self, change: PlanChange, verdict: Verdict) -> str:
         before, after = self._durations(change.before_s, change.after_s)
-        effect = self._words["effects"][change.kind if change.kind in _WITH_SAME_QUEUE else "faster"]
+        effect = self._words["effects"][change.kind if change.kind in _QUEUE_NEUTRAL_CHANGES else "faster"]
         new_verdict_text = "" if verdict is Verdict.HOLDS else " " + self._words["then"][change.verdict]
         return f"{effect.format(before=before, after=after)}{new_verdict_text}"
 
@@ -183,23 +185,30 @@ class PlanWords:
         curve, words = prediction.curve, self._words
         if not prediction.bottleneck or not (peak := max(curve.waiting)):
             return None
-        best = next((change for change in prediction.changes if change.kind not in _WITH_SAME_QUEUE), None)
+        best = next(
+            (change for change in prediction.changes if change.kind not in _QUEUE_NEUTRAL_CHANGES), None
+        )
         seconds = (len(curve.waiting) - 1) * curve.step_s
         unit = _unit_of(seconds)
-        time_ticks, count_ticks = round_scale(max(1, math.ceil(seconds / _UNITS_S[unit]))), round_scale(peak)
-        end_s = time_ticks[0] * _UNITS_S[unit]
+        time_ticks, count_ticks = (
+            round_scale(max(1, math.ceil(seconds / _SECONDS_PER_UNIT[unit]))),
+            round_scale(peak),
+        )
+        end_s = time_ticks[0] * _SECONDS_PER_UNIT[unit]
         return QueueChart(
             _path(curve, end_s, count_ticks[0]),
             _path(best.curve, end_s, count_ticks[0]) if best else "",
             words["legend"].format(change=self._title(best)) if best else "",
             count_ticks,
             [words["axis"][unit].format(time=time) for time in reversed(time_ticks)],
-            words["chart"].format(people=self._rough(peak), time=self.span(prediction.all_answered_s)),
+            words["chart"].format(
+                people=self._format_rounded(peak), time=self.span(prediction.all_answered_s)
+            ),
         )
 
 
 def _unit_of(seconds: float) -> str:
-    return next((unit for unit, max_s in _UNITS_UP_TO_S.items() if seconds <= max_s), "hours")
+    return next((unit for unit, max_s in _MAX_SECONDS_BY_UNIT.items() if seconds <= max_s), "hours")
 
 
 def _path(curve: PlanCurve, end_s: int, top: int) -> str:

@@ -16,12 +16,12 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
-from veltrix.console.people.selection import describe, everybody, selection_of
+from veltrix.console.people.selection import default_selection, describe_selection, selection_of
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
 from veltrix.printing.designs import PrintDesign
 from veltrix.printing.labels import LABEL_SHEETS
-from veltrix.registrations.selections import SELECTION
+from veltrix.registrations.selections import SELECTION_PARAM_NAMES
 from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
@@ -30,13 +30,13 @@ _SINGLE_BADGE_SIZES: Final = ("90x55", "86x54", "74x105", "105x148")
 _LETTER_HEIGHT_MM: Final = 280
 """Label sheets up to this height are US Letter, and taller ones are A4."""
 _CUSTOM_SIZE: Final = "own"
-_FILES: Final = {
-    "badges": ("labels", "codes", "skip", *SELECTION),
-    "certificates": ("paper", *SELECTION),
-    "attendance-list": ("paper", *SELECTION),
+_PARAMS_BY_FILE: Final = {
+    "badges": ("labels", "codes", "skip", *SELECTION_PARAM_NAMES),
+    "certificates": ("paper", *SELECTION_PARAM_NAMES),
+    "attendance-list": ("paper", *SELECTION_PARAM_NAMES),
 }
 """The query parameters that each PDF endpoint accepts."""
-_FILE_OF: Final = {"badges": "badges", "certificates": "certificates", "lists": "attendance-list"}
+_FILE_BY_KIND: Final = {"badges": "badges", "certificates": "certificates", "lists": "attendance-list"}
 _CHECKBOX_FIELDS: Final = {
     "badges": ("title", "logo", "ticket", "addons", "codes"),
     "certificates": ("logo",),
@@ -83,15 +83,17 @@ class PrintPages:
         selection = selection_of(visitor)
         if action != "print":
             return visitor.redirect(f"{page}?{urlencode({'kind': kind, **selection})}", "saved")
-        file = _FILE_OF[kind]
+        file = _FILE_BY_KIND[kind]
         options = {name: fields[name] for name in ("skip", "paper", "category", "status") if fields.get(name)}
-        query = {name: text for name, text in {**selection, **options}.items() if name in _FILES[file]}
+        query = {
+            name: text for name, text in {**selection, **options}.items() if name in _PARAMS_BY_FILE[file]
+        }
         return visitor.redirect(f"{page}/{file}?{urlencode(query)}")
 
     @console_page("GET", "/events/{event}/print/{name}", "printFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:
         """Return a PDF, or a preview image of the design in the query string."""
-        name, parameters = visitor.call.params["name"], visitor.query
+        name, parameters = visitor.request.params["name"], visitor.query
         base = f"/v1/events/{visitor.event_id}"
         if name == "preview":
             kind = _kind(parameters)
@@ -100,14 +102,14 @@ class PrintPages:
                 "design": {kind: _parse_design(visitor, await read_event(visitor), kind, parameters)},
             }
             return await visitor.api.send("POST", f"{base}/print-preview", msgspec.json.encode(body))
-        if name not in _FILES:
+        if name not in _PARAMS_BY_FILE:
             raise Problem("not_found")
-        query = {param: parameters[param] for param in _FILES[name] if parameters.get(param)}
+        query = {param: parameters[param] for param in _PARAMS_BY_FILE[name] if parameters.get(param)}
         try:
             return await visitor.api.send("GET", f"{base}/{name}", query=query)
         except Problem as problem:
             event = await read_event(visitor)
-            kind = next(kind for kind, file in _FILE_OF.items() if file == name)
+            kind = next(kind for kind, file in _FILE_BY_KIND.items() if file == name)
             fields = _fields(visitor, event, kind, await _design(visitor))
             return await self._page(visitor, event, kind, fields, problem)
 
@@ -124,7 +126,7 @@ class PrintPages:
             problem,
             event=event,
             kind=kind,
-            file=_FILE_OF[kind],
+            file=_FILE_BY_KIND[kind],
             fields=fields,
             faults={pointer.replace(":", "/").rpartition("/")[2]: text for pointer, text in faults.items()},
             tickets=[
@@ -134,8 +136,8 @@ class PrintPages:
             ],
             questions=[(question.key, text_of(question.label, visitor)) for question in event.form.questions],
             group=selection,
-            group_text=await describe(visitor, event, selection)
-            if selection and selection != everybody(event)
+            group_text=await describe_selection(visitor, event, selection)
+            if selection and selection != default_selection(event)
             else "",
             kinds=[
                 Link(label, f"{page}?{urlencode({'kind': name, **selection})}", current=name == kind)
@@ -207,7 +209,7 @@ def _parse_design(visitor: Visitor, event: EventOut, kind: str, fields: Fields) 
 
 def _kind(parameters: Fields) -> str:
     kind = parameters.get("kind", "")
-    return kind if kind in _FILE_OF else "badges"
+    return kind if kind in _FILE_BY_KIND else "badges"
 
 
 def _ticket_type_keys(event: EventOut) -> list[str]:

@@ -18,9 +18,9 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
 _CHOICE_KINDS: Final = ("choice", "multiple", "boolean", "yes_no")
-_LISTED: Final = (*_CHOICE_KINDS, "text", "long_text", "number")
+_PRESELECTED_KINDS: Final = (*_CHOICE_KINDS, "text", "long_text", "number")
 """The kinds of questions that are preselected in the print dialog."""
-_FILES: Final = {"workbook": "report-workbook", "answers": "answer-list"}
+_ENDPOINT_BY_FILE: Final = {"workbook": "report-workbook", "answers": "answer-list"}
 _QUESTION_FIELD_PREFIX: Final = "q."
 _OVERVIEW_ANSWERS_MAX: Final = 5
 _REPORT_ANSWERS_MAX: Final = 10
@@ -61,7 +61,9 @@ class ReportPages:
             report, problem, ticket_type = await visitor.api.read(Report, path), error, ""
         values: dict[str, Any] = {"event": event, "chosen": ticket_type}
         if "print" in query:
-            listed = [question.question for question in report.questions if question.kind in _LISTED]
+            listed = [
+                question.question for question in report.questions if question.kind in _PRESELECTED_KINDS
+            ]
             return visitor.page("print_answers.html", questions=report.questions, listed=listed, **values)
         for question in report.questions:
             if question.question == query.get("question"):
@@ -85,8 +87,8 @@ class ReportPages:
     @console_page("GET", "/events/{event}/reports/{name}", "reportFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:
         """The report as a spreadsheet, or some of its answers as PDF."""
-        name, parameters = visitor.call.params["name"], visitor.query
-        if name not in _FILES:
+        name, parameters = visitor.request.params["name"], visitor.query
+        if name not in _ENDPOINT_BY_FILE:
             raise Problem("not_found")
         query = {"category": parameters["category"]} if parameters.get("category") else {}
         if questions := [
@@ -95,7 +97,7 @@ class ReportPages:
             if field.startswith(_QUESTION_FIELD_PREFIX)
         ]:
             query["questions"] = ",".join(questions)
-        path = f"/v1/events/{visitor.event_id}/{_FILES[name]}"
+        path = f"/v1/events/{visitor.event_id}/{_ENDPOINT_BY_FILE[name]}"
         return await visitor.api.send("GET", path, query=query)
 
 

@@ -12,16 +12,16 @@ from veltrix.registrations.summaries import HourTotal
 from veltrix.schemas.events import EventOut
 
 HOUR_MS: Final = 3_600_000
-_DAY_H: Final = 24
-_PARTS: Final = 3
+_HOURS_PER_DAY: Final = 24
+_TIME_INTERVALS: Final = 3
 """The number of intervals between labels on the time axis."""
-_SHORT_H: Final = 3 * _DAY_H
+_SHORT_AXIS_MAX_H: Final = 3 * _HOURS_PER_DAY
 """The longest time axis, in hours, that is labelled with times of day instead of dates."""
 _WIDTH: Final = 600
 _HEIGHT: Final = 200
 _STEPS: Final = (1, 2, 5)
 """Axis labels are spaced by one of these numbers times a power of ten."""
-_LINES_MAX: Final = 5
+_GRID_LINES_MAX: Final = 5
 
 
 class Curve(NamedTuple):
@@ -64,7 +64,7 @@ def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -
         shift = (current.starts_ms - earlier.starts_ms) // HOUR_MS
         shifted = {hour + shift: count for hour, count in earlier.hours.items() if hour + shift <= start_hour}
     end_hour = max(start_hour if shifted else min(now_hour, start_hour), *current.hours) + 1
-    first_hour, axis_hours = _span(min([*current.hours, *shifted]), end_hour, zone)
+    first_hour, axis_hours = _time_axis(min([*current.hours, *shifted]), end_hour, zone)
     count_ticks = round_scale(max(sum(current.hours.values()), sum(shifted.values())))
 
     def line(tickets_by_hour: dict[int, int], until: int) -> str:
@@ -85,28 +85,28 @@ def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -
         beside=line(shifted, end_hour) if shifted else "",
         then=sum(count for hour, count in shifted.items() if hour <= now_hour),
         counts=count_ticks,
-        times=list(_times(first_hour, axis_hours, zone, fmt)),
+        times=list(_time_labels(first_hour, axis_hours, zone, fmt)),
     )
 
 
-def _span(first: int, end: int, zone: str) -> tuple[int, int]:
+def _time_axis(first: int, end: int, zone: str) -> tuple[int, int]:
     """Return the first hour of the time axis and its length in hours.
 
     A long axis spans whole days from midnight.
     """
-    # `-(-a // b)` divides and rounds up, so that the length is a multiple of `_PARTS`.
-    if end - first <= _SHORT_H:
-        return first, -(-max(end - first, 1) // _PARTS) * _PARTS
+    # `-(-a // b)` divides and rounds up, so that the length is a multiple of `_TIME_INTERVALS`.
+    if end - first <= _SHORT_AXIS_MAX_H:
+        return first, -(-max(end - first, 1) // _TIME_INTERVALS) * _TIME_INTERVALS
     moment = datetime.fromtimestamp(first * HOUR_MS / 1000, ZoneInfo(zone))
     midnight = first - moment.hour
-    days = -(-(end - midnight) // _DAY_H)
-    return midnight, -(-days // _PARTS) * _PARTS * _DAY_H
+    days = -(-(end - midnight) // _HOURS_PER_DAY)
+    return midnight, -(-days // _TIME_INTERVALS) * _TIME_INTERVALS * _HOURS_PER_DAY
 
 
-def _times(first: int, hours: int, zone: str, fmt: Formatter) -> Iterator[str]:
-    for part in range(_PARTS + 1):
-        time_ms = (first + hours * part // _PARTS) * HOUR_MS
-        if hours <= _SHORT_H:
+def _time_labels(first: int, hours: int, zone: str, fmt: Formatter) -> Iterator[str]:
+    for part in range(_TIME_INTERVALS + 1):
+        time_ms = (first + hours * part // _TIME_INTERVALS) * HOUR_MS
+        if hours <= _SHORT_AXIS_MAX_H:
             yield fmt.time(time_ms, zone)
         else:  # add two hours, so that a daylight saving change cannot yield the previous day
             yield fmt.day(time_ms + 2 * HOUR_MS, zone, short=True)
@@ -115,14 +115,14 @@ def _times(first: int, hours: int, zone: str, fmt: Formatter) -> Iterator[str]:
 def round_scale(highest: int) -> list[int]:
     """Return evenly spaced round axis labels, descending from at least `highest` to 0."""
     step, power = 1, 0
-    while -(-highest // step) > _LINES_MAX:
+    while -(-highest // step) > _GRID_LINES_MAX:
         power += 1
         step = _STEPS[power % len(_STEPS)] * 10 ** (power // len(_STEPS))
     top = -(-highest // step) * step
     return list(range(top, -1, -step))
 
 
-def choices_for(event: EventOut, events: Sequence[EventOut], limit: int) -> list[EventOut]:
+def comparable_events(event: EventOut, events: Sequence[EventOut], limit: int) -> list[EventOut]:
     """The events that this one can be compared with: earlier ones that were opened, the latest first."""
     starts_ms = _ms(event.start_time)
     earlier = [other for other in events if _ms(other.start_time) < starts_ms and other.status != "draft"]

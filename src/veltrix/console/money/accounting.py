@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
-from veltrix.console.common.events import names_of, read_event, uses_test_payments
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
+from veltrix.console.common.events import contact_names_by_id, read_event, uses_test_payments
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.formatting.locales import decimal_point
 from veltrix.payments.online.accounting import EventBooks, PayoutList, PayoutShown
@@ -15,25 +15,27 @@ from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
-_LISTED: Final = 50
+_PAGE_SIZE: Final = 50
 _PAYOUTS: Final = "/v1/payouts"
 
 
-class BookPages:
+class AccountingPages:
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
     @console_page("GET", "/events/{event}/payments/online", "onlinePayments", Scope.READ)
-    async def of_event(self, visitor: Visitor) -> HttpResponse:
+    async def list_online_payments(self, visitor: Visitor) -> HttpResponse:
         """Show an event's online payments and their totals."""
         event, cursor = await read_event(visitor), visitor.query.get("cursor", "")
         path = f"/v1/events/{event.id}"
-        page = await visitor.api.read(PaymentList, f"{path}/online-payments", cursor=cursor, limit=_LISTED)
+        page = await visitor.api.read(PaymentList, f"{path}/online-payments", cursor=cursor, limit=_PAGE_SIZE)
         return visitor.page(
             "online_payments.html",
             event=event,
             practising=await uses_test_payments(visitor, event),
-            names=await names_of(visitor, event.id, [payment.registration for payment in page.items]),
+            names=await contact_names_by_id(
+                visitor, event.id, [payment.registration for payment in page.items]
+            ),
             sums=(await visitor.api.read(EventBooks, f"{path}/payment-books")).items,
             page=page,
             may_mark=visitor.api.may(Scope.ADMIN),
@@ -43,7 +45,7 @@ class BookPages:
     async def mark_as_test(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Mark an online payment as a test payment, after confirmation."""
         event = await read_event(visitor)
-        if not confirmed(fields):
+        if not has_confirmed(fields):
             return ask_confirmation(
                 visitor, event, fields, "mark_test_payment", people=0, money=fields.get("amount", "")
             )
@@ -83,7 +85,7 @@ class BookPages:
 
 def _path(visitor: Visitor) -> str:
     """The path of the payout in the API."""
-    return f"{_PAYOUTS}/{quote(visitor.call.params['payout'])}"
+    return f"{_PAYOUTS}/{quote(visitor.request.params['payout'])}"
 
 
 def _format_query(visitor: Visitor) -> dict[str, str]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import (
     ConsolePages,
@@ -49,14 +49,16 @@ class BankRefundPages:
 
     @console_page("GET", "/events/{event}/payments/refunds/{file}", "bankRefundFile", Scope.WRITE)
     async def file(self, visitor: Visitor) -> Sendable:
-        return await visitor.api.send("GET", f"{_files_path(visitor)}/{quote(visitor.call.params['file'])}")
+        return await visitor.api.send(
+            "GET", f"{_files_path(visitor)}/{quote(visitor.request.params['file'])}"
+        )
 
     @console_form("/events/{event}/payments/refunds", "changeBankRefunds", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create or discard a transfer file, mark refunds as sent or returned, or request bank details."""
         action, event = fields.get("action", ""), await read_event(visitor)
         with on_problem(_page, visitor):
-            if action in _ACTIONS_TO_CONFIRM and not confirmed(fields):
+            if action in _ACTIONS_TO_CONFIRM and not has_confirmed(fields):
                 question, people, money = await _confirmation_details(visitor, fields)
                 return ask_confirmation(visitor, event, fields, question, people, money=money)
             if action == "make":
@@ -75,14 +77,14 @@ class BankRefundPages:
                 await visitor.api.post(path, {"sent": action == "were_sent", **_selection(fields)})
             else:
                 raise Problem("not_found")
-        return visitor.redirect(visitor.call.scope["path"], "saved")
+        return visitor.redirect(visitor.request.scope["path"], "saved")
 
 
 async def _confirmation_details(visitor: Visitor, fields: Fields) -> tuple[str, int, str]:
     """Return the confirmation's name, the number of mail recipients and the amount involved."""
     action = fields["action"]
     if action == "ask":
-        return "ask_accounts", len(await _without_account(visitor)), ""
+        return "ask_accounts", len(await _registrations_without_account(visitor)), ""
     if action in ("were_sent", "were_not_sent"):
         return f"refunds_{action}", 0, fields.get("money", "")
     if action == "returned":
@@ -99,7 +101,7 @@ async def _confirmation_details(visitor: Visitor, fields: Fields) -> tuple[str, 
     return "outdated_refunds_sent" if chosen.outdated else "refunds_sent", chosen.people, money
 
 
-async def _without_account(visitor: Visitor) -> list[str]:
+async def _registrations_without_account(visitor: Visitor) -> list[str]:
     """Return the ids of the registrations, on the first page of refunds, whose holder can be asked for
     bank details.
     """
@@ -117,7 +119,7 @@ async def _ask_for_accounts(visitor: Visitor) -> None:
         }
         for language in written_languages(visitor.offered_languages, event.languages)
     }
-    people = ",".join(await _without_account(visitor))
+    people = ",".join(await _registrations_without_account(visitor))
     message = {"to": {"registrations": people}, "texts": localized, "guests": False, "send": {"when": "now"}}
     await visitor.api.post(f"{_event_path(visitor)}/messages", message)
 

@@ -7,24 +7,24 @@ from datetime import date, timedelta
 from typing import Final
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
-from veltrix.console.common.events import names_of
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
+from veltrix.console.common.events import contact_names_by_id
 from veltrix.console.common.invoice_details import document_words, writes_receipts
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.money.finances import chosen_month, present_month
-from veltrix.console.money.unmatched_payments import read_questions
+from veltrix.console.money.unmatched_payments import read_unmatched_payments
 from veltrix.domain import limits
 from veltrix.organizers.bulk.job_operations import JobOut, JobPage, OpenInvoice, TaxSum
-from veltrix.payments.bank.unmatched_payments import is_of_month
+from veltrix.payments.bank.unmatched_payments import is_in_month
 from veltrix.payments.online.accounts import AccountOut
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
 _PAGE: Final = "/console/finances/books"
-_JOBS: Final = 50
+_JOBS_SEARCHED: Final = 50
 """The number of recent jobs searched for the latest accounting export."""
-_MONTHS: Final = 24
+_MONTHS_OFFERED: Final = 24
 """The number of recent months offered for export."""
 
 
@@ -38,14 +38,14 @@ class MonthlyBookPages:
 
     @console_form("/finances/books", "makeMonthlyBooks", Scope.ADMIN)
     async def make(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        return await make_books(visitor, fields)
+        return await start_accounting_export(visitor, fields)
 
     @console_page("GET", "/invoices/books/{job}", "invoiceBooks", Scope.ADMIN)
     async def file(self, visitor: Visitor) -> Sendable:
-        return await visitor.api.send("GET", f"/v1/jobs/{quote(visitor.call.params['job'])}/file")
+        return await visitor.api.send("GET", f"/v1/jobs/{quote(visitor.request.params['job'])}/file")
 
 
-async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
+async def start_accounting_export(visitor: Visitor, fields: Fields) -> HttpResponse:
     """Start the job that exports a month's accounts.
 
     Ask for confirmation first if the month has unmatched bank transfers, or if the payment provider's
@@ -53,9 +53,9 @@ async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
     """
     month = fields.get("month", "")
     try:
-        unmatched_payments = [] if confirmed(fields) else (await read_questions(visitor)).items
+        unmatched_payments = [] if has_confirmed(fields) else (await read_unmatched_payments(visitor)).items
         if count := sum(
-            is_of_month(payment.day, payment.created_at, month) for payment in unmatched_payments
+            is_in_month(payment.day, payment.created_at, month) for payment in unmatched_payments
         ):
             unmatched_note = visitor.text["invoices"]["open_questions"].format(count=count)
             return ask_confirmation(
@@ -85,11 +85,11 @@ async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
 
 async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
     """Render the page with the result of the latest export job, whose parameters are in `job.order`."""
-    jobs = (await visitor.api.read(JobPage, "/v1/jobs", limit=_JOBS)).items
+    jobs = (await visitor.api.read(JobPage, "/v1/jobs", limit=_JOBS_SEARCHED)).items
     job = next((job for job in jobs if job.kind == "invoice_books"), None)
     unpaid, chosen = (job.open_invoices or []) if job else [], chosen_month(visitor)
     months = [present_month(visitor)]
-    while len(months) < _MONTHS:
+    while len(months) < _MONTHS_OFFERED:
         months.append((months[-1] - timedelta(days=1)).replace(day=1))
     return visitor.page(
         "books.html",
@@ -123,5 +123,5 @@ async def _names(visitor: Visitor, invoices: list[OpenInvoice]) -> dict[str, str
     for invoice in invoices:
         by_event[invoice.event].append(invoice.registration)
     for event, registrations in by_event.items():
-        names |= await names_of(visitor, event, registrations)
+        names |= await contact_names_by_id(visitor, event, registrations)
     return names

@@ -15,7 +15,11 @@ from veltrix.console.common.uploads import Upload, read_upload
 from veltrix.console.money.questions import transfer_question
 from veltrix.console.money.statement_import import import_statement
 from veltrix.console.money.unaccounted_payments import count_unaccounted
-from veltrix.console.money.unmatched_payments import answer_question, question_dialog, read_questions
+from veltrix.console.money.unmatched_payments import (
+    question_dialog,
+    read_unmatched_payments,
+    resolve_unmatched_payment,
+)
 from veltrix.console.money.views import FINANCES_PAGE, event_name, fault_texts
 from veltrix.journal.finances import MONTH, JournalPaymentPage, JournalTotalList
 from veltrix.ports.access import Scope
@@ -41,13 +45,13 @@ class FinancePages:
     @console_page("POST", "/finances", "changeFinances", Scope.WRITE)
     async def submit(self, visitor: Visitor) -> HttpResponse:
         """Import a bank statement, or resolve an unmatched payment."""
-        if media_type(visitor.call.headers.get(b"content-type", b"")) == "multipart/form-data":
+        if media_type(visitor.request.headers.get(b"content-type", b"")) == "multipart/form-data":
             return await import_statement(visitor, await read_upload(visitor))
         fields = await visitor.form()
         if "payment" not in fields:
             return await import_statement(visitor, Upload(fields, "", b""))
         with on_problem(_page, visitor, fields):
-            await answer_question(visitor, fields)
+            await resolve_unmatched_payment(visitor, fields)
         return visitor.redirect(FINANCES_PAGE, "saved")
 
     @console_page("GET", "/finances/open", "openAmounts", Scope.READ)
@@ -76,7 +80,7 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
     month, limit = f"{first_day:%Y-%m}", _PAGE_ROWS if shows_all else _NEWEST_ROWS
     totals, transfers = (
         await visitor.api.read(JournalTotalList, _TOTALS, month=month),
-        await read_questions(visitor),
+        await read_unmatched_payments(visitor),
     )
     refunds = [(total.currency, owed) for total in totals.items for owed in total.events if owed.refund_minor]
     return visitor.page(

@@ -12,7 +12,7 @@ from veltrix.console.common.events import text_of
 from veltrix.console.common.invoice_details import document_words, invoice_details
 from veltrix.console.common.origins import origin_of, with_origin
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.money.books import make_books
+from veltrix.console.money.books import start_accounting_export
 from veltrix.console.money.views import country_options
 from veltrix.domain import limits
 from veltrix.formatting.postal_addresses import needs_postcode
@@ -28,8 +28,8 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 
 _PAGE: Final = "/console/invoices"
-_SWITCHES: Final = ("receipts", "deductible")
-_PARTS: Final = {
+_CHECKBOX_FIELDS: Final = ("receipts", "deductible")
+_FIELDS_BY_PART: Final = {
     "seller": ("name", "street", "postal_code", "city", "region", "country"),
     "tax": ("vat_id", "tax_number", "registration"),
     "vat": ("receipts", "deductible", "exempt"),
@@ -38,7 +38,7 @@ _PARTS: Final = {
     "france": ("late_penalty", "email"),
 }
 """The fields of each dialog. A form without a part has all fields."""
-_SETUP: Final = (*_PARTS["seller"], "vat_id", "tax_number")
+_SETUP_FIELDS: Final = (*_FIELDS_BY_PART["seller"], "vat_id", "tax_number")
 _VAT_COUNTRIES: Final = {"EL": "GR", "XI": "GB"}
 """Country codes for the VAT ID prefixes that differ from them."""
 _PROFILES: Final = {"DE": Profile.XRECHNUNG, "FR": Profile.FRANCE}
@@ -64,7 +64,7 @@ class InvoiceSettingPages:
         may_save = visitor.api.may(Scope.ADMIN)
         if may_save and saved is None:
             return await _form(visitor, await _seller_of_branding(visitor))
-        if may_save and saved is not None and part in _PARTS:
+        if may_save and saved is not None and part in _FIELDS_BY_PART:
             saved.email = saved.email or (await _seller_of_branding(visitor))["email"]
             return await _form(visitor, msgspec.structs.asdict(saved), part)
         return visitor.page(
@@ -79,12 +79,12 @@ class InvoiceSettingPages:
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         # These actions start the monthly accounting export instead of saving settings.
         if fields.get("action") in ("archive", "workbook"):
-            return await make_books(visitor, fields)
+            return await start_accounting_export(visitor, fields)
         saved, part = await invoice_details(visitor), fields.get("part", "")
-        part = part if saved and part in _PARTS else ""
+        part = part if saved and part in _FIELDS_BY_PART else ""
         body = msgspec.structs.asdict(saved or InvoiceDetails(""))
-        for name in _PARTS.get(part, InvoiceDetails.__struct_fields__):
-            body[name] = name in fields if name in _SWITCHES else fields.get(name, "").strip()
+        for name in _FIELDS_BY_PART.get(part, InvoiceDetails.__struct_fields__):
+            body[name] = name in fields if name in _CHECKBOX_FIELDS else fields.get(name, "").strip()
         body["country"] = body["country"] or _country_of(body["vat_id"])
         if part in ("", "vat") and (faults := await _vat_faults(visitor, body, saved)):
             return await _form(visitor, body, part, invalid_body(), faults)
@@ -121,12 +121,18 @@ async def _form(
 ) -> HttpResponse:
     """Render a part's dialog, or the full setup if no part is given or other fields have errors."""
     faults = {name: text for name, text in (faults or {}).items() if name in values}
-    is_dialog = bool(part) and faults.keys() <= set(_PARTS[part])
+    is_dialog = bool(part) and faults.keys() <= set(_FIELDS_BY_PART[part])
     required_fields = [] if is_dialog else [*await _vat_questions(visitor, values), *faults]
-    extra_fields = [name for name in dict.fromkeys(required_fields) if name not in _SETUP]
-    visible_fields, origin = _PARTS[part] if is_dialog else (*_SETUP, *extra_fields), origin_of(visitor)
+    extra_fields = [name for name in dict.fromkeys(required_fields) if name not in _SETUP_FIELDS]
+    visible_fields, origin = (
+        _FIELDS_BY_PART[part] if is_dialog else (*_SETUP_FIELDS, *extra_fields),
+        origin_of(visitor),
+    )
     address_parts = [values.get(name) for name in ("name", "street", "postal_code", "city")]
-    is_address_complete = all(address_parts) and not faults.keys() & {*_PARTS["seller"], "tax_number"}
+    is_address_complete = all(address_parts) and not faults.keys() & {
+        *_FIELDS_BY_PART["seller"],
+        "tax_number",
+    }
     return visitor.page(
         "invoice_setting.html" if is_dialog else "invoice_setup.html",
         problem,
@@ -156,7 +162,9 @@ def _settings(visitor: Visitor, details: InvoiceDetails) -> Iterator[Setting]:
     yield Setting(
         "seller", ", ".join(filter(None, (seller.name, seller.street, town, seller.region, country)))
     )
-    numbers = [f"{words[name]} {value}" for name in _PARTS["tax"] if (value := getattr(details, name))]
+    numbers = [
+        f"{words[name]} {value}" for name in _FIELDS_BY_PART["tax"] if (value := getattr(details, name))
+    ]
     yield Setting("tax", " · ".join(numbers) or summary_texts["none"])
     if details.receipts:
         yield Setting("vat", summary_texts["gift_receipts" if details.deductible else "receipts"])
@@ -167,7 +175,7 @@ def _settings(visitor: Visitor, details: InvoiceDetails) -> Iterator[Setting]:
     yield Setting("note", details.note or summary_texts["none"])
     profile = _profile(details)
     if profile is Profile.XRECHNUNG or details.contact or details.phone:
-        missing = _missing(visitor, details) if profile is Profile.XRECHNUNG else ""
+        missing = _missing_field_labels(visitor, details) if profile is Profile.XRECHNUNG else ""
         contact = " · ".join(filter(None, (details.contact, details.phone)))
         yield Setting("xrechnung", words["xrechnung_missing"].format(missing=missing) if missing else contact)
     if profile is Profile.FRANCE or details.late_penalty:
@@ -179,9 +187,9 @@ async def _warnings(visitor: Visitor, details: InvoiceDetails) -> list[str]:
     if details.receipts and (ticket := await _find_ticket_type(visitor, _has_vat, "draft", "open")):
         warnings.append(words["vat_shown"].format(ticket=ticket))
     if _profile(details) is Profile.FRANCE:
-        if missing := _missing(visitor, details):
+        if missing := _missing_field_labels(visitor, details):
             warnings.append(words["france_missing"].format(missing=missing))
-        if ticket := await _find_ticket_type(visitor, _has_foreign_vat, "draft", "open"):
+        if ticket := await _find_ticket_type(visitor, _has_non_french_vat, "draft", "open"):
             warnings.append(words["france_vat"].format(ticket=ticket))
     return warnings
 
@@ -190,7 +198,7 @@ def _profile(details: InvoiceDetails) -> Profile | None:
     return None if details.receipts else _PROFILES.get(details.country)
 
 
-def _missing(visitor: Visitor, details: InvoiceDetails) -> str:
+def _missing_field_labels(visitor: Visitor, details: InvoiceDetails) -> str:
     """Return the labels of the missing fields that the e-invoice profile of the seller's country requires."""
     profile = _profile(details)
     names = missing_for(profile, details.seller) if profile else []
@@ -231,7 +239,7 @@ def _has_vat(ticket_type: CategoryOut) -> bool:
     return any(_vat_percents(ticket_type))
 
 
-def _has_foreign_vat(ticket_type: CategoryOut) -> bool:
+def _has_non_french_vat(ticket_type: CategoryOut) -> bool:
     return not _vat_percents(ticket_type) <= FRENCH_VAT_PERCENTS
 
 

@@ -38,7 +38,7 @@ class InvoicePages:
     )
     async def file(self, visitor: Visitor) -> Sendable:
         """An invoice as PDF or XML."""
-        params = visitor.call.params
+        params = visitor.request.params
         if params["form"] not in _FILE_FORMATS:
             raise Problem("not_found")
         path = f"{_registration_path(visitor)}/invoices/{quote(params['invoice'])}"
@@ -112,8 +112,8 @@ def _prefix_path(visitor: Visitor) -> str:
 
 
 def _registration_path(visitor: Visitor) -> str:
-    return f"/v1/registrations/{quote(visitor.call.params['registration'])}"
+    return f"/v1/registrations/{quote(visitor.request.params['registration'])}"
 
 
 def _person_path(visitor: Visitor) -> str:
-    return person_page(visitor.event_id, visitor.call.params["registration"])
+    return person_page(visitor.event_id, visitor.request.params["registration"])

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import is_paid, text_of
 from veltrix.console.common.origins import origin_of, with_origin
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
@@ -26,13 +26,13 @@ _PAGE: Final = "/console/payment-account"
 _ACCOUNT: Final = "/v1/payment-account"
 _CHECK: Final = f"{_ACCOUNT}/check"
 _TEST_KEY: Final = re.compile(r"(?:[sr]k_)?test_")
-_EVENTS: Final = 200
+_EVENTS_SEARCHED: Final = 200
 METHODS: Final = {
     "stripe": ("card", "paypal", "link", "ideal", "bancontact", "eps", "twint", "klarna"),
     "mollie": ("creditcard", "paypal", "ideal", "bancontact", "eps", "twint", "applepay"),
 }
 """The payment methods that settle at once, by provider. The names are the providers'."""
-_PARTS: Final = {"stripe": ("webhook", "methods"), "mollie": ("payouts", "methods")}
+_DIALOGS_BY_PROVIDER: Final = {"stripe": ("webhook", "methods"), "mollie": ("payouts", "methods")}
 """Each provider's settings dialogs, other than the one for the API key."""
 
 
@@ -58,7 +58,7 @@ class PaymentAccountPages:
         provider = fields.get("provider", "")
         try:
             if fields.get("action") == "remove":
-                if account is not None and not confirmed(fields):
+                if account is not None and not has_confirmed(fields):
                     return await _ask_before_removing(visitor, account)
                 await visitor.api.delete(_ACCOUNT)
                 was_test_mode = account is not None and account.provider == "practice"
@@ -70,7 +70,7 @@ class PaymentAccountPages:
                 and "test" not in fields
                 and not (account and account.test)
             ):
-                open_event_titles = _titles(visitor, await _sold_online(visitor, "open"))
+                open_event_titles = _titles(visitor, await _events_with_online_payment(visitor, "open"))
                 if open_event_titles:  # ask in the dialog: a confirmation page would embed the secret key
                     return _dialog(visitor, account, fields, invalid_body(), open_event_titles)
             # The API key, the webhook signing secret, and the token for reading payouts.
@@ -138,7 +138,7 @@ def _dialog(
     account: AccountOut | None,
     fields: Fields,
     problem: Problem | None = None,
-    selling: str = "",
+    open_event_titles: str = "",
 ) -> HttpResponse:
     """Render a settings dialog without secrets.
 
@@ -151,12 +151,14 @@ def _dialog(
         problem,
         back=origin_of(visitor) or _PAGE,
         action=with_origin(_PAGE, origin_of(visitor)),
-        changed=is_connected and visitor.call.method == "POST",
+        changed=is_connected and visitor.request.method == "POST",
         account=account,
         provider=provider,
-        part=fields["part"] if is_connected and fields.get("part") in _PARTS[provider] else "key",
+        part=fields["part"]
+        if is_connected and fields.get("part") in _DIALOGS_BY_PROVIDER[provider]
+        else "key",
         methods=METHODS[provider],
-        selling=selling,
+        selling=open_event_titles,
         fields=fields,
     )
 
@@ -165,7 +167,7 @@ async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpRes
     """Ask to confirm removing the account, naming the open events that have no other payment method."""
     online_only_events = [
         event
-        for event in await _sold_online(visitor, "open")
+        for event in await _events_with_online_payment(visitor, "open")
         if event.payment and not event.payment.transfer and not event.payment.at_door
     ]
     confirmation_name = (
@@ -192,7 +194,7 @@ async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpRes
 async def _refused_prices(visitor: Visitor, provider: str) -> list[Notice]:
     """Return a notice for each event or series with a price that the provider does not accept."""
     notices = {}
-    for event in await _sold_online(visitor, "open", "draft"):
+    for event in await _events_with_online_payment(visitor, "open", "draft"):
         if text := refused_price_text(visitor, event, provider):
             link = Link(
                 visitor.text["payment_account"]["change_price"], f"/console/events/{event.id}/tickets"
@@ -201,11 +203,11 @@ async def _refused_prices(visitor: Visitor, provider: str) -> list[Notice]:
     return list(notices.values())
 
 
-async def _sold_online(visitor: Visitor, *statuses: str) -> list[EventOut]:
+async def _events_with_online_payment(visitor: Visitor, *statuses: str) -> list[EventOut]:
     """Return the newest events with these statuses that take online payments."""
     return [
         event
-        for event in (await visitor.api.read(EventPage, "/v1/events", limit=_EVENTS)).items
+        for event in (await visitor.api.read(EventPage, "/v1/events", limit=_EVENTS_SEARCHED)).items
         if event.status in statuses and event.payment and event.payment.online and is_paid(event)
     ]
 

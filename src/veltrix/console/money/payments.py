@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
-from veltrix.console.common.events import names_of, read_event, summary_of, uses_test_payments
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
+from veltrix.console.common.events import contact_names_by_id, read_event, summary_of, uses_test_payments
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -23,7 +23,11 @@ from veltrix.console.money.questions import (
     owed_refunds,
     transfer_question,
 )
-from veltrix.console.money.unmatched_payments import answer_question, question_dialog, read_questions
+from veltrix.console.money.unmatched_payments import (
+    question_dialog,
+    read_unmatched_payments,
+    resolve_unmatched_payment,
+)
 from veltrix.console.money.views import fault_texts, payments_page
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.kit.parts import Badge, Link
@@ -72,18 +76,18 @@ class PaymentPages:
     async def settle(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Resolve an unmatched transfer or a problem with an online payment."""
         action = fields.get("action", "")
-        if action == "returned" and not confirmed(fields):
-            return await _ask_returned(visitor, fields) or visitor.redirect(payments_page(visitor))
+        if action == "returned" and not has_confirmed(fields):
+            return await _confirm_manual_refund(visitor, fields) or visitor.redirect(payments_page(visitor))
         with on_problem(_page, visitor, fields):
             if action in ("dealt_with", "returned"):
                 path = f"{_problems_path(visitor)}/{quote(fields.get('payment', ''))}/dismiss"
                 await visitor.api.post(path, {"returned": action == "returned"})
             else:
-                await answer_question(visitor, fields)
+                await resolve_unmatched_payment(visitor, fields)
         return visitor.redirect(payments_page(visitor), "saved")
 
 
-async def _ask_returned(visitor: Visitor, fields: Fields) -> HttpResponse | None:
+async def _confirm_manual_refund(visitor: Visitor, fields: Fields) -> HttpResponse | None:
     """Ask for confirmation before recording failed refunds as sent; None if they are already settled."""
     for payment in await _problems(visitor):
         if payment.id == fields.get("payment") and (owed := owed_refunds(payment)):
@@ -101,7 +105,7 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
     if dialog := await question_dialog(visitor, rejected_fields, problem):
         return dialog
     event, cursor = await read_event(visitor), visitor.query.get("cursor", "")
-    transfers = await read_questions(visitor)
+    transfers = await read_unmatched_payments(visitor)
     page = await visitor.api.read(
         PaymentPage, f"/v1/events/{event.id}/payments", cursor=cursor, limit=_PAGE_SIZE
     )
@@ -192,7 +196,9 @@ def _balance(visitor: Visitor, payment: PaymentRow) -> Badge | None:
 
 async def _online_questions(visitor: Visitor, event: EventOut) -> list[Question]:
     payments = await _problems(visitor)
-    names = await names_of(visitor, event.id, [concerned_registration(payment) for payment in payments])
+    names = await contact_names_by_id(
+        visitor, event.id, [concerned_registration(payment) for payment in payments]
+    )
     return [
         online_question(visitor, event, payment, names.get(concerned_registration(payment)))
         for payment in payments

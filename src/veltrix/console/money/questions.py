@@ -57,7 +57,7 @@ def transfer_question(visitor: Visitor, question: PaymentQuestion) -> Question:
     text = words["erased"] if question.text is None else question.text
     day = question.day and visitor.fmt.day(question.day, short=True)
     is_dismissed_by_answer = question.reason in ("recorded_before", "other_currency")
-    dismiss = words["dismiss" if "event" in visitor.call.params else "dismiss_everywhere"]
+    dismiss = words["dismiss" if "event" in visitor.request.params else "dismiss_everywhere"]
     return Question(
         question.id,
         visitor.fmt.money(question.amount_minor, question.currency),
@@ -73,7 +73,7 @@ def transfer_question(visitor: Visitor, question: PaymentQuestion) -> Question:
 
 def _person(visitor: Visitor, question: PaymentQuestion, part: SuggestedPart) -> PersonLink:
     words, notes = visitor.text["payments"], []
-    if part.event.id != visitor.call.params.get("event"):
+    if part.event.id != visitor.request.params.get("event"):
         notes.append(event_name(visitor, part.event))
     if question.suggestion and part.due_minor != question.amount_minor:
         notes.append(words["owes"].format(due=visitor.fmt.money(max(0, part.due_minor), question.currency)))

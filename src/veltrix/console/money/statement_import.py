@@ -146,9 +146,9 @@ async def _columns_dialog(
 
 
 def _api_path(visitor: Visitor) -> str:
-    event = visitor.call.params.get("event")
+    event = visitor.request.params.get("event")
     return f"/v1/events/{event}/payments" if event else "/v1/bank-statements"
 
 
 def _upload_path(visitor: Visitor) -> str:
-    return f"{_api_path(visitor)}/uploads/{quote(visitor.call.params['upload'])}"
+    return f"{_api_path(visitor)}/uploads/{quote(visitor.request.params['upload'])}"

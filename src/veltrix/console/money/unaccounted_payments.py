@@ -9,7 +9,7 @@ import re
 from typing import Final
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.money.questions import Question
 from veltrix.console.money.views import event_options, paid_events, person_page
@@ -36,7 +36,7 @@ class UnaccountedPages:
     @console_form("/finances/unaccounted", "settleUnaccounted", Scope.WRITE)
     async def submit(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         action = fields.get("action", "")
-        if action == "refund" and not confirmed(fields):
+        if action == "refund" and not has_confirmed(fields):
             return await _ask_before_refund(visitor, fields)
         # The confirmation field `sure` starts with the excess that the member has agreed to refund.
         confirmed_excess = re.match(r"[0-9]{1,15}", fields.get("sure", ""))

@@ -42,11 +42,11 @@ class Candidate(NamedTuple):
     share: str
 
 
-async def read_questions(visitor: Visitor, *, dismissed: bool = False) -> PaymentQuestionList:
+async def read_unmatched_payments(visitor: Visitor, *, dismissed: bool = False) -> PaymentQuestionList:
     return await visitor.api.read(PaymentQuestionList, _api_path(visitor), dismissed=dismissed and "true")
 
 
-async def answer_question(visitor: Visitor, fields: Fields) -> None:
+async def resolve_unmatched_payment(visitor: Visitor, fields: Fields) -> None:
     """Record a payment as suggested or for the chosen people, or dismiss or reopen it. Raises `Problem`."""
     path, action = f"{_api_path(visitor)}/{quote(fields.get('payment', ''))}", fields.get("action", "")
     if action in ("dismiss", "reopen"):
@@ -54,7 +54,7 @@ async def answer_question(visitor: Visitor, fields: Fields) -> None:
         return
     body: dict[str, Any] = {"accept_less": action == "accept"}
     if action == "divide":
-        body["parts"] = _typed_parts(fields, visitor.language)
+        body["parts"] = _parse_split(fields, visitor.language)
     await visitor.api.post(f"{path}/record", body)
 
 
@@ -67,7 +67,7 @@ async def question_dialog(
     """
     params = rejected_fields | visitor.query
     if payment_id := params.get("payment"):
-        for question in (await read_questions(visitor)).items:
+        for question in (await read_unmatched_payments(visitor)).items:
             if question.id == payment_id:
                 return await _assign_dialog(visitor, question, params, problem)
     return await _dismissed_dialog(visitor, problem) if params.get("dismissed") else None
@@ -83,7 +83,7 @@ async def _dismissed_dialog(visitor: Visitor, problem: Problem | None) -> HttpRe
         days=limits.DISMISSED_PAYMENT_DAYS,
         questions=[
             replace(transfer_question(visitor, question), explanation="", people=(), answers=reopen, menu=())
-            for question in (await read_questions(visitor, dismissed=True)).items
+            for question in (await read_unmatched_payments(visitor, dismissed=True)).items
         ],
     )
 
@@ -111,7 +111,7 @@ async def _assign_dialog(
 
 
 def _api_path(visitor: Visitor) -> str:
-    event = visitor.call.params.get("event")
+    event = visitor.request.params.get("event")
     return f"/v1/events/{event}/payment-questions" if event else "/v1/payment-questions"
 
 
@@ -157,7 +157,7 @@ async def _candidate(
     return Candidate(registration, name, due_minor, share)
 
 
-def _typed_parts(fields: Fields, language: str) -> list[dict[str, Any]]:
+def _parse_split(fields: Fields, language: str) -> list[dict[str, Any]]:
     """Parse how the form divides a transfer among registrations."""
     currency = fields.get("currency", "EUR")
     return [

@@ -16,12 +16,12 @@ FINANCES_PAGE: Final = "/console/finances"
 
 def payments_page(visitor: Visitor) -> str:
     """Return the path of the current event's Money tab, or of the Finances page if the URL names no event."""
-    event = visitor.call.params.get("event")
+    event = visitor.request.params.get("event")
     return f"/console/events/{event}/payments" if event else FINANCES_PAGE
 
 
 async def event_in_path(visitor: Visitor) -> EventOut | None:
-    return await read_event(visitor) if "event" in visitor.call.params else None
+    return await read_event(visitor) if "event" in visitor.request.params else None
 
 
 def event_name(visitor: Visitor, event: OtherEvent) -> str:

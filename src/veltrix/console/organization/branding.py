@@ -10,12 +10,17 @@ from typing import Final
 
 import msgspec
 
-from veltrix.console.common.edit_conflicts import EditConflict, faults_in, merge_edits
+from veltrix.console.common.edit_conflicts import EditConflict, form_error_messages, merge_edits
 from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.common.uploads import about_field, read_upload, upload_image
+from veltrix.console.common.uploads import attach_errors_to_field, read_upload, upload_image
 from veltrix.console.organization.mail_account import mail_account_of
-from veltrix.console.organization.seller import SETTINGS, branding_text, save_branding, seller_of
+from veltrix.console.organization.seller import (
+    ORGANIZATION_SETTINGS_PAGE,
+    branding_text,
+    save_branding,
+    seller_of,
+)
 from veltrix.domain import limits
 from veltrix.domain.colours import is_colour
 from veltrix.formatting.formats import offered_languages
@@ -31,7 +36,7 @@ from veltrix.web.requests import HttpResponse
 
 _DEFAULT_COLOUR: Final = "#3b3fb6"
 """The colour of unbranded pages, needed because a colour input cannot be empty."""
-_SELLER: Final = ("address", *LEGAL_TEXTS)
+_SELLER_FIELDS: Final = ("address", *LEGAL_TEXTS)
 
 
 class BrandingPages:
@@ -65,14 +70,19 @@ class BrandingPages:
             if not problem.errors:
                 raise
             return await self._dialog(
-                visitor, await visitor.api.read(BrandingOut, path), {}, about_field(problem, "logo")
+                visitor,
+                await visitor.api.read(BrandingOut, path),
+                {},
+                attach_errors_to_field(problem, "logo"),
             )
         saved = await visitor.api.read(BrandingOut, path)
         inherited = await self._inherited_colour(visitor)
         try:
             # Keep changes that somebody else saved while the form was open.
             merged = merge_edits(upload.fields, _fields(saved, inherited))
-            changes = {name: branding_text(name, merged[name]) for name in ("name", "contact", *_SELLER)}
+            changes = {
+                name: branding_text(name, merged[name]) for name in ("name", "contact", *_SELLER_FIELDS)
+            }
             colour = merged["colour"].lower()
             changes["colour"] = "" if colour == inherited else colour
             if upload.content:
@@ -102,31 +112,33 @@ class BrandingPages:
             await save_branding(visitor, saved, {"languages": chosen, "region": fields.get("region", "")})
         except Problem as problem:
             return _languages_dialog(visitor, fields, problem)
-        return visitor.redirect(SETTINGS, "saved")
+        return visitor.redirect(ORGANIZATION_SETTINGS_PAGE, "saved")
 
     async def _inherited_colour(self, visitor: Visitor) -> str:
         """Return the fallback colour: the organization's colour for an event, otherwise the default
         colour.
         """
-        if "event" not in visitor.call.params:
+        if "event" not in visitor.request.params:
             return _DEFAULT_COLOUR
         return (await self.console.brandings.find(visitor.member.organizer)).colour or _DEFAULT_COLOUR
 
     async def _dialog(
         self, visitor: Visitor, saved: BrandingOut, submitted: Fields, problem: Problem | None = None
     ) -> HttpResponse:
-        event = await read_event(visitor) if "event" in visitor.call.params else None
+        event = await read_event(visitor) if "event" in visitor.request.params else None
         fields = _fields(saved, await self._inherited_colour(visitor))
         # Show the seller fields that the event overrides. Members who are restricted to certain events see
         # all of them, because they cannot edit the organization's values.
-        overrides = [name for name in _SELLER if event and (fields[name] or visitor.member.events)]
+        overrides = [name for name in _SELLER_FIELDS if event and (fields[name] or visitor.member.events)]
         return visitor.page(
             "look.html",
             problem,
             event=event,
             back=_back(visitor),
             fields=fields | submitted,
-            faults={pointer.strip("/"): text for pointer, text in faults_in(visitor, problem).items()},
+            faults={
+                pointer.strip("/"): text for pointer, text in form_error_messages(visitor, problem).items()
+            },
             has_logo=bool(saved.logo),
             overrides=overrides,
             seen=field_hashes(fields),
@@ -134,10 +146,15 @@ class BrandingPages:
 
 
 def _languages_dialog(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-    faults = {pointer.strip("/"): text for pointer, text in faults_in(visitor, problem).items()}
+    faults = {pointer.strip("/"): text for pointer, text in form_error_messages(visitor, problem).items()}
     regions = _regions(visitor).items()
     return visitor.page(
-        "languages.html", problem, back=SETTINGS, fields=fields, faults=faults, regions=regions
+        "languages.html",
+        problem,
+        back=ORGANIZATION_SETTINGS_PAGE,
+        fields=fields,
+        faults=faults,
+        regions=regions,
     )
 
 
@@ -148,14 +165,14 @@ def _regions(visitor: Visitor) -> dict[str, str]:
 def _fields(branding: BrandingOut, inherited_colour: str) -> Fields:
     values = msgspec.structs.asdict(branding)
     colour = branding.colour if is_colour(branding.colour) else inherited_colour
-    return {name: values[name] for name in ("name", "contact", *_SELLER)} | {"colour": colour}
+    return {name: values[name] for name in ("name", "contact", *_SELLER_FIELDS)} | {"colour": colour}
 
 
 def _api_path(visitor: Visitor) -> str:
-    event = visitor.call.params.get("event")
+    event = visitor.request.params.get("event")
     return f"/v1/events/{event}/branding" if event else "/v1/branding"
 
 
 def _back(visitor: Visitor) -> str:
-    event = visitor.call.params.get("event")
-    return f"/console/events/{event}/settings" if event else SETTINGS
+    event = visitor.request.params.get("event")
+    return f"/console/events/{event}/settings" if event else ORGANIZATION_SETTINGS_PAGE

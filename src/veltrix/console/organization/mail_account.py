@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.mail_forecast import describe_limits
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.formatting.number_parsing import parse_count
@@ -21,7 +21,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _ACCOUNT: Final = "/v1/mail-account"
-_NUMBERS: Final = ("port", "per_minute", "per_hour", "per_day")
+_NUMERIC_FIELDS: Final = ("port", "per_minute", "per_hour", "per_day")
 
 
 async def mail_account_of(visitor: Visitor) -> MailAccountOut | None:
@@ -37,7 +37,7 @@ class MailAccountPages:
     @console_page("GET", "/mail-account", "mailAccount", Scope.READ)
     async def dialog(self, visitor: Visitor) -> HttpResponse:
         account = await mail_account_of(visitor)
-        is_missing = account is None and visitor.call.mail_state is MailState.NOT_SET_UP
+        is_missing = account is None and visitor.request.mail_state is MailState.NOT_SET_UP
         if visitor.api.may(Scope.ADMIN) and (is_missing or "edit" in visitor.query):
             return _form(visitor, account, {})
         return await _status(visitor)
@@ -48,7 +48,7 @@ class MailAccountPages:
         account = await mail_account_of(visitor)
         action = fields.get("action", "")
         if action == "remove":
-            if not confirmed(fields):
+            if not has_confirmed(fields):
                 return ask_confirmation(visitor, None, fields, "remove_mail_account", people=0)
             if account is not None:
                 await visitor.api.delete(_ACCOUNT)
@@ -67,9 +67,11 @@ class MailAccountPages:
     @console_form("/mail-account/catch-up", "catchUpMail", Scope.WRITE)
     async def catch_up(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """After confirmation, mail current tickets to everybody whose mails were only written to files."""
-        if not confirmed(fields):
+        if not has_confirmed(fields):
             waiting = (await visitor.api.read(MailStatusOut, "/v1/mail-status")).waiting
-            return ask_confirmation(visitor, None, fields, "catch_up", waiting, back="/console/mail-account")
+            return ask_confirmation(
+                visitor, None, fields, "catch_up", waiting, back_url="/console/mail-account"
+            )
         status = await visitor.api.call(MailStatusOut, "POST", "/v1/mail-status/catch-ups")
         return await _status(
             visitor, visitor.text["mail"]["caught_up"] if status.state is MailState.WORKING else ""
@@ -88,7 +90,7 @@ async def _status(visitor: Visitor, confirmation: str = "", *, is_tested: bool =
         status=status,
         account=await mail_account_of(visitor),
         confirmation=confirmation,
-        changed=visitor.call.method == "POST",
+        changed=visitor.request.method == "POST",
         is_owner=visitor.api.may(Scope.ADMIN),
     )
 
@@ -145,7 +147,7 @@ def _body(fields: Fields, account: MailAccountOut | None) -> dict[str, object]:
 def _filled(fields: Fields, prefix: str, *names: str) -> dict[str, object]:
     """Return the non-empty form fields among `names`, without their `prefix` and with numbers parsed."""
     return {
-        name: parse_count(text) if name in _NUMBERS else text
+        name: parse_count(text) if name in _NUMERIC_FIELDS else text
         for name in names
         if (text := fields.get(prefix + name, "").strip())
     }

@@ -6,8 +6,8 @@ import re
 from typing import Final
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
-from veltrix.console.common.edit_conflicts import EditConflict, faults_in, merge_edits
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
+from veltrix.console.common.edit_conflicts import EditConflict, form_error_messages, merge_edits
 from veltrix.console.common.pages import (
     HTML,
     ConsolePages,
@@ -80,7 +80,7 @@ class MailTextPages:
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Preview, test, save or delete the text."""
         action, path = fields.get("action", ""), _api_path(visitor)
-        if action == "delete" and not confirmed(fields):
+        if action == "delete" and not has_confirmed(fields):
             return ask_confirmation(visitor, None, {"action": action}, "delete_template", people=0)
         if fields.get("own_html") == "":
             fields["html"] = ""
@@ -127,7 +127,7 @@ class MailTextPages:
             preview = await visitor.api.call(Preview, "POST", f"{_api_path(visitor)}/preview", _body(fields))
         except Problem as error:
             problem = problem or error
-        faults = faults_in(visitor, problem)
+        faults = form_error_messages(visitor, problem)
         fields.setdefault("email", self.console.sign_ins.profile(visitor.member).email)
         variables = (await visitor.api.read(TemplateList, "/v1/templates")).variables
         return visitor.page(
@@ -141,14 +141,14 @@ class MailTextPages:
             else field_hashes(saved_fields),
             preview=preview,
             tested=tested,
-            kind=visitor.call.params["kind"],
-            locale=visitor.call.params["locale"],
+            kind=visitor.request.params["kind"],
+            locale=visitor.request.params["locale"],
             variables=[variable.name for variable in variables if not _CONDITION.match(variable.name)],
         )
 
 
 def _api_path(visitor: Visitor) -> str:
-    return "/v1/templates/{kind}/{locale}".format_map(visitor.call.params)
+    return "/v1/templates/{kind}/{locale}".format_map(visitor.request.params)
 
 
 def _fields(saved: TemplateOut | None) -> Fields:

@@ -20,7 +20,7 @@ from veltrix.records.legal_texts import LEGAL_TEXTS
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-SETTINGS: Final = "/console/branding"
+ORGANIZATION_SETTINGS_PAGE: Final = "/console/branding"
 _BRANDING_FIELDS: Final = {"seller": ("name", "address"), "contact": ("contact",)}
 _PARTS: Final = (*_BRANDING_FIELDS, *LEGAL_TEXTS)
 _FORM_MAX_BYTES: Final = len("%E2%80%99") * limits.LEGAL_TEXT_MAX_CHARS * len(LEGAL_TEXTS)
@@ -106,7 +106,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
             await visitor.api.patch("/v1/legal-texts", texts)
     except Problem as problem:
         return _dialog(visitor, seller, part, fields, problem)
-    return visitor.redirect(origin_of(visitor) or SETTINGS, "saved")
+    return visitor.redirect(origin_of(visitor) or ORGANIZATION_SETTINGS_PAGE, "saved")
 
 
 def _dialog(
@@ -122,7 +122,7 @@ def _dialog(
         part=part,
         parts=[part] if part else [name for name in _PARTS if name != "seller" or not seller.is_on_invoices],
         action=with_origin(f"/console/legal/{part}".rstrip("/"), origin),
-        back=origin or SETTINGS,
+        back=origin or ORGANIZATION_SETTINGS_PAGE,
         fields=fields | submitted,
         faults={pointer.strip("/").partition("/")[0]: text for pointer, text in faults.items()},
     )
@@ -136,7 +136,7 @@ def _legal_text(name: str, submitted: str) -> Fields:
 
 
 def _part(visitor: Visitor) -> str:
-    part = visitor.call.params["part"]
+    part = visitor.request.params["part"]
     if part not in _PARTS:
         raise Problem("not_found")
     return part

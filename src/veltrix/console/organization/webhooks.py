@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -80,7 +80,7 @@ class WebhookPages:
             fields.get("key", ""),
             f"/console/webhooks/{endpoint.id}",
         )
-        if action in ("delete", "rotate") and not confirmed(fields):
+        if action in ("delete", "rotate") and not has_confirmed(fields):
             return ask_confirmation(visitor, None, fields, f"{action}_webhook", people=0)
         if action == "delete":
             await visitor.api.delete(path)
@@ -111,7 +111,7 @@ def _dialog(
 
 
 def _api_path(visitor: Visitor) -> str:
-    return f"{_ENDPOINTS}/{visitor.call.params['endpoint']}"
+    return f"{_ENDPOINTS}/{visitor.request.params['endpoint']}"
 
 
 def _body(fields: Fields) -> dict[str, object]:

@@ -88,6 +88,6 @@ async def _public_offers(visitor: Visitor) -> list[_Offer]:
 
 async def _offer(visitor: Visitor) -> _Offer:
     for offer in await _public_offers(visitor):
-        if offer.id == visitor.call.params["offer"]:
+        if offer.id == visitor.request.params["offer"]:
             return offer
     raise Problem("unknown_event")

@@ -21,7 +21,7 @@ from veltrix.console.common.pages import (
 from veltrix.console.common.seats import free_seat_options
 from veltrix.console.common.slot_rows import read_slot_rows, slot_names
 from veltrix.console.common.ticket_types import area_names
-from veltrix.console.people.edit_form import answers_in, new_parts
+from veltrix.console.people.edit_form import blank_sections, parse_section_answers
 from veltrix.console.people.offered_prices import offered_prices
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.orders.registration import Arrangement
@@ -34,7 +34,7 @@ from veltrix.schemas.registration_responses import Registered
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 
-_ADDON = "addon."
+_ADDON_FIELD_PREFIX = "addon."
 _PAID = "paid"
 _ARRANGEMENTS = (Arrangement.FREE.value, _PAID, Arrangement.PAY_LATER.value)
 
@@ -54,10 +54,13 @@ class AddPersonPages:
         """Register the guest. Sale periods, access codes and payment deadlines do not apply."""
         event = await read_event(visitor)
         type_key = fields.get("category", "")
-        addons = [name.removeprefix(_ADDON) for name in fields if name.startswith(_ADDON)]
+        addons = [
+            name.removeprefix(_ADDON_FIELD_PREFIX) for name in fields if name.startswith(_ADDON_FIELD_PREFIX)
+        ]
         slot, slot_addons = _slot_request(event, fields.get("slot", ""), type_key)
         order_answers, ticket_answers = (
-            answers_in(part, fields, [type_key, *addons, *slot_addons]) for part in new_parts(event)
+            parse_section_answers(part, fields, [type_key, *addons, *slot_addons])
+            for part in blank_sections(event)
         )
         is_donation = any(
             ticket_type.key == type_key and not ticket_type.admits for ticket_type in event.categories
@@ -78,7 +81,7 @@ class AddPersonPages:
         if fields.get("mail") == "" or not fields.get("email"):
             body["mail"] = False
         # Arrangements require a version of the business rules that has the money journal.
-        if await self.console.is_upgraded(event.id):
+        if await self.console.supports_journal(event.id):
             if _has_price(event, {type_key, *addons, *slot_addons}):
                 arrangement = fields.get("arrangement", Arrangement.PAY_LATER)
                 body |= {"paid": True} if arrangement == _PAID else {"arrangement": arrangement}
@@ -103,7 +106,7 @@ class AddPersonPages:
 
     async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         faults, event = visitor.faults(problem), await read_event(visitor)
-        may_arrange = _has_price(event) and await self.console.is_upgraded(event.id)
+        may_arrange = _has_price(event) and await self.console.supports_journal(event.id)
         seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
         rows = await read_slot_rows(visitor, event)
         names = slot_names(visitor, event, rows)
@@ -113,7 +116,7 @@ class AddPersonPages:
             event=event,
             is_full=not any(pool.free for pool in seats.pools),
             prices=await offered_prices(visitor, self._queries),
-            parts=new_parts(event),
+            parts=blank_sections(event),
             slots=[(slot.key, names[slot.key]) for row in rows.values() for slot in row.slots if slot.free],
             timed={key for row in rows.values() for key in row.settings.categories},
             spots=await free_seat_options(visitor, event),

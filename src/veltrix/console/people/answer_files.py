@@ -24,7 +24,7 @@ class AnswerFilePages:
             event=event,
             summary=summary,
             labels={question.key: text_of(question.label, visitor) for question in event.form.questions},
-            orders=orders[: limits.CHOSEN_MAX],
+            orders=orders[: limits.SELECTED_REGISTRATIONS_MAX],
         )
 
     @console_page("GET", "/events/{event}/answer-archive", "answerArchive", Scope.READ)
@@ -34,5 +34,5 @@ class AnswerFilePages:
     @console_page("GET", "/events/{event}/answer-files/{registration}", "answerFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:
         query = {name: visitor.query.get(name, "") for name in ("question", "seat")}
-        path = f"/v1/registrations/{visitor.call.params['registration']}/answer-file"
+        path = f"/v1/registrations/{visitor.request.params['registration']}/answer-file"
         return await visitor.api.send("GET", path, query=query)

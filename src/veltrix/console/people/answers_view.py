@@ -32,13 +32,13 @@ from veltrix.schemas.registration_responses import (
     SeatOut,
 )
 
-Answered = list[tuple[str, str]]
+QuestionAnswerPairs = list[tuple[str, str]]
 """Questions with their answers as text."""
-_PLAIN: Final = re.compile(r"\d+(?:[.,]\d\d?)?")
+_PLAIN_AMOUNT: Final = re.compile(r"\d+(?:[.,]\d\d?)?")
 """Matches an amount without a currency or thousands separators, such as 12 or 12,50."""
 
 
-def by_ticket(tickets: Sequence[SeatOut]) -> list[SeatOut]:
+def sort_with_extras(tickets: Sequence[SeatOut]) -> list[SeatOut]:
     """The tickets of an order, each followed by its extras."""
     positions = {ticket.number: position for position, ticket in enumerate(tickets)}
     return sorted(
@@ -49,7 +49,9 @@ def by_ticket(tickets: Sequence[SeatOut]) -> list[SeatOut]:
 def amount_paid_elsewhere(visitor: Visitor, event: EventOut, imported_text: str) -> str:
     """Format an imported amount: the sum in the event's currency if it is numeric, else the original text."""
     currency, parts = event.categories[0].price.currency, imported_text.split(" + ")
-    amounts = [parse_amount(part, currency, visitor.language) for part in parts if _PLAIN.fullmatch(part)]
+    amounts = [
+        parse_amount(part, currency, visitor.language) for part in parts if _PLAIN_AMOUNT.fullmatch(part)
+    ]
     minors = [minor for minor in amounts if isinstance(minor, int)]
     return (
         visitor.fmt.money(sum(minors), currency, column=True) if len(minors) == len(parts) else imported_text
@@ -58,7 +60,7 @@ def amount_paid_elsewhere(visitor: Visitor, event: EventOut, imported_text: str)
 
 def answers_of(
     visitor: Visitor, event: EventOut, order: RegistrationView | RegistrationOut, without: Container[str] = ()
-) -> dict[int, Answered]:
+) -> dict[int, QuestionAnswerPairs]:
     """Return an order's answers by ticket number.
 
     Key 0 holds the order's own answers and its metadata, except the keys in `without`.
@@ -72,12 +74,14 @@ def answers_of(
     file_url_prefix = f"/console/events/{event.id}/answer-files/{registration.id}?seat="
     answers = {
         0: [
-            *_texts(visitor, event, order.answers or {}, consents, position=0, file_url=file_url_prefix),
+            *_format_answers(
+                visitor, event, order.answers or {}, consents, position=0, file_url=file_url_prefix
+            ),
             *metadata,
         ]
     }
     for position, ticket in enumerate(registration.seats, 1):
-        answers[ticket.number] = _texts(
+        answers[ticket.number] = _format_answers(
             visitor, event, ticket.answers or {}, consents, position, f"{file_url_prefix}{ticket.number}"
         )
     questions = {question.key: text_of(question.label, visitor) for question in event.form.questions}
@@ -87,14 +91,14 @@ def answers_of(
     return answers
 
 
-def _texts(
+def _format_answers(
     visitor: Visitor,
     event: EventOut,
     answers: Mapping[str, Answer],
     consents: Mapping[str, ConsentOut],
     position: int,
     file_url: str,
-) -> Answered:
+) -> QuestionAnswerPairs:
     """Return (question, answer) pairs for display, with uploaded files as links.
 
     The answer to a consent question includes when the consent was given or withdrawn.

@@ -14,13 +14,13 @@ from veltrix.console.common.events import ticket_type_titles
 from veltrix.console.common.pages import Visitor
 from veltrix.console.common.sale_status import occupancy_of
 from veltrix.console.common.ticket_types import ticket_types
-from veltrix.console.people.answers_view import Answered, answers_of
+from veltrix.console.people.answers_view import QuestionAnswerPairs, answers_of
 from veltrix.domain.events.event import WaitlistMode
 from veltrix.registrations.lists import RegistrationPage
 from veltrix.schemas.events import EventOut, Seats
 from veltrix.schemas.registration_responses import RegistrationOut
 
-APPLIED: Final = {"status": "applied"}
+APPLICATIONS_FILTER: Final = {"status": "applied"}
 _PER_PAGE: Final = 25
 
 Outlook = Literal["seats", "waitlist", "full"]
@@ -35,7 +35,7 @@ class Application:
     name: str
     email: str
     tickets: str
-    answers: Answered
+    answers: QuestionAnswerPairs
     outlook: Outlook
 
 
@@ -54,14 +54,16 @@ class Applications:
 
 async def read_applications(visitor: Visitor, event: EventOut, total: int, cursor: str) -> Applications:
     path = f"/v1/events/{event.id}/registrations"
-    page = await visitor.api.read(RegistrationPage, path, **APPLIED, limit=_PER_PAGE, cursor=cursor)
+    page = await visitor.api.read(
+        RegistrationPage, path, **APPLICATIONS_FILTER, limit=_PER_PAGE, cursor=cursor
+    )
     seats = await read_seats(visitor, event)
     return Applications(
         max(total, len(page.items)),
         [_application(visitor, event, seats, registration) for registration in page.items],
         f"?{urlencode({'cursor': page.next_cursor})}" if page.next_cursor else "",
         seats_left(visitor, event, seats),
-        visitor.promise(visitor.text["applications"]["mailed"]),
+        visitor.mail_notice(visitor.text["applications"]["mailed"]),
         can_decide_applications(event),
     )
 

@@ -17,12 +17,12 @@ from veltrix.domain.events.questions import YES_OR_NO, QuestionKind
 from veltrix.schemas.events import EventOut, QuestionOut
 from veltrix.schemas.registration_responses import AttendeeOut, ContactOut, RegistrationView, SeatOut
 
-_PERSONAL: Final = (QuestionKind.CONSENT, QuestionKind.FILE)
+_ATTENDEE_ONLY_KINDS: Final = (QuestionKind.CONSENT, QuestionKind.FILE)
 """The kinds of questions that only people themselves can answer."""
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class FormSection:
     """A section of the form, for the registration itself or for one ticket."""
 
     prefix: str
@@ -30,7 +30,7 @@ class Part:
     pointer: str
     """The section's JSON pointer in the request body."""
     questions: Sequence[QuestionOut]
-    given: Mapping[str, Any]
+    current_answers: Mapping[str, Any]
     """The current answers, by question key."""
     name: str
     seat: SeatOut | None = None
@@ -38,15 +38,15 @@ class Part:
     email: str = ""
 
 
-def parts_of(event: EventOut, view: RegistrationView) -> list[Part]:
+def editable_sections(event: EventOut, view: RegistrationView) -> list[FormSection]:
     """Return the editable sections. Guests with their own e-mail address edit their data themselves."""
     by_scope: dict[str, list[QuestionOut]] = {"registration": [], "seat": []}
     for question in event.form.questions:
-        if question.kind not in _PERSONAL:
+        if question.kind not in _ATTENDEE_ONLY_KINDS:
             by_scope[question.scope].append(question)
     contact, answers = view.contact or ContactOut("", "", ""), view.answers
     questions = _with_former_choices(by_scope["registration"], answers)
-    sections = [Part("", "", questions, answers, contact.name, email=contact.email)]
+    sections = [FormSection("", "", questions, answers, contact.name, email=contact.email)]
     for ticket in view.registration.seats:
         attendee = ticket.attendee or AttendeeOut("", None)
         if ticket.status != "cancelled" and not (ticket.addon_to or ticket.donation) and not attendee.email:
@@ -60,7 +60,7 @@ def parts_of(event: EventOut, view: RegistrationView) -> list[Part]:
             questions = _with_former_choices(
                 [question for question in by_scope["seat"] if _is_asked(question, type_keys)], ticket_answers
             )
-            sections.append(Part(prefix, pointer, questions, ticket_answers, attendee.name, ticket))
+            sections.append(FormSection(prefix, pointer, questions, ticket_answers, attendee.name, ticket))
     return sections
 
 
@@ -79,16 +79,19 @@ def _with_former_choices(questions: Sequence[QuestionOut], answers: Mapping[str,
     return extended
 
 
-def new_parts(event: EventOut) -> list[Part]:
+def blank_sections(event: EventOut) -> list[FormSection]:
     """Return empty sections for adding a person with one ticket."""
     by_scope: dict[str, list[QuestionOut]] = {"registration": [], "seat": []}
     for question in event.form.questions:
         if question.kind is not QuestionKind.FILE:
             by_scope[question.scope].append(question)
-    return [Part("", "", by_scope["registration"], {}, ""), Part("1.", "/seats/0", by_scope["seat"], {}, "")]
+    return [
+        FormSection("", "", by_scope["registration"], {}, ""),
+        FormSection("1.", "/seats/0", by_scope["seat"], {}, ""),
+    ]
 
 
-def answers_in(section: Part, fields: Fields, type_keys: Collection[str]) -> dict[str, Any]:
+def parse_section_answers(section: FormSection, fields: Fields, type_keys: Collection[str]) -> dict[str, Any]:
     """Parse a section's answers to the questions that apply to these ticket types."""
     answers = {
         question.key: _answer(question, f"{section.prefix}answer.{question.key}", fields)
@@ -98,14 +101,14 @@ def answers_in(section: Part, fields: Fields, type_keys: Collection[str]) -> dic
     return {key: answer for key, answer in answers.items() if answer is not None}
 
 
-def current_field_values(sections: Sequence[Part]) -> Fields:
+def current_field_values(sections: Sequence[FormSection]) -> Fields:
     fields: Fields = {}
     for section in sections:
         fields[f"{section.prefix}name"] = section.name
         if section.seat is None:
             fields["email"] = section.email
         for question in section.questions:
-            name, answer = f"{section.prefix}answer.{question.key}", section.given.get(question.key)
+            name, answer = f"{section.prefix}answer.{question.key}", section.current_answers.get(question.key)
             if question.kind == "multiple":
                 fields[name] = ""
                 fields |= {f"{name}.{choice}": "1" for choice in answer or ()}
@@ -116,7 +119,7 @@ def current_field_values(sections: Sequence[Part]) -> Fields:
     return fields
 
 
-def with_unticked_choices(sections: Sequence[Part], fields: Fields) -> Fields:
+def with_unticked_choices(sections: Sequence[FormSection], fields: Fields) -> Fields:
     """Add empty fields for unticked choices, which browsers do not submit."""
     names = (
         f"{section.prefix}answer.{question.key}.{choice}"
@@ -128,11 +131,11 @@ def with_unticked_choices(sections: Sequence[Part], fields: Fields) -> Fields:
     return dict.fromkeys(names, "") | fields
 
 
-def changes(sections: Sequence[Part], fields: Fields) -> dict[str, Any]:
+def build_edit_patch(sections: Sequence[FormSection], fields: Fields) -> dict[str, Any]:
     """Return the request body for the changed fields; empty if nothing changed."""
     before = current_field_values(sections)
     fields = {name: text.replace("\r\n", "\n").strip() for name, text in fields.items()}
-    bodies = [_changes(section, before, fields) for section in sections]
+    bodies = [_section_changes(section, before, fields) for section in sections]
     if not any(bodies):
         return {}
     contact, *tickets = bodies
@@ -148,7 +151,7 @@ def changes(sections: Sequence[Part], fields: Fields) -> dict[str, Any]:
     return patch
 
 
-def _changes(section: Part, before: Fields, fields: Fields) -> dict[str, Any]:
+def _section_changes(section: FormSection, before: Fields, fields: Fields) -> dict[str, Any]:
     changed: dict[str, Any] = {}
     name = fields.get(f"{section.prefix}name", section.name)
     if name != section.name:

@@ -13,8 +13,8 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
-from veltrix.console.people.applications import APPLIED, read_applications
-from veltrix.console.people.invitations import read_invited
+from veltrix.console.people.applications import APPLICATIONS_FILTER, read_applications
+from veltrix.console.people.invitations import read_invitations
 from veltrix.console.people.people_list import shortcuts_of, ticked_orders
 from veltrix.organizers.bulk.job_operations import JobOut
 from veltrix.ports.access import Scope
@@ -51,7 +51,7 @@ class GuestListPages:
                 )  # fmt: skip
             is_waitlisted = changed.registration.status == "waitlisted"
             return visitor.redirect(f"{base}/guests", "approved_waitlisted" if is_waitlisted else "approved")
-        selection = APPLIED | ticked_orders(fields)
+        selection = APPLICATIONS_FILTER | ticked_orders(fields)
         if fields.get("action") == "decline":
             return visitor.redirect(f"{base}/actions?{urlencode(selection | {'action': 'decline'})}")
         body = {"action": "approve", "people": selection}
@@ -72,5 +72,5 @@ async def guest_list_page(visitor: Visitor, problem: Problem | None = None) -> H
         event=event,
         shortcuts=list(shortcuts_of(visitor, event, totals, None)),
         applications=applications,
-        invited=await read_invited(visitor, event) if shows_invitations else None,
+        invited=await read_invitations(visitor, event) if shows_invitations else None,
     )

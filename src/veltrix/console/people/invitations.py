@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote, urlencode
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import read_event, registrations_by_id
 from veltrix.console.common.mail_forecast import mail_forecast
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
@@ -54,7 +54,7 @@ class InvitationsView:
         return _TONES[answer]
 
 
-async def read_invited(
+async def read_invitations(
     visitor: Visitor, event: EventOut, limit: int = _NEWEST_SHOWN, **query: str
 ) -> InvitationsView:
     page = await visitor.api.read(InvitationPage, f"/v1/events/{event.id}/invitations", limit=limit, **query)
@@ -92,7 +92,7 @@ class InvitationPages:
             return await _form(visitor, event, fields)
         base, body = f"/v1/events/{event.id}", _body(fields)
         with on_problem(_form, visitor, event, fields):
-            if confirmed(fields):
+            if has_confirmed(fields):
                 # The value of the confirmation field `sure` also serves as the idempotency key.
                 await visitor.api.post(f"{base}/invitations", body, key=fields["sure"])
                 return visitor.redirect(f"/console/events/{event.id}/guests", "invited")
@@ -112,7 +112,7 @@ class InvitationPages:
             return await visitor.api.send("GET", f"/v1/events/{event.id}/invitation-export")
         selection = {name: query[name] for name in ("answer", "delivery", "q") if query.get(name)}
         cursor = query.get("cursor", "")
-        invited = await read_invited(visitor, event, limits.PAGE_DEFAULT_ROWS, cursor=cursor, **selection)
+        invited = await read_invitations(visitor, event, limits.PAGE_DEFAULT_ROWS, cursor=cursor, **selection)
         words, count, answer_filter = (
             visitor.text["invitations"],
             visitor.fmt.count,
@@ -144,14 +144,14 @@ class InvitationPages:
         event = await read_event(visitor)
         base, page_path = f"/v1/events/{event.id}", f"/console/events/{event.id}/invitations"
         if fields.get("revoke"):
-            if not confirmed(fields):
+            if not has_confirmed(fields):
                 return ask_confirmation(
                     visitor, event, fields, "revoke_invitation", people=0, who=fields.get("who", "")
                 )
             await visitor.api.delete(f"{base}/invitations/{quote(fields['revoke'], safe='')}")
             return visitor.redirect(page_path, "invitation_revoked")
         if email := fields.get("erase"):
-            if not confirmed(fields):
+            if not has_confirmed(fields):
                 money, note = await erasure_preview(visitor, event, email)
                 question, submitted = (
                     "erase_owed" if money else "erase_person",
@@ -169,8 +169,8 @@ class InvitationPages:
                 )
             await visitor.api.post(f"{base}/erasures", {"email": email}, key=fields.get("key", ""))
             return visitor.redirect(page_path, "erased")
-        if not confirmed(fields):
-            people = (await read_invited(visitor, event, limit=1)).counts.to_remind
+        if not has_confirmed(fields):
+            people = (await read_invitations(visitor, event, limit=1)).counts.to_remind
             note = await mail_forecast(visitor, event.time_zone, people)
             return ask_confirmation(
                 visitor, event, fields | {"key": visitor.new_key()}, "remind_invited", people, note=note

@@ -136,7 +136,7 @@ def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[Mone
     with_amounts = len(payments) > 1 and not refunded_minor
     details = [
         (f"{visitor.fmt.money(money.amount_minor, payment.currency)} " if with_amounts else "")
-        + _origin(visitor, order, money)
+        + _describe_payment(visitor, order, money)
         for money in payments
     ]
     yield line("paid", payment.paid_minor + refunded_minor + (payment.charged_back_minor or 0), details)
@@ -171,7 +171,7 @@ def _arranged_lines(visitor: Visitor, order: Order) -> Iterator[MoneyLine]:
         yield MoneyLine(words["free"], "")
 
 
-def _origin(visitor: Visitor, order: Order, money: MoneyOut) -> str:
+def _describe_payment(visitor: Visitor, order: Order, money: MoneyOut) -> str:
     """Describe a payment's source and date, and the previous holder who made it, if any."""
     at = money.day or money.time
     is_test = any(online.id == money.reference and online.mode == "test" for online in order.online)
@@ -204,7 +204,7 @@ def _menu(
                 words["take_back"].format(amount=visitor.fmt.money(reversals[money.id], payment.currency)),
                 post={"action": "take_back", "mistake": money.id, "amount": amount},
                 icon="trash",
-                hint=_origin(visitor, order, money),
+                hint=_describe_payment(visitor, order, money),
                 danger=True,
             )
 

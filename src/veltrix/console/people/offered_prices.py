@@ -23,7 +23,7 @@ async def offered_prices(visitor: Visitor, queries: Queries, registration_id: st
     event = view.event
     order = await queries.registration(registration_id) if registration_id else None
     # Newer versions of the business rules price an added ticket as the checkout does.
-    as_checkout = await visitor.console.has_rules(event.id, Fix.ONE_ADMISSION.since)
+    as_checkout = await visitor.console.has_rules(event.id, Fix.UNIFORM_SALE_CHECKS.since)
     return {
         ticket_type.key: added_ticket_minor(event, order, ticket_type, now_ms, as_checkout=as_checkout)
         if order

@@ -93,7 +93,7 @@ class Order:
 
 
 def api_path(visitor: Visitor) -> str:
-    return f"/v1/registrations/{quote(visitor.call.params['registration'])}"
+    return f"/v1/registrations/{quote(visitor.request.params['registration'])}"
 
 
 async def read_order(visitor: Visitor) -> Order:

@@ -15,8 +15,8 @@ from veltrix.formatting.number_parsing import parse_amount
 from veltrix.payments.booking_operations import DatesTogetherOut
 from veltrix.schemas.registration_responses import BalanceOut, RegistrationView
 
-_AT_DOOR: Final = "door"
-_ALL_DATES: Final = "dates"
+_DOOR_ROUTE: Final = "door"
+_BOOKING_ROUTE: Final = "dates"
 
 
 async def plan_reversal(visitor: Visitor, order: Order, fields: Fields) -> Fields:
@@ -30,12 +30,12 @@ async def plan_reversal(visitor: Visitor, order: Order, fields: Fields) -> Field
     if balance is None:
         return fields | {"route": ""}
     if _is_newest_cash(balance, payment_id):
-        return fields | {"route": _AT_DOOR}
+        return fields | {"route": _DOOR_ROUTE}
     total_minor = (await reversal_amounts(visitor, balance, order.booking)).get(payment_id, 0)
     if total_minor <= _share_minor(balance, payment_id):
         return fields | {"route": ""}
     total_text = format_amount_input(total_minor, balance.currency, visitor.language)
-    return fields | {"route": _ALL_DATES, "amount": total_text}
+    return fields | {"route": _BOOKING_ROUTE, "amount": total_text}
 
 
 async def reversal_amounts(
@@ -60,12 +60,12 @@ async def reverse_payment(visitor: Visitor, order: Order, fields: Fields) -> Non
     """
     key, currency = fields.get("key", ""), order.payment.currency if order.payment else "EUR"
     amount_minor = parse_amount(fields.get("amount", ""), currency, visitor.language)
-    if fields["route"] == _AT_DOOR or not isinstance(amount_minor, int):
+    if fields["route"] == _DOOR_ROUTE or not isinstance(amount_minor, int):
         cash = {"registration": order.registration.id, "amount_minor": amount_minor, "scan_id": key}
         await visitor.api.post(f"/v1/events/{order.event.id}/door-payments", cash | {"undo": True})
         return
     body = {"amount_minor": -amount_minor, "mistaken": True, "payment": fields.get("mistake", "")}
-    path = api_path(visitor) + ("/dates" if fields["route"] == _ALL_DATES else "")
+    path = api_path(visitor) + ("/dates" if fields["route"] == _BOOKING_ROUTE else "")
     await visitor.api.post(f"{path}/payments", body, key=key)
 
 

@@ -6,10 +6,21 @@ from collections.abc import Iterator
 from typing import Final
 from urllib.parse import urlencode
 
-from veltrix.console.common.events import entered_tickets, read_event, takes_applications, ticket_type_titles
+from veltrix.console.common.events import (
+    count_draw_tickets,
+    read_event,
+    takes_applications,
+    ticket_type_titles,
+)
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.people.person_rows import PersonRows
-from veltrix.console.people.selection import describe, everybody, filter_fields, search, selection_of
+from veltrix.console.people.selection import (
+    default_selection,
+    describe_selection,
+    filter_fields,
+    search_orders,
+    selection_of,
+)
 from veltrix.kit.parts import Link
 from veltrix.organizers.bulk.actions import TASK_ACTIONS
 from veltrix.organizers.bulk.job_operations import JobOut
@@ -21,11 +32,11 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _ORDERS_PER_PAGE: Final = 50
-_ENDED: Final = ("cancelled", "expired")
+_ENDED_STATUSES: Final = ("cancelled", "expired")
 _CHECKBOX_PREFIX: Final = "chosen."
 _TICKETS_SHOWN: Final = 4
 """How many of the best-selling ticket types get a filter link."""
-_PAGES: Final = {"write": "messages/new", "badges": "print", "more": "actions"}
+_PAGE_BY_ACTION: Final = {"write": "messages/new", "badges": "print", "more": "actions"}
 """The page that each action opens for the selected people. Other actions start a job."""
 
 
@@ -40,13 +51,13 @@ class PeoplePages:
         """List the people who match the query string, or show the filter dialog for `open=filters`."""
         event, query = await read_event(visitor), visitor.query
         totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
-        selection = _with_extra(event, selection_of(visitor) or everybody(event))
+        selection = _normalize_addon_filter(event, selection_of(visitor) or default_selection(event))
         if query.get("open") == "filters":
             filters = await filter_fields(visitor, event, totals.tags, selection)
             return visitor.page("people_filters.html", event=event, fields=selection, filters=filters)
         problem, page = None, RegistrationPage([], None, 0, complete=True)
         try:
-            page = await search(visitor, selection, _ORDERS_PER_PAGE, query.get("cursor", ""))
+            page = await search_orders(visitor, selection, _ORDERS_PER_PAGE, query.get("cursor", ""))
         except Problem as error:
             problem = error
         row_builder = PersonRows(visitor, event, selection)
@@ -59,7 +70,7 @@ class PeoplePages:
                 if page.total == len(page.items)
                 else words["orders"].format(count=page.total)
             )
-            result = f"{await describe(visitor, event, selection)} · {count}"
+            result = f"{await describe_selection(visitor, event, selection)} · {count}"
         return visitor.page(
             "people.html",
             problem,
@@ -83,10 +94,14 @@ class PeoplePages:
     @console_form("/events/{event}/people", "chosenPeople", Scope.READ)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Start an action for the ticked orders, or else for all that match the query string."""
-        selection = ticked_orders(fields) or selection_of(visitor) or everybody(await read_event(visitor))
+        selection = (
+            ticked_orders(fields) or selection_of(visitor) or default_selection(await read_event(visitor))
+        )
         action, event = fields.get("action", ""), visitor.event_id
-        if action in _PAGES:
-            return visitor.redirect(f"/console/events/{event}/{_PAGES[action]}?{urlencode(selection)}")
+        if action in _PAGE_BY_ACTION:
+            return visitor.redirect(
+                f"/console/events/{event}/{_PAGE_BY_ACTION[action]}?{urlencode(selection)}"
+            )
         if action == "download":
             kind, body = "exports", {"by": "registration"}
         elif action == "paid":
@@ -116,7 +131,7 @@ def has_guest_list(event: EventOut, totals: EventSummary) -> bool:
     return has_applications or event.invited_only or totals.has_invitations
 
 
-def _with_extra(event: EventOut, selection: Fields) -> Fields:
+def _normalize_addon_filter(event: EventOut, selection: Fields) -> Fields:
     """Move an extra's key from the `category` filter to the `addon` filter."""
     extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
     return {"addon" if name == "category" and key in extras else name: key for name, key in selection.items()}
@@ -137,13 +152,13 @@ def shortcuts_of(
     payments = totals.payments.registrations if totals.payments else {}
     best_sellers = sorted(totals.tickets, key=lambda total: -total.taken) if len(totals.tickets) > 1 else []
     uses_guest_list = has_guest_list(event, totals) or bool(totals.registrations.get("declined"))
-    ended_statuses = (*_ENDED, "declined") if uses_guest_list else _ENDED
+    ended_statuses = (*_ENDED_STATUSES, "declined") if uses_guest_list else _ENDED_STATUSES
     waitlisted_count = sum(total.waiting for total in tickets)
-    draw_ticket_count = entered_tickets(event, totals)
+    draw_ticket_count = count_draw_tickets(event, totals)
     attending_shortcut = (
         words["going"],
         sum(total.taken for total in tickets),
-        {"status": "confirmed,held"} if waitlisted_count or draw_ticket_count else everybody(event),
+        {"status": "confirmed,held"} if waitlisted_count or draw_ticket_count else default_selection(event),
     )
     shortcuts: list[tuple[str, int, Fields]] = [
         attending_shortcut
@@ -151,7 +166,7 @@ def shortcuts_of(
         else (
             words["everybody"],
             attending_shortcut[1] + waitlisted_count + draw_ticket_count,
-            everybody(event),
+            default_selection(event),
         ),
         (words["due"], payments.get("due", 0), {"payment": "due"}),
         (words["refund"], payments.get("refund_owed", 0), {"payment": "refund_owed"}),
@@ -176,8 +191,8 @@ def shortcuts_of(
         yield Link(words["guests"], f"{base}/guests", current=selection is None)
     path = f"{base}/people" if selection is None else ""
     for label, count, query in shortcuts:
-        if count or query == everybody(event):
-            is_current = _with_extra(event, query) == selection
+        if count or query == default_selection(event):
+            is_current = _normalize_addon_filter(event, query) == selection
             yield Link(
                 f"{label} {visitor.fmt.count(count)}", f"{path}?{urlencode(query)}", current=is_current
             )

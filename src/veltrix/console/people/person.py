@@ -17,15 +17,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.edit_conflicts import merge_edits
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.people.answers_view import by_ticket, erasure_preview, pass_change, unsent_refund_minor
+from veltrix.console.people.answers_view import (
+    erasure_preview,
+    pass_change,
+    sort_with_extras,
+    unsent_refund_minor,
+)
 from veltrix.console.people.edit_form import (
-    Part,
-    changes,
+    FormSection,
+    build_edit_patch,
     current_field_values,
-    parts_of,
+    editable_sections,
     with_unticked_choices,
 )
 from veltrix.console.people.order import Order, api_path, read_order
@@ -115,13 +120,13 @@ class PersonPages:
         if action == "take_back" and "route" not in fields:
             fields = await plan_reversal(visitor, order, fields)
         try:
-            if not confirmed(fields):
+            if not has_confirmed(fields):
                 _check_refund(visitor, order, fields)
                 if question := await _confirmation(visitor, order, fields, self._queries):
                     return question
             if action == "date":
                 return await _change_date(visitor, fields)
-            await _act(visitor, order, fields)
+            await _perform_action(visitor, order, fields)
         except Problem as problem:
             if action in DIALOGS:
                 return await person_dialog(
@@ -159,10 +164,10 @@ async def _refundable_tickets(visitor: Visitor, order: Order) -> list[tuple[int,
             order.seat_label(ticket),
             visitor.fmt.money(ticket.price.amount_minor, ticket.price.currency),
         )
-        for ticket in by_ticket(order.registration.seats)
+        for ticket in sort_with_extras(order.registration.seats)
         if ticket.price.amount_minor and ticket.status not in ("cancelled", "waiting", "waitlisted")
     ]
-    return tickets if len(tickets) > 1 and await visitor.console.is_upgraded(order.event.id) else []
+    return tickets if len(tickets) > 1 and await visitor.console.supports_journal(order.event.id) else []
 
 
 async def _confirmation(
@@ -202,7 +207,7 @@ async def _confirmation(
     ):
         note += " " + visitor.text["asks"]["whole_group_text"].format(count=companions + 1)
     if action == "move":
-        note = await _change_of_money(visitor, order, fields, queries)
+        note = await _describe_price_change(visitor, order, fields, queries)
     if action in ("cancel", "erase") and await _is_removal_published(order, queries):
         note = f"{note} {visitor.text['draw']['removal_published']}".strip()
     guest_emails = {
@@ -223,7 +228,7 @@ async def _confirmation(
         money,
         choice,
         note=note,
-        seats=tickets,
+        tickets=tickets,
     )
 
 
@@ -233,7 +238,7 @@ async def _is_removal_published(order: Order, queries: Queries) -> bool:
     return bool(view and view.event.spec.draw and view.event.spec.draw.publishes_removals)
 
 
-async def _change_of_money(visitor: Visitor, order: Order, fields: Fields, queries: Queries) -> str:
+async def _describe_price_change(visitor: Visitor, order: Order, fields: Fields, queries: Queries) -> str:
     view, stored = await queries.event(order.event.id), await queries.registration(order.registration.id)
     return await describe_change(visitor, view.event, stored, fields) if view and stored else ""
 
@@ -270,9 +275,9 @@ def _amount(visitor: Visitor, order: Order, fields: Fields) -> int | ParseFailur
     )
 
 
-async def _act(visitor: Visitor, order: Order, fields: Fields) -> None:
+async def _perform_action(visitor: Visitor, order: Order, fields: Fields) -> None:
     action, base, key = fields["action"], api_path(visitor), fields.get("key", "")
-    if request := _request(visitor, order, fields):
+    if request := _post_request_for(visitor, order, fields):
         await visitor.api.post(f"{base}/{request[0]}", request[1], key=key)
     elif action == "take_back":
         await reverse_payment(visitor, order, fields)
@@ -283,8 +288,10 @@ async def _act(visitor: Visitor, order: Order, fields: Fields) -> None:
         person = {"email": email} if email else {"registration": order.registration.id}
         await visitor.api.post(f"/v1/events/{order.event.id}/erasures", person, key=key)
     elif action == "edit":
-        parts = parts_of(order.event, order.view)
-        if body := changes(parts, merge_edits(_edited(parts, fields), current_field_values(parts))):
+        parts = editable_sections(order.event, order.view)
+        if body := build_edit_patch(
+            parts, merge_edits(_edit_fields_for_merge(parts, fields), current_field_values(parts))
+        ):
             await visitor.api.patch(base, body, key=key)
     elif action == "address":
         former_order, email = fields.get("order", ""), fields.get("address", "")
@@ -304,7 +311,9 @@ async def _act(visitor: Visitor, order: Order, fields: Fields) -> None:
         raise Problem("not_found")
 
 
-def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[str, Any] | None] | None:
+def _post_request_for(
+    visitor: Visitor, order: Order, fields: Fields
+) -> tuple[str, dict[str, Any] | None] | None:
     """Return the API path (relative to the registration) and the body, or None if the action is not a
     single POST.
     """
@@ -364,7 +373,7 @@ async def _remind(visitor: Visitor, order: Order, key: str) -> None:
     booking, localized = order.booking, {}
     for language in written_languages(visitor.offered_languages, order.event.languages):
         words = texts(language, "console")["payment_reminder"]
-        amount_due = Formatter(regional(language, visitor.call.branding.region), visitor.fmt.now_ms).money(
+        amount_due = Formatter(regional(language, visitor.request.branding.region), visitor.fmt.now_ms).money(
             booking.due_minor, booking.currency
         )
         text = words["text_together" if len(booking.dates) > 1 else "text"]
@@ -378,7 +387,7 @@ async def _remind(visitor: Visitor, order: Order, key: str) -> None:
     )
 
 
-def _edited(parts: Sequence[Part], fields: Fields) -> Fields:
+def _edit_fields_for_merge(parts: Sequence[FormSection], fields: Fields) -> Fields:
     """Prepare the edit form for merging. `seen_person` holds the hashes of the values it displayed."""
     submitted = {name: text for name, text in fields.items() if name not in (SEEN, VERSION)}
     return with_unticked_choices(parts, submitted) | (

@@ -10,11 +10,11 @@ from typing import Any, Final
 
 from msgspec import UNSET
 
-from veltrix.console.common.edit_conflicts import EditConflict, faults_in
+from veltrix.console.common.edit_conflicts import EditConflict, form_error_messages
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.common.seats import taken_seat_keys
 from veltrix.console.people.answers_view import last_valid_day, unsent_refund_minor
-from veltrix.console.people.edit_form import current_field_values, parts_of
+from veltrix.console.people.edit_form import current_field_values, editable_sections
 from veltrix.console.people.money_view import refundable_minor
 from veltrix.console.people.offered_prices import offered_prices
 from veltrix.console.people.order import Order, api_path
@@ -71,7 +71,7 @@ async def person_dialog(
     initial, values = await _form(visitor, queries, order, action, fields)
     if action == "date":
         values["dates"] = (await visitor.api.read(OtherDatesOut, f"{api_path(visitor)}/other-dates")).items
-    faults = faults_in(visitor, problem)
+    faults = form_error_messages(visitor, problem)
     return visitor.page(
         DIALOGS[action],
         problem,
@@ -100,7 +100,7 @@ def holder_address(order: Order, former_order: str) -> str:
 
 async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, fields: Fields) -> _Form:
     if action == "edit":
-        parts = parts_of(order.event, order.view)
+        parts = editable_sections(order.event, order.view)
         values = {
             "parts": parts,
             "seen": field_hashes(current_field_values(parts)),
@@ -117,7 +117,7 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
         mails = visitor.text["questions"]["mails_zero" if order.view.contact is None else "mails"].format(
             count=1
         )
-        return {}, {"mailed": visitor.promise(mails)}
+        return {}, {"mailed": visitor.mail_notice(mails)}
     if action == "address":
         return {"address": holder_address(order, fields.get("order", ""))}, {}
     if action == "card" and (visit_pass := order.registration.card):
@@ -142,7 +142,7 @@ async def _seats_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
         field = f"spot.{ticket.number}"
         requested = fields.get(field, "")
         tickets.append(
-            MapTicket(field, order.seat_label(ticket), requested if requested in hall.spots else seat)
+            MapTicket(field, order.seat_label(ticket), requested if requested in hall.seats else seat)
         )
     taken = await taken_seat_keys(visitor, order.event) - tickets_by_seat.keys()
     seat_map = SeatMap(hall, taken, tickets, fields.get("hall_part", ""), visitor.language)

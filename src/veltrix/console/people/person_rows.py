@@ -75,7 +75,7 @@ class PersonRows:
             shown = {
                 holder: holder_tickets
                 for holder, holder_tickets in shown.items()
-                if _is_named(holder, selection["q"])
+                if _matches_query(holder, selection["q"])
             } or shown
         elif order.status not in ACTIVE or _ORDER_FILTERS & selection.keys():
             shown = {buyer: tickets}
@@ -85,7 +85,7 @@ class PersonRows:
                 holder.name,
                 holder.email,
                 "" if holder.is_buyer else buyer.name,
-                self._tickets(holder_tickets),
+                self._describe_tickets(holder_tickets),
                 sum(not (ticket.addon_to or ticket.donation) for ticket in holder_tickets),
                 self._badges(
                     order, holder_tickets, with_amounts=holder.is_buyer or len(holder_tickets) == len(tickets)
@@ -112,7 +112,7 @@ class PersonRows:
             )
         )
 
-    def _tickets(self, holder_tickets: Sequence[SeatOut]) -> str:
+    def _describe_tickets(self, holder_tickets: Sequence[SeatOut]) -> str:
         # Count a group ticket once: `part_of` links its members to the group's main ticket.
         type_keys = {ticket.part_of or ticket.number: ticket.category for ticket in holder_tickets}
         counts = Counter(self._titles.get(key, key) for key in type_keys.values())
@@ -188,7 +188,7 @@ def _holder(ticket: SeatOut, buyer: _Holder) -> _Holder:
     return _Holder(attendee.name, attendee.email or "")
 
 
-def _is_named(holder: _Holder, query: str) -> bool:
+def _matches_query(holder: _Holder, query: str) -> bool:
     return matches_search(f"{holder.name} {holder.email}", query)
 
 

@@ -12,11 +12,11 @@ from datetime import datetime
 
 from veltrix.console.common.pages import Visitor
 from veltrix.console.people.answers_view import (
-    Answered,
+    QuestionAnswerPairs,
     answers_of,
-    by_ticket,
     describe_retained_invoices,
     last_valid_day,
+    sort_with_extras,
 )
 from veltrix.console.people.money_view import documents_view, money_view
 from veltrix.console.people.order import Action, Order, api_path
@@ -40,7 +40,7 @@ class TicketRow:
     seat: SeatOut
     title: str
     badge: Badge | None
-    answers: Answered
+    answers: QuestionAnswerPairs
     menu: Sequence[Action]
 
 
@@ -70,7 +70,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
         alerts=await alerts_of(visitor, order),
         tickets=[
             _ticket(visitor, order, ticket, answers[ticket.number])
-            for ticket in by_ticket(registration.seats)
+            for ticket in sort_with_extras(registration.seats)
         ],
         answers=answers[0],
         pass_until=registration.card and last_valid_day(event, registration.card),
@@ -124,7 +124,7 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
         yield Action(words["erase"], post={"action": "erase"}, icon="trash", danger=True)
 
 
-def _ticket(visitor: Visitor, order: Order, ticket: SeatOut, answers: Answered) -> TicketRow:
+def _ticket(visitor: Visitor, order: Order, ticket: SeatOut, answers: QuestionAnswerPairs) -> TicketRow:
     words, badge = visitor.text["person"], None
     if ticket.passed_on:
         badge = Badge(words["passed_on"], "plain")
@@ -173,7 +173,7 @@ def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: H
         return HistoryRow(
             entry.time, f"{words['mail']}{colon} {text['mail_kinds'].get(entry.notice, entry.notice)}", state
         )
-    parts = [_what_happened(visitor, invoices, entry)]
+    parts = [_describe_entry(visitor, invoices, entry)]
     if entry.category:
         parts.append(order.titles.get(entry.category, entry.category))
     if entry.iban:
@@ -190,7 +190,7 @@ def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: H
     )
 
 
-def _what_happened(visitor: Visitor, invoices: InvoiceList, entry: HistoryEntry) -> str:
+def _describe_entry(visitor: Visitor, invoices: InvoiceList, entry: HistoryEntry) -> str:
     text = visitor.text
     receipt_flags = {document.receipt for document in invoices.items if document.buyer}
     if entry.operation == "writeInvoice" and len(receipt_flags) == 1:

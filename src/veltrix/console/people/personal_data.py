@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from veltrix.console.common.events import read_event, ticket_type_titles
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page
 from veltrix.console.common.seats import seat_labels
-from veltrix.console.people.answers_view import Answered, answers_of
+from veltrix.console.people.answers_view import QuestionAnswerPairs, answers_of
 from veltrix.console.people.order import api_path
 from veltrix.organizers.privacy.export_schemas import KeptEvent, PersonExport
 from veltrix.ports.access import Scope
@@ -24,7 +24,7 @@ class EventData:
     """The stored data, as the API exports it."""
     time_zone: str
     titles: dict[str, str]
-    answers: dict[str, dict[int, Answered]]
+    answers: dict[str, dict[int, QuestionAnswerPairs]]
 
 
 class PersonalDataPages:

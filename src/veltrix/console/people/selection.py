@@ -12,13 +12,13 @@ from veltrix.console.common.slot_rows import read_slot_rows
 from veltrix.domain import limits
 from veltrix.domain.events.programme import row_key_of
 from veltrix.registrations.lists import RegistrationPage
-from veltrix.registrations.selections import SELECTION
+from veltrix.registrations.selections import SELECTION_PARAM_NAMES
 from veltrix.schemas.events import EventOut
 
-_REGISTERED: Final = ("confirmed", "held", "waitlisted")
-ACTIVE: Final = (*_REGISTERED, "applied", "entered")
-_OF_DRAWS: Final = ("entered", "unverified")
-_OF_APPLICATIONS: Final = ("applied", "declined")
+_REGISTERED_STATUSES: Final = ("confirmed", "held", "waitlisted")
+ACTIVE: Final = (*_REGISTERED_STATUSES, "applied", "entered")
+_DRAW_STATUSES: Final = ("entered", "unverified")
+_APPLICATION_STATUSES: Final = ("applied", "declined")
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,18 +30,20 @@ class FilterField:
     options: list[tuple[str, str]]
 
 
-def everybody(event: EventOut) -> Fields:
+def default_selection(event: EventOut) -> Fields:
     """Return the default selection: registered, waitlisted or in the draw, but not applicants."""
-    return {"status": ",".join((*_REGISTERED, "entered") if event.draw else _REGISTERED)}
+    return {"status": ",".join((*_REGISTERED_STATUSES, "entered") if event.draw else _REGISTERED_STATUSES)}
 
 
 def selection_of(visitor: Visitor) -> Fields:
     """Return the selection in the request's query string."""
     query = visitor.query
-    return {name: query[name] for name in SELECTION if query.get(name)}
+    return {name: query[name] for name in SELECTION_PARAM_NAMES if query.get(name)}
 
 
-async def search(visitor: Visitor, selection: Fields, limit: int, cursor: str = "") -> RegistrationPage:
+async def search_orders(
+    visitor: Visitor, selection: Fields, limit: int, cursor: str = ""
+) -> RegistrationPage:
     """The selected orders, newest first and with their total. Raises `Problem`."""
     path = f"/v1/events/{visitor.event_id}/registrations"
     query = {"q": " ", **selection}  # the API returns a total only for searches, so send a blank one
@@ -80,8 +82,8 @@ async def filter_fields(
         "status": {
             status: label
             for status, label in text["person_status"].items()
-            if (status not in _OF_APPLICATIONS or takes_applications(event))
-            and (status not in _OF_DRAWS or event.draw)
+            if (status not in _APPLICATION_STATUSES or takes_applications(event))
+            and (status not in _DRAW_STATUSES or event.draw)
         },
         "category": tickets if len(tickets) > 1 else {},
         "slot": await slot_options(visitor, event, chosen.get("slot", "")),
@@ -101,7 +103,7 @@ async def filter_fields(
     ]
 
 
-async def describe(visitor: Visitor, event: EventOut, selection: Fields) -> str:
+async def describe_selection(visitor: Visitor, event: EventOut, selection: Fields) -> str:
     """Describe the selection in the member's language."""
     titles = ticket_type_titles(visitor, event) | dict(_answers(visitor, event))
     slots = await slot_options(visitor, event, selection["slot"]) if "slot" in selection else {}
@@ -116,7 +118,7 @@ def _describe_value(visitor: Visitor, event: EventOut, titles: dict[str, str], n
     text, words, values = visitor.text, visitor.text["people"], value.split(",")
     if name == "registrations":
         return str(words["chosen_orders"].format(count=len(values)))
-    if name == "status" and set(values) == set(everybody(event)["status"].split(",")):
+    if name == "status" and set(values) == set(default_selection(event)["status"].split(",")):
         return str(text["shortcuts"]["everybody"])
     labels = {
         "status": text["person_status"],

@@ -19,7 +19,7 @@ async def describe_change(visitor: Visitor, event: Event, registration: Registra
         return ""
     before = statement_of(event, registration)
     # Newer versions of the business rules price the new ticket as the checkout does.
-    as_checkout = await visitor.console.has_rules(event.id, Fix.ONE_ADMISSION.since)
+    as_checkout = await visitor.console.has_rules(event.id, Fix.UNIFORM_SALE_CHECKS.since)
     # Simulate the change, and compare the order's totals (its statement) before and after.
     moved = if_moved(event, registration, ticket, target, visitor.fmt.now_ms, as_checkout=as_checkout)
     after = statement_of(event, moved)

@@ -18,7 +18,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 
-class TicketEndingPages:
+class TicketDiscontinuationPages:
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
@@ -38,7 +38,7 @@ class TicketEndingPages:
         }
         body = {
             "action": "move_tickets" if fields.get("to") else "cancel_tickets",
-            "category": visitor.call.params["category"],
+            "category": visitor.request.params["category"],
             "to": fields.get("to", ""),
             "message": {language: text for language, text in words.items() if any(text.values())} or None,
         }
@@ -48,7 +48,7 @@ class TicketEndingPages:
         return visitor.redirect(f"/console/events/{event.id}/jobs/{job.id}")
 
     async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        event, key = await read_event(visitor), visitor.call.params["category"]
+        event, key = await read_event(visitor), visitor.request.params["category"]
         ticket_types = {ticket_type.key: ticket_type for ticket_type in event.categories}
         if key not in ticket_types:
             raise Problem("not_found")

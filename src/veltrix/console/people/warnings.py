@@ -17,7 +17,7 @@ from veltrix.console.common.pages import Visitor
 from veltrix.console.people.answers_view import unsent_refund_minor
 from veltrix.console.people.applications import can_decide_applications, outlook_of, read_seats, seats_left
 from veltrix.console.people.order import Action, Order
-from veltrix.console.people.selection import everybody, search
+from veltrix.console.people.selection import default_selection, search_orders
 from veltrix.formatting.formats import format_amount_input
 from veltrix.kit.parts import Tone
 from veltrix.payments.online.operations import PaymentShown, RefundOut
@@ -44,11 +44,11 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
         return []
     alerts = list(_MoneyAlerts(visitor, order, order.payment).all()) if order.payment else []
     if order.registration.status in ("applied", "declined") and can_decide_applications(order.event):
-        alerts.append(await _application(visitor, order))
+        alerts.append(await _application_alert(visitor, order))
     pending = {"registrations": order.registration.id, "pending": "refund_elsewhere"}
     if (
         any(ticket.arrangement for ticket in order.registration.seats)
-        and (await search(visitor, pending, limit=1)).total
+        and (await search_orders(visitor, pending, limit=1)).total
     ):
         mark_refunded = Action(visitor.text["bulk"]["mark_refunded"], post={"action": "mark_refunded"})
         alerts.append(
@@ -62,7 +62,7 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
         return alerts
     own_id = order.registration.id
     # Check whether a mail to the contact has bounced.
-    if (await search(visitor, {"registrations": own_id, "mail": "returned"}, limit=1)).total:
+    if (await search_orders(visitor, {"registrations": own_id, "mail": "returned"}, limit=1)).total:
         correct = [Action(words["correct"], order.dialog("edit"))] if order.can_change else []
         unblock = Action(
             words["works"], f"/console/suppressions?{urlencode({'find': contact.email})}", dialog=False
@@ -71,7 +71,9 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
         alerts.insert(0, Alert(words["returned"], text, [*correct, unblock], "bad"))
     if not contact.email:
         return alerts
-    matches = await search(visitor, {"q": contact.email, **everybody(order.event)}, _DUPLICATES_SEARCHED)
+    matches = await search_orders(
+        visitor, {"q": contact.email, **default_selection(order.event)}, _DUPLICATES_SEARCHED
+    )
     duplicate_ids = [
         other.id
         for other in matches.items
@@ -94,7 +96,7 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
     return alerts
 
 
-async def _application(visitor: Visitor, order: Order) -> Alert:
+async def _application_alert(visitor: Visitor, order: Order) -> Alert:
     words, seats = visitor.text["applications"], await read_seats(visitor, order.event)
     outlook = outlook_of(order.event, seats, order.registration)
     approve = Action(
@@ -162,7 +164,7 @@ class _MoneyAlerts:
 
     def _amount_due(self) -> Alert | None:
         payment, words, order = self._payment, self._words, self._order
-        if payment.due_minor <= 0 or not self._is_awaited():
+        if payment.due_minor <= 0 or not self._is_payment_expected():
             return None
         if arrived_minor := payment.total_minor - payment.due_minor:
             text = words["arrived"].format(
@@ -203,7 +205,7 @@ class _MoneyAlerts:
             actions.append(self._post_action("keep", "keep_all", refund.keepable_minor))
         if not refund.online:
             actions.append(self._post_action("given_back", "paid_all", owed_minor, refund="1"))
-            actions += self._to_refund_file() if promised_minor else ()
+            actions += self._refund_file_links() if promised_minor else ()
         sentences = [words["due_together"], words["online_text" if refund.online else "give_back_text"]]
         if refund.undecided and promised_minor:
             sentences.append(self._format_text("promised", promised_minor))
@@ -237,7 +239,7 @@ class _MoneyAlerts:
         if is_automatic:
             text = words["online_text" if retainable_minor else "online_soon"]
             return Alert(title, " ".join((text, *notes)), decisions)
-        refund_file_links = self._to_refund_file() if retainable_minor < refund_minor else []
+        refund_file_links = self._refund_file_links() if retainable_minor < refund_minor else []
         if self._failed_refunds([online for online in self._order.online if online.is_contested]):
             text = " ".join((words["disputed_text"], *notes))
             return Alert(
@@ -269,7 +271,7 @@ class _MoneyAlerts:
             text = self._words["previous_holder" if email else "previous_holder_unknown"]
             yield text.format(amount=self._money(amount_minor), name=name, email=email)
 
-    def _to_refund_file(self) -> list[Action]:
+    def _refund_file_links(self) -> list[Action]:
         """Return a link to the page of bank refunds, if the order uses bank transfer and is in euros."""
         payment = self._payment
         methods = {payment.method, *(money.source for money in payment.money or ())}
@@ -278,7 +280,7 @@ class _MoneyAlerts:
         href = f"/console/events/{self._order.event.id}/payments/refunds"
         return [Action(self._words["bank_file"], href, dialog=False)]
 
-    def _is_awaited(self) -> bool:
+    def _is_payment_expected(self) -> bool:
         """Whether the amount due is expected by now. Payment at the door counts only after the event."""
         payment = self._payment
         if payment.method == "at_door":

@@ -36,8 +36,8 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _REBOOKING_HOURS: Final = (2, 12, 24, 48, 72, 168)
-_DAY_H: Final = 24
-_WARNING_DAYS: Final = "3"
+_HOURS_PER_DAY: Final = 24
+_DEFAULT_WARNING_DAYS: Final = "3"
 _OPTIONS: Final = ("booking", "warning", "passes", "dissolve")
 
 
@@ -58,13 +58,13 @@ class SeriesOptionPages:
     async def edit(self, visitor: Visitor) -> HttpResponse:
         whole_series = await visitor.enter_series()
         return await _dialog(
-            visitor, whole_series, visitor.call.params["option"], _fields_of(whole_series.series)
+            visitor, whole_series, visitor.request.params["option"], _fields_of(whole_series.series)
         )
 
     @console_form("/series/{series}/options/{option}", "saveSeriesOption", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         whole_series = await visitor.enter_series()
-        with on_problem(_dialog, visitor, whole_series, visitor.call.params["option"], fields):
+        with on_problem(_dialog, visitor, whole_series, visitor.request.params["option"], fields):
             await visitor.api.patch(whole_series.api_path, options_body(fields))
         return visitor.redirect(whole_series.path, "saved")
 
@@ -122,7 +122,7 @@ def options_body(fields: Fields) -> dict[str, Any]:
     if (hours := fields.get("changeable_until")) is not None:
         body["changeable_until"] = parse_count(hours) if hours else None
     if (people := fields.get("people")) is not None:
-        days = parse_count(fields.get("days", "").strip() or _WARNING_DAYS)
+        days = parse_count(fields.get("days", "").strip() or _DEFAULT_WARNING_DAYS)
         body["warn"] = {"people": parse_count(people), "days": days} if people.strip() else None
     return body
 
@@ -177,8 +177,8 @@ def _booking(visitor: Visitor, series: SeriesOut) -> str:
 
 def _deadline(visitor: Visitor, hours: int) -> str:
     words = visitor.text["series"]
-    if hours > _DAY_H and hours % _DAY_H == 0:
-        return str(words["days_before"].format(count=hours // _DAY_H))
+    if hours > _HOURS_PER_DAY and hours % _HOURS_PER_DAY == 0:
+        return str(words["days_before"].format(count=hours // _HOURS_PER_DAY))
     return str(words["hours_before"].format(count=hours))
 
 
@@ -208,7 +208,7 @@ def _fields_of(series: SeriesOut) -> Fields:
         "only_together": "1" if series.only_together else "",
         "changeable_until": "" if series.changeable_until is None else str(series.changeable_until),
         "people": str(series.warn.people) if series.warn else "",
-        "days": str(series.warn.days) if series.warn else _WARNING_DAYS,
+        "days": str(series.warn.days) if series.warn else _DEFAULT_WARNING_DAYS,
         "visits": "10",
         "months": "12",
     }

@@ -19,10 +19,10 @@ from veltrix.console.common.pages import Fields
 from veltrix.domain import limits
 from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.schemas.recurrence import (
-    DAYS,
-    ENDS,
+    END_PARTS,
     LOCAL_TIME_FORMAT,
     SHORTEST_MONTH_DAYS,
+    WEEKDAY_CODES,
     Recurrence,
     expand_recurrence,
     is_excluded,
@@ -36,11 +36,11 @@ from veltrix.schemas.recurrence_input import read_recurrence
 from veltrix.series.recurrence_text import describe_recurrence, name_position
 
 _CHECKBOX_PREFIX: Final = "on."
-_KEPT: Final = "kept"
+_KEEP_STORED_RULE: Final = "kept"
 """The choice that keeps a stored rule which no other choice can express."""
 _POSITIONS: Final = (1, 2, 3, 4, 5, -2, -1)
 """Positions within a month, as in "second Tuesday". -1 is the last, and -2 the last but one."""
-_WORKDAYS: Final = ",".join(DAYS[:5])
+_WORKDAYS: Final = ",".join(WEEKDAY_CODES[:5])
 _LONGEST_MONTH_DAYS: Final = 31
 _FEBRUARY: Final = 2
 
@@ -57,11 +57,11 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
     """Return the RRULE, without interval and end, of each repeat choice for a series that begins at
     `starts`.
     """
-    weekday, nth = DAYS[starts.weekday()], (starts.day - 1) // len(DAYS) + 1
+    weekday, nth = WEEKDAY_CODES[starts.weekday()], (starts.day - 1) // len(WEEKDAY_CODES) + 1
     days_left = monthrange(starts.year, starts.month)[1] - starts.day
-    is_fifth, is_last = starts.day > SHORTEST_MONTH_DAYS, days_left < len(DAYS)
+    is_fifth, is_last = starts.day > SHORTEST_MONTH_DAYS, days_left < len(WEEKDAY_CODES)
     nth_weekday = f"{-1 if is_fifth else nth}{weekday}"
-    weekdays = [day for day in DAYS if fields.get(f"day.{day}")] or [weekday]
+    weekdays = [day for day in WEEKDAY_CODES if fields.get(f"day.{day}")] or [weekday]
     positions = [str(position) for position in _POSITIONS if fields.get(f"position.{position}")]
     nth_weekdays = ",".join(position + day for position in positions or [str(nth)] for day in weekdays)
     set_positions = ",".join(positions) or "1"
@@ -96,8 +96,8 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
 
 def choice_labels(calendar: Recurrence, zone: str, words: Mapping[str, str], language: str) -> dict[str, str]:
     """Return the labels of the recurrence choices, starting with the current rule if no choice matches it."""
-    is_kept = fields_of(calendar, zone)["repeat"] == _KEPT
-    labels = {_KEPT: describe_recurrence(calendar, language)} if is_kept else {}
+    is_kept = fields_of(calendar, zone)["repeat"] == _KEEP_STORED_RULE
+    labels = {_KEEP_STORED_RULE: describe_recurrence(calendar, language)} if is_kept else {}
     for name, rule in _choices({}, datetime.fromisoformat(calendar.starts)).items():
         labels[name] = words.get(name) or describe_recurrence(Recurrence(calendar.starts, rule), language)
     return labels | {"none": words["none"]}
@@ -133,16 +133,16 @@ def fields_of(calendar: Recurrence, zone: str) -> Fields:
         last_day = until.date() - timedelta(days=until.time() < starts.time())
         fields |= {"end": "until", "until": last_day.isoformat()}
     if not parts:
-        return fields | {f"day.{DAYS[starts.weekday()]}": "1"}
+        return fields | {f"day.{WEEKDAY_CODES[starts.weekday()]}": "1"}
     pattern = pattern_of(parts, starts)
     for position, day in pattern.weekdays or [(0, starts.weekday())]:
-        fields[f"day.{DAYS[day]}"] = "1"
+        fields[f"day.{WEEKDAY_CODES[day]}"] = "1"
         fields |= {f"position.{number}": "1" for number in (position, *pattern.positions) if number}
     if "BYMONTHDAY" in parts and not pattern.positions:
         fields["day_numbers"] = parts["BYMONTHDAY"].replace(",", ", ")
     choices = _choices(fields, starts).items()
     matching = (name for name, rule in choices if pattern_of(split_rule(rule), starts) == pattern)
-    return fields | {"repeat": next(matching, _KEPT)}
+    return fields | {"repeat": next(matching, _KEEP_STORED_RULE)}
 
 
 def rule_of(fields: Fields, calendar: Recurrence, zone: str) -> str:
@@ -153,7 +153,7 @@ def rule_of(fields: Fields, calendar: Recurrence, zone: str) -> str:
     starts, stored_fields = datetime.fromisoformat(calendar.starts), fields_of(calendar, zone)
     parts, repeat = split_rule(calendar.rule), fields.get("repeat", "")
     chosen_rule = _choices(fields, starts).get(repeat)
-    if not chosen_rule and (repeat != _KEPT or not parts):
+    if not chosen_rule and (repeat != _KEEP_STORED_RULE or not parts):
         return ""
     if chosen_rule and chosen_rule != _choices(stored_fields, starts).get(stored_fields["repeat"]):
         parts = split_rule(chosen_rule) | {
@@ -165,7 +165,7 @@ def rule_of(fields: Fields, calendar: Recurrence, zone: str) -> str:
         if parts["FREQ"] == "DAILY" and "BYDAY" in parts:  # the form shows it as weekly
             parts["FREQ"] = "WEEKLY"
     if "end" in fields and _end_of(fields) != _end_of(stored_fields):
-        parts = {name: value for name, value in parts.items() if name not in ENDS} | _end_of(fields)
+        parts = {name: value for name, value in parts.items() if name not in END_PARTS} | _end_of(fields)
     return join_rule(parts)
 
 

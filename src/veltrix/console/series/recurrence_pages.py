@@ -41,7 +41,7 @@ _DEFAULT_COUNT: Final = 10
 _DEFAULT_DAYS: Final = 8
 """The suggested number of days of a multi-day event."""
 _DAY: Final = timedelta(days=1)
-_NAMED_DATES: Final = 4
+_LISTED_DATES_MAX: Final = 4
 
 
 class DateChoice(NamedTuple):
@@ -54,13 +54,13 @@ class DateChoice(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class _Subject:
+class _FormSubject:
     """The target of the recurrence form: either an `event` that is to repeat, or an existing `series`."""
 
-    calendar: Recurrence
+    recurrence: Recurrence
     zone: str
     now: datetime
-    known: Mapping[str, SeriesDateOut]
+    occurrences: Mapping[str, SeriesDateOut]
     """The series' upcoming occurrences, by planned start time."""
     event: EventOut | None = None
     series: SeriesOut | None = None
@@ -73,34 +73,34 @@ class _Subject:
 
     def plan(self, visitor: Visitor, fields: Fields) -> RecurrencePlan:
         return plan_recurrence(
-            fields, self.calendar, self.zone, self.now, visitor.text["series"], self.moved_by
+            fields, self.recurrence, self.zone, self.now, visitor.text["series"], self.moved_by
         )
 
-    def starts(self, planned_at: str) -> str:
+    def actual_start(self, planned_at: str) -> str:
         """Return the actual start time of the occurrence that was scheduled for `planned_at`."""
         return (
-            self.known[planned_at].starts_at
-            if planned_at in self.known
+            self.occurrences[planned_at].starts_at
+            if planned_at in self.occurrences
             else shift_local_time(planned_at, self.moved_by)
         )
 
     def is_cancelled(self, planned_at: str) -> bool:
-        return planned_at in self.known and self.known[planned_at].status == "cancelled"
+        return planned_at in self.occurrences and self.occurrences[planned_at].status == "cancelled"
 
     @property
-    def booked(self) -> set[str]:
+    def booked_starts(self) -> set[str]:
         """The planned start times of the upcoming occurrences for which people have tickets."""
         now = f"{self.now:{LOCAL_TIME_FORMAT}}"
         return {
             planned_at
-            for planned_at, date in self.known.items()
+            for planned_at, date in self.occurrences.items()
             if planned_at > now and date.taken and not date.extra and not self.is_cancelled(planned_at)
         }
 
     @property
     def is_booked_course(self) -> bool:
         """Whether the series is sold only as a whole (a course), and people have tickets for it."""
-        return bool(self.booked) and self.series is not None and self.series.only_together
+        return bool(self.booked_starts) and self.series is not None and self.series.only_together
 
 
 class RecurrencePages:
@@ -169,7 +169,7 @@ class RecurrencePages:
     @console_page("GET", "/series/{series}/calendar", "seriesCalendar", Scope.WRITE)
     async def edit(self, visitor: Visitor) -> HttpResponse:
         subject = _series_subject(await visitor.enter_series())
-        return await _form(visitor, subject, fields_of(subject.calendar, subject.zone))
+        return await _form(visitor, subject, fields_of(subject.recurrence, subject.zone))
 
     @console_form("/series/{series}/calendar", "changeSeriesCalendar", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -194,7 +194,7 @@ class RecurrencePages:
         whole_series = await visitor.enter_series()
         subject, start = _series_subject(whole_series), parse_local_time(fields.get("add", ""))
         plan = subject.plan(
-            visitor, fields_of(subject.calendar, subject.zone) | {"add": fields.get("add", "")}
+            visitor, fields_of(subject.recurrence, subject.zone) | {"add": fields.get("add", "")}
         )
         if start is None or start <= subject.now or plan.faults:
             return _date_form(visitor, whole_series, fields, fault=visitor.text["series"]["no_future_date"])
@@ -205,20 +205,20 @@ class RecurrencePages:
         return visitor.redirect(whole_series.path, "date_added")
 
 
-def _event_subject(visitor: Visitor, event: EventOut) -> _Subject:
+def _event_subject(visitor: Visitor, event: EventOut) -> _FormSubject:
     now = local_datetime(visitor.fmt.now_ms, event.time_zone).replace(tzinfo=None)
-    return _Subject(Recurrence(event.starts_at[:16]), event.time_zone, now, {}, event=event)
+    return _FormSubject(Recurrence(event.starts_at[:16]), event.time_zone, now, {}, event=event)
 
 
-def _weekly(subject: _Subject, count: int) -> Fields:
-    weekly = fields_of(subject.calendar._replace(rule="FREQ=WEEKLY"), subject.zone)
+def _weekly(subject: _FormSubject, count: int) -> Fields:
+    weekly = fields_of(subject.recurrence._replace(rule="FREQ=WEEKLY"), subject.zone)
     return weekly | {"end": "count", "count": str(count)}
 
 
-def _series_subject(whole_series: WholeSeries) -> _Subject:
+def _series_subject(whole_series: WholeSeries) -> _FormSubject:
     series, known = whole_series.series, {date.planned_at: date for date in whole_series.upcoming}
     now = datetime.fromisoformat(whole_series.now)
-    return _Subject(recurrence_of(series), series.time_zone, now, known, series=series)
+    return _FormSubject(recurrence_of(series), series.time_zone, now, known, series=series)
 
 
 def _is_confirmed(fields: Fields, plan: RecurrencePlan) -> bool:
@@ -245,7 +245,7 @@ def _date_form(
 
 
 async def _form(
-    visitor: Visitor, subject: _Subject, fields: Fields, problem: Problem | None = None, fault: str = ""
+    visitor: Visitor, subject: _FormSubject, fields: Fields, problem: Problem | None = None, fault: str = ""
 ) -> HttpResponse:
     plan, words = subject.plan(visitor, fields), visitor.text["series"]
     ticked_starts = [
@@ -260,7 +260,7 @@ async def _form(
         problem,
         event=subject.event,
         series=subject.series,
-        back=visitor.call.scope["path"].rpartition("/")[0].removesuffix("/days"),
+        back=visitor.request.scope["path"].rpartition("/")[0].removesuffix("/days"),
         is_for_days=subject.is_for_days,
         fields=fields,
         faults={pointer.strip("/"): text for pointer, text in faults.items()},
@@ -270,7 +270,7 @@ async def _form(
         dates=[
             DateChoice(
                 f"on.{planned_at}",
-                visitor.fmt.when(subject.starts(planned_at), subject.zone, short=True),
+                visitor.fmt.when(subject.actual_start(planned_at), subject.zone, short=True),
                 ticked,
                 subject.is_cancelled(planned_at),
             )
@@ -282,28 +282,28 @@ async def _form(
         submit=words["save"]
         if subject.series or subject.is_for_days
         else create_label.format(count=len(ticked_starts)),
-        removes_booked=not plan.faults and not subject.booked <= set(ticked_starts),
+        removes_booked=not plan.faults and not subject.booked_starts <= set(ticked_starts),
         not_in_course=subject.is_booked_course
-        and any(planned_at not in subject.known for planned_at in ticked_starts),
+        and any(planned_at not in subject.occurrences for planned_at in ticked_starts),
         course=prices_for(visitor, course) if len(course) > 1 else [],
-        groups=choice_groups(subject.calendar, subject.zone, words, visitor.language),
+        groups=choice_groups(subject.recurrence, subject.zone, words, visitor.language),
         positions=position_labels(visitor.language),
         key=fields.get("key") or visitor.new_key(),
     )
 
 
-def _outline(visitor: Visitor, subject: _Subject, ticked_starts: list[str]) -> str:
+def _outline(visitor: Visitor, subject: _FormSubject, ticked_starts: list[str]) -> str:
     """Summarize the dates by naming the first few and the last."""
 
     def day(planned_at: str) -> str:
-        return visitor.fmt.day(subject.starts(planned_at), subject.zone, weekday=True, short=True)
+        return visitor.fmt.day(subject.actual_start(planned_at), subject.zone, weekday=True, short=True)
 
-    if len(ticked_starts) <= _NAMED_DATES:
+    if len(ticked_starts) <= _LISTED_DATES_MAX:
         return " · ".join(map(day, ticked_starts))
-    return f"{' · '.join(map(day, ticked_starts[: _NAMED_DATES - 1]))} … {day(ticked_starts[-1])}"
+    return f"{' · '.join(map(day, ticked_starts[: _LISTED_DATES_MAX - 1]))} … {day(ticked_starts[-1])}"
 
 
-async def _course_events(visitor: Visitor, subject: _Subject, ticked_starts: list[str]) -> list[EventOut]:
+async def _course_events(visitor: Visitor, subject: _FormSubject, ticked_starts: list[str]) -> list[EventOut]:
     """Return the course's events after the change, using the last event as a stand-in for new dates."""
     series = subject.series
     events = await events_of_course(visitor, series.id) if series and series.only_together else {}

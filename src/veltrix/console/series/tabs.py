@@ -28,11 +28,11 @@ from veltrix.series.revenue import SeriesSum, SeriesSums
 from veltrix.series.schemas import SeriesDateOut, SeriesDatePage
 from veltrix.web.requests import HttpResponse, Sendable
 
-_FIRST_ROWS: Final = 10
+_FIRST_PAGE_ROWS: Final = 10
 _ROWS: Final = 50
 _SUMMED_AT_ONCE_MAX: Final = 50
 """For a series with more occurrences than this, the money totals are computed only on request."""
-_ACTIVE: Final = "confirmed,held,waitlisted"
+_ACTIVE_STATUSES: Final = "confirmed,held,waitlisted"
 
 
 class DateRow(NamedTuple):
@@ -69,7 +69,7 @@ class SeriesTabs:
         whole_series, query = await visitor.enter_series(), visitor.query
         is_past, cursor = _is_past(whole_series, query), query.get("cursor", "")
         page = await _dates(
-            visitor, whole_series, is_past, _ROWS if cursor or is_past else _FIRST_ROWS, cursor
+            visitor, whole_series, is_past, _ROWS if cursor or is_past else _FIRST_PAGE_ROWS, cursor
         )
         sale = await visitor.api.read(CardSaleOut, f"{whole_series.api_path}/cards")
         # `model` is the occurrence whose settings represent the series.
@@ -102,7 +102,7 @@ class SeriesTabs:
             orders = await visitor.api.read(
                 RegistrationPage,
                 f"/v1/events/{occurrence.event}/registrations",
-                status=_ACTIVE,
+                status=_ACTIVE_STATUSES,
                 q=search,
                 slot=slot,
                 limit=min(limits.PAGE_MAX_ROWS, limits.SERIES_PEOPLE_ROWS_MAX // len(booked)),
@@ -126,7 +126,7 @@ class SeriesTabs:
     @console_page("GET", "/series/{series}/people", "seriesPeople", Scope.READ)
     async def export(self, visitor: Visitor) -> Sendable:
         """Everybody who has booked an occurrence, as a spreadsheet."""
-        return await visitor.api.send("GET", f"/v1/series/{visitor.call.params['series']}/export")
+        return await visitor.api.send("GET", f"/v1/series/{visitor.request.params['series']}/export")
 
     @console_page("GET", "/series/{series}/money", "seriesMoney", Scope.READ)
     async def money(self, visitor: Visitor) -> HttpResponse:

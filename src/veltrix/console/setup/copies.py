@@ -9,9 +9,9 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.console.common.events import event_json, read_event
-from veltrix.console.common.forms import short_name
+from veltrix.console.common.forms import slugify
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.setup.new_event import create, times_of, validate_basics
+from veltrix.console.setup.new_event import create, parse_start_and_end, validate_basics
 from veltrix.console.setup.question_rows import edited_text
 from veltrix.domain import limits
 from veltrix.events.copies import (
@@ -111,8 +111,8 @@ def copy_of(event: EventOut, fields: Fields) -> dict[str, Any]:
     body: dict[str, Any] = shift_instants(copy_request_body(original, codes), _time_shifter(event, fields))
     title = edited_text(original["title"], fields["title"], original)
     has_same_title = fields["title"].strip() == event.title.values[event.title.default]
-    slug = event.slug if has_same_title else short_name(fields["title"]) or "event"
-    times: dict[str, Any] = times_of(fields)
+    slug = event.slug if has_same_title else slugify(fields["title"]) or "event"
+    times: dict[str, Any] = parse_start_and_end(fields)
     if body.get("days"):
         delta = datetime.fromisoformat(fields["begins"]) - datetime.fromisoformat(event.starts_at)
         times = shift_event({"days": body["days"], "time_zone": body["time_zone"]}, delta)

@@ -14,8 +14,8 @@ from zoneinfo import ZoneInfo
 from veltrix.console.common.forms import refund_step_fields, refund_steps
 from veltrix.console.common.pages import Fields
 from veltrix.console.setup import programme_rows, question_rows
-from veltrix.console.setup.new_event import WAYS_TO_PAY, times_of
-from veltrix.console.setup.question_rows import edited_text, plain
+from veltrix.console.setup.new_event import PAYMENT_METHOD_FIELDS, parse_start_and_end
+from veltrix.console.setup.question_rows import default_text, edited_text
 from veltrix.domain import limits
 from veltrix.domain.events.event import SETTINGS
 from veltrix.domain.events.settings import Setting
@@ -23,21 +23,21 @@ from veltrix.formatting.number_parsing import parse_count
 from veltrix.formatting.time_parsing import typed_instant
 from veltrix.texts import LANGUAGES
 
-_EVENT = dict[str, Any]
-_HOLDS: Final = {
+_EventJson = dict[str, Any]
+_ONLINE_HOLD_DEFAULTS: Final = {
     "minutes": limits.ONLINE_HOLD_MINUTES,
     "waitlist_minutes": limits.ONLINE_WAITLIST_HOLD_MINUTES,
 }
 """The default times, in minutes, for which tickets are reserved during an online payment."""
-_DAYS: Final = {"days": 14, "ends_days": 0}
+_TRANSFER_DEFAULTS: Final = {"days": 14, "ends_days": 0}
 """Default days to pay by bank transfer, and days before the event at which transfers end."""
-_UNPAID: Final = {
+_UNPAID_LIMIT_DEFAULTS: Final = {
     "network_percent": limits.UNPAID_NETWORK_PERCENT,
     "mailbox_seats": limits.UNPAID_MAILBOX_SEATS,
 }
 """The default limits on unpaid tickets, per IP network and per e-mail address."""
-REMINDER: Final = "reminder."
-_KEPT_DAYS: Final = 30
+REMINDER_PREFIX: Final = "reminder."
+_DEFAULT_RETENTION_DAYS: Final = 30
 """The suggested retention period for form answers."""
 
 
@@ -45,10 +45,10 @@ class Patch(NamedTuple):
     """A merge patch for an event, with the form field that shows the API's errors for each JSON pointer."""
 
     body: dict[str, Any]
-    places: Mapping[str, str]
+    field_by_pointer: Mapping[str, str]
 
 
-def fields_of(event: _EVENT, offered: tuple[str, ...] = ()) -> Fields:
+def fields_of(event: _EventJson, organizer_languages: tuple[str, ...] = ()) -> Fields:
     """Return the form fields for the event's current settings."""
     zone = event["time_zone"]
     window = event["windows"][0] if event["windows"] else {"opens_at": None, "closes_at": None}
@@ -57,59 +57,62 @@ def fields_of(event: _EVENT, offered: tuple[str, ...] = ()) -> Fields:
     reminders = limits.REMINDERS_DEFAULT_H if event["reminders"] is None else event["reminders"]
     return {
         **{name: _setting_text(event[name]) for name in SETTINGS},
-        "title": plain(event["title"]),
-        "description": plain(event["description"]),
-        "venue": plain(event["venue"]),
+        "title": default_text(event["title"]),
+        "description": default_text(event["description"]),
+        "venue": default_text(event["venue"]),
         "join_url": event.get("join_url") or "",
         "time_zone": zone,
         "begins": event["starts_at"][:16],
         "ends": event["ends_at"][:16],
         **{
-            f"language.{language}": _checkbox_value(language in (event["languages"] or offered))
+            f"language.{language}": _checkbox_value(language in (event["languages"] or organizer_languages))
             for language in LANGUAGES
         },
-        "opens": _local(window["opens_at"], zone),
-        "closes": _local(window["closes_at"], zone),
+        "opens": _format_local_time(window["opens_at"], zone),
+        "closes": _format_local_time(window["closes_at"], zone),
         "waitlist": str(event["waitlist"]["size"]) if event["waitlist"] else "",
         "draw": _checkbox_value(bool(draw)),
-        "draw_closes": _local(draw.get("closes_at"), zone),
+        "draw_closes": _format_local_time(draw.get("closes_at"), zone),
         "draw_beacon": _checkbox_value(draw.get("beacon", True)),
-        "draw_payment_days": str(draw.get("payment_days", _winners_days(event))),
+        "draw_payment_days": str(draw.get("payment_days", _default_draw_payment_days(event))),
         **refund_step_fields(event),
         "at_door": _checkbox_value(payment["at_door"]),
         "cash_at_door": _checkbox_value(payment.get("cash_at_door", True)),
         "online": _checkbox_value(payment["online"] is not None),
-        **{name: str((payment["online"] or _HOLDS)[name]) for name in _HOLDS},
+        **{name: str((payment["online"] or _ONLINE_HOLD_DEFAULTS)[name]) for name in _ONLINE_HOLD_DEFAULTS},
         "limits_unpaid": _checkbox_value(event["unpaid_limit"] is not None),
-        **{name: str((event["unpaid_limit"] or _UNPAID)[name]) for name in _UNPAID},
+        **{
+            name: str((event["unpaid_limit"] or _UNPAID_LIMIT_DEFAULTS)[name])
+            for name in _UNPAID_LIMIT_DEFAULTS
+        },
         "transfer": _checkbox_value(bool(transfer)),
         "ends_days": str(transfer.get("ends_days") or ""),
         **{name: str(transfer.get(name, "")) for name in ("account_holder", "iban", "bic")},
-        "days": str((transfer or _DAYS)["days"]),
-        **{f"{REMINDER}{hours}": "1" for hours in reminders},
+        "days": str((transfer or _TRANSFER_DEFAULTS)["days"]),
+        **{f"{REMINDER_PREFIX}{hours}": "1" for hours in reminders},
         "delete": _checkbox_value(event["answers_kept_days"] is not None),
-        "kept_days": str(event["answers_kept_days"] or _KEPT_DAYS),
+        "kept_days": str(event["answers_kept_days"] or _DEFAULT_RETENTION_DAYS),
         **programme_rows.fields_of(event["programme"]),
         **question_rows.fields_of(event["form"]["questions"]),
     }
 
 
-def patch_of(fields: Fields, event: _EVENT, organizer_languages: tuple[str, ...]) -> Patch:
+def patch_of(fields: Fields, event: _EventJson, organizer_languages: tuple[str, ...]) -> Patch:
     """Return a patch with only the changed settings."""
     submitted, unchanged = (
         _parse_all(fields, event),
         _parse_all(fields_of(event, organizer_languages), event).body,
     )
     changes = {name: value for name, value in submitted.body.items() if unchanged.get(name, ...) != value}
-    return Patch(changes, submitted.places)
+    return Patch(changes, submitted.field_by_pointer)
 
 
-def _parse_all(fields: Fields, event: _EVENT) -> Patch:
+def _parse_all(fields: Fields, event: _EventJson) -> Patch:
     body = {name: _setting_value(setting, fields.get(name, "")) for name, setting in SETTINGS.items()}
     field_by_pointer: dict[str, str] = {}
     for parse_section in (
-        question_rows.questions,
-        programme_rows.items,
+        question_rows.parse_questions,
+        programme_rows.parse_programme,
         _parse_details,
         _parse_rules,
         _parse_draw,
@@ -122,7 +125,7 @@ def _parse_all(fields: Fields, event: _EVENT) -> Patch:
     return Patch(body, field_by_pointer)
 
 
-def _parse_details(fields: Fields, event: _EVENT) -> Patch:
+def _parse_details(fields: Fields, event: _EventJson) -> Patch:
     """Parse the title, description, times, venue and languages."""
     names = ("title", "description", "venue")
     texts = {name: edited_text(event[name], fields.get(name, ""), event) for name in names}
@@ -135,12 +138,12 @@ def _parse_details(fields: Fields, event: _EVENT) -> Patch:
     return Patch(body, {"/starts_at": "begins", "/ends_at": "ends"})
 
 
-def _parse_times(fields: Fields, event: _EVENT) -> dict[str, str]:
+def _parse_times(fields: Fields, event: _EventJson) -> dict[str, str]:
     """Parse the start and end.
 
     If only the start was edited and is now at or after the end, keep the duration.
     """
-    times = times_of(fields)
+    times = parse_start_and_end(fields)
     with suppress(ValueError, OverflowError, TypeError):
         start, end = map(datetime.fromisoformat, (times["starts_at"], times["ends_at"]))
         if not event["days"] and start >= end == datetime.fromisoformat(event["ends_at"]):
@@ -149,7 +152,7 @@ def _parse_times(fields: Fields, event: _EVENT) -> dict[str, str]:
     return times
 
 
-def _parse_rules(fields: Fields, event: _EVENT) -> Patch:
+def _parse_rules(fields: Fields, event: _EventJson) -> Patch:
     """Parse the sale period, waitlist, refund steps, reminders and answer retention."""
     zone, size = event["time_zone"], fields.get("waitlist", "").strip()
     window = {
@@ -162,9 +165,9 @@ def _parse_rules(fields: Fields, event: _EVENT) -> Patch:
         "waitlist": waitlist,
         "refund_steps": refund_steps(fields),
         "reminders": [
-            parse_count(name.removeprefix(REMINDER))
+            parse_count(name.removeprefix(REMINDER_PREFIX))
             for name, is_on in fields.items()
-            if name.startswith(REMINDER) and is_on
+            if name.startswith(REMINDER_PREFIX) and is_on
         ],
         "answers_kept_days": parse_count(fields.get("kept_days", "")) if fields.get("delete") else None,
     }
@@ -176,7 +179,7 @@ def _parse_rules(fields: Fields, event: _EVENT) -> Patch:
     return Patch(body, field_by_pointer)
 
 
-def _winners_days(event: _EVENT) -> int:
+def _default_draw_payment_days(event: _EventJson) -> int:
     """Return the default days that winners of a draw (ticket lottery) have to pay: at least the bank
     transfer period.
     """
@@ -184,38 +187,43 @@ def _winners_days(event: _EVENT) -> int:
     return max(limits.DRAW_PAYMENT_DAYS, int(transfer["days"]) if transfer else 0)
 
 
-def _parse_draw(fields: Fields, event: _EVENT) -> Patch:
+def _parse_draw(fields: Fields, event: _EventJson) -> Patch:
     """Parse the draw settings. An unedited closing time keeps its seconds."""
     zone, closes_at = event["time_zone"], (event.get("draw") or {}).get("closes_at")
-    if fields.get("draw_closes") != _local(closes_at, zone):
+    if fields.get("draw_closes") != _format_local_time(closes_at, zone):
         closes_at = typed_instant(fields.get("draw_closes", ""), zone)
     draw = {
         "closes_at": closes_at,
         "beacon": bool(fields.get("draw_beacon")),
-        "payment_days": parse_count(fields.get("draw_payment_days", "").strip() or str(_winners_days(event))),
+        "payment_days": parse_count(
+            fields.get("draw_payment_days", "").strip() or str(_default_draw_payment_days(event))
+        ),
     }
     field_by_pointer = {"/draw/closes_at": "draw_closes", "/draw/payment_days": "draw_payment_days"}
     return Patch({"draw": draw if fields.get("draw") else None}, field_by_pointer)
 
 
-def _parse_payment(fields: Fields, event: _EVENT) -> Patch:
+def _parse_payment(fields: Fields, event: _EventJson) -> Patch:
     """Parse the payment methods."""
     current = event["payment"] or {}
     account = {name: fields.get(name, "").strip() for name in ("account_holder", "iban", "bic")}
     transfer = None
     if fields.get("transfer"):
-        transfer = (current.get("transfer") or {}) | account | _parse_counts(fields, _DAYS)
-    online = _parse_counts(fields, _HOLDS) if fields.get("online") else None
+        transfer = (current.get("transfer") or {}) | account | _parse_counts(fields, _TRANSFER_DEFAULTS)
+    online = _parse_counts(fields, _ONLINE_HOLD_DEFAULTS) if fields.get("online") else None
     methods = {"transfer": transfer, "online": online}
     methods |= {name: bool(fields.get(name)) for name in ("at_door", "cash_at_door")}
-    body = current | methods if any(map(fields.get, WAYS_TO_PAY)) else None
-    field_by_pointer = {f"/payment/transfer/{name}": name for name in (*account, *_DAYS)}
-    return Patch({"payment": body}, field_by_pointer | {f"/payment/online/{name}": name for name in _HOLDS})
+    body = current | methods if any(map(fields.get, PAYMENT_METHOD_FIELDS)) else None
+    field_by_pointer = {f"/payment/transfer/{name}": name for name in (*account, *_TRANSFER_DEFAULTS)}
+    return Patch(
+        {"payment": body},
+        field_by_pointer | {f"/payment/online/{name}": name for name in _ONLINE_HOLD_DEFAULTS},
+    )
 
 
-def _parse_unpaid_limit(fields: Fields, event: _EVENT) -> Patch:
-    limit = _parse_counts(fields, _UNPAID) if fields.get("limits_unpaid") else None
-    return Patch({"unpaid_limit": limit}, {f"/unpaid_limit/{name}": name for name in _UNPAID})
+def _parse_unpaid_limit(fields: Fields, event: _EventJson) -> Patch:
+    limit = _parse_counts(fields, _UNPAID_LIMIT_DEFAULTS) if fields.get("limits_unpaid") else None
+    return Patch({"unpaid_limit": limit}, {f"/unpaid_limit/{name}": name for name in _UNPAID_LIMIT_DEFAULTS})
 
 
 def _parse_counts(fields: Fields, defaults: Mapping[str, int]) -> dict[str, Any]:
@@ -239,7 +247,7 @@ def _checkbox_value(value: bool) -> str:
     return "1" if value else ""
 
 
-def _local(instant: str | None, zone: str) -> str:
+def _format_local_time(instant: str | None, zone: str) -> str:
     """Format an instant for a `datetime-local` input, in the event's time zone."""
     if instant is None:
         return ""

@@ -10,9 +10,9 @@ from typing import Any, Final, NamedTuple
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.texts import texts
 
-_EARLY: Final = timedelta(days=60)
+_EARLY_BIRD_LEAD: Final = timedelta(days=60)
 """How long before the event the early price ends."""
-_EARLY_LEAST: Final = timedelta(days=14)
+_EARLY_BIRD_MIN_PERIOD: Final = timedelta(days=14)
 """The shortest period for which an early-bird price is offered."""
 _FULL_PERCENT: Final = 100
 
@@ -21,7 +21,7 @@ class PresetTicketType(NamedTuple):
     """A preset ticket type, whose price is a percentage of the regular price."""
 
     key: str
-    share: int = _FULL_PERCENT
+    price_percent: int = _FULL_PERCENT
 
 
 class Question(NamedTuple):
@@ -33,46 +33,50 @@ class Question(NamedTuple):
     per_ticket: bool = False
 
 
-class Kind(NamedTuple):
+class EventPreset(NamedTuple):
     """The default values for one kind of event, such as a conference. `hours` is the event's duration."""
 
     hours: int
     seats: int
     tickets: tuple[PresetTicketType, ...] = (PresetTicketType("ticket"),)
     questions: tuple[Question, ...] = ()
-    rules: Mapping[str, Any] = {}
+    settings: Mapping[str, Any] = {}
 
 
 _WAITLIST: Final = {"waitlist": {"size": 100}}
 _DIET: Final = Question("diet", "choice", ("everything", "vegetarian", "vegan"), per_ticket=True)
 _EXPERIENCE: Final = Question("experience", "choice", ("nothing", "little", "much"), per_ticket=True)
-_TWO_PRICES: Final = (PresetTicketType("regular"), PresetTicketType("reduced", share=50))
+_TWO_PRICES: Final = (PresetTicketType("regular"), PresetTicketType("reduced", price_percent=50))
 
-KINDS: Final[Mapping[str, Kind]] = {
-    "free": Kind(hours=3, seats=50, rules=_WAITLIST),
-    "other": Kind(hours=3, seats=100, rules=_WAITLIST),
-    "meetup": Kind(hours=3, seats=50, rules=_WAITLIST),
-    "talk": Kind(hours=2, seats=100, tickets=_TWO_PRICES, rules=_WAITLIST),
-    "conference": Kind(
+PRESETS: Final[Mapping[str, EventPreset]] = {
+    "free": EventPreset(hours=3, seats=50, settings=_WAITLIST),
+    "other": EventPreset(hours=3, seats=100, settings=_WAITLIST),
+    "meetup": EventPreset(hours=3, seats=50, settings=_WAITLIST),
+    "talk": EventPreset(hours=2, seats=100, tickets=_TWO_PRICES, settings=_WAITLIST),
+    "conference": EventPreset(
         hours=9,
         seats=200,
-        tickets=(PresetTicketType("early", share=80), *_TWO_PRICES),
+        tickets=(PresetTicketType("early", price_percent=80), *_TWO_PRICES),
         questions=(Question("company"), _DIET),
-        rules=_WAITLIST,
+        settings=_WAITLIST,
     ),
-    "concert": Kind(hours=3, seats=200, tickets=_TWO_PRICES, rules={"returning": False}),
-    "course": Kind(hours=2, seats=12, questions=(Question("phone", "phone"), _EXPERIENCE), rules=_WAITLIST),
-    "appointments": Kind(hours=3, seats=1),
-    "performances": Kind(hours=3, seats=100, tickets=(PresetTicketType("regular"),), rules=_WAITLIST),
-    "tours": Kind(hours=2, seats=15, rules=_WAITLIST),
+    "concert": EventPreset(hours=3, seats=200, tickets=_TWO_PRICES, settings={"returning": False}),
+    "course": EventPreset(
+        hours=2, seats=12, questions=(Question("phone", "phone"), _EXPERIENCE), settings=_WAITLIST
+    ),
+    "appointments": EventPreset(hours=3, seats=1),
+    "performances": EventPreset(
+        hours=3, seats=100, tickets=(PresetTicketType("regular"),), settings=_WAITLIST
+    ),
+    "tours": EventPreset(hours=2, seats=15, settings=_WAITLIST),
 }
-OFFERED: Final = ("free", "other", "conference")
+SINGLE_EVENT_PRESETS: Final = ("free", "other", "conference")
 """The presets offered for a single event.
 
 Only forms of earlier releases send `meetup`, `talk` or `concert`.
 """
-FREE: Final = "free"
-USUAL: Final = "meetup"
+FREE_PRESET: Final = "free"
+DEFAULT_PRESET: Final = "meetup"
 """The preset that applies if the form names no known preset."""
 
 
@@ -84,19 +88,19 @@ def preset_settings(
     `price` is the regular price, and `early_until` the end of the early price, if any. The first language is
     the default.
     """
-    preset = KINDS[name]
+    preset = PRESETS[name]
     return {
         "pools": [{"key": "all", "capacity": seats}],
-        "categories": _tickets(preset, languages, price, early_until),
-        "form": {"questions": [_question(question, languages) for question in preset.questions]},
-        **preset.rules,
+        "categories": _build_ticket_types(preset, languages, price, early_until),
+        "form": {"questions": [_build_question(question, languages) for question in preset.questions]},
+        **preset.settings,
     }
 
 
-def early_end(begins: datetime, now: datetime) -> datetime | None:
+def early_bird_end(begins: datetime, now: datetime) -> datetime | None:
     """Return the end of the early price; None if the event is too soon for one."""
-    end = (begins - _EARLY).replace(hour=0, minute=0)
-    return end if end - now >= _EARLY_LEAST else None
+    end = (begins - _EARLY_BIRD_LEAD).replace(hour=0, minute=0)
+    return end if end - now >= _EARLY_BIRD_MIN_PERIOD else None
 
 
 def kept_translations(before: Mapping[str, Any], text: str) -> dict[str, str]:
@@ -125,15 +129,17 @@ def _preset_texts(language: str) -> frozenset[str]:
     return frozenset((*words["event_tickets"].values(), *words["event_questions"].values()))
 
 
-def _tickets(
-    event_preset: Kind, languages: Sequence[str], price: Mapping[str, Any], early_until: str | None
+def _build_ticket_types(
+    event_preset: EventPreset, languages: Sequence[str], price: Mapping[str, Any], early_until: str | None
 ) -> list[dict[str, Any]]:
     """Build the preset's ticket types with their prices. A free event gets a single ticket type."""
     regular_minor, currency = price["amount_minor"], price["currency"]
     is_free = not isinstance(regular_minor, int) or not regular_minor
     ticket_types: list[dict[str, Any]] = []
     for preset in (PresetTicketType("ticket"),) if is_free else event_preset.tickets:
-        price_minor = regular_minor if is_free else _price_share(regular_minor, preset.share, currency)
+        price_minor = (
+            regular_minor if is_free else _scale_price(regular_minor, preset.price_percent, currency)
+        )
         ticket_type: dict[str, Any] = {"key": preset.key, "pools": ["all"]}
         ticket_type |= {"title": standard_text(languages, "event_tickets", preset.key)}
         ticket_type |= {"price": {"amount_minor": price_minor, "currency": currency}}
@@ -147,13 +153,13 @@ def _tickets(
     return ticket_types
 
 
-def _price_share(price_minor: int, percent: int, currency: str) -> int:
+def _scale_price(price_minor: int, percent: int, currency: str) -> int:
     """Return `percent` of a price, rounding a reduced price down to whole units unless that gives 0."""
     scaled_minor, unit = price_minor * percent // 100, 10 ** MINOR_DIGITS.get(currency, 2)
     return price_minor if percent == _FULL_PERCENT else scaled_minor // unit * unit or scaled_minor
 
 
-def _question(question: Question, languages: Sequence[str]) -> dict[str, Any]:
+def _build_question(question: Question, languages: Sequence[str]) -> dict[str, Any]:
     """Convert a preset question to the API's format."""
     return {
         "key": question.key,

@@ -12,9 +12,15 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from veltrix.console.common.forms import price_of, short_name
+from veltrix.console.common.forms import price_of, slugify
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.console.setup.event_presets import FREE, KINDS, USUAL, early_end, preset_settings
+from veltrix.console.setup.event_presets import (
+    DEFAULT_PRESET,
+    FREE_PRESET,
+    PRESETS,
+    early_bird_end,
+    preset_settings,
+)
 from veltrix.domain import limits
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.schemas.events import EventOut
@@ -24,7 +30,7 @@ from veltrix.web.problems import Problem
 _SLUG_SUFFIX_LIMIT: Final = 20
 _OVERNIGHT_MAX: Final = timedelta(hours=16)
 """The longest duration for which an end time before the start time is taken to mean the next day."""
-WAYS_TO_PAY: Final = ("online", "transfer", "at_door")
+PAYMENT_METHOD_FIELDS: Final = ("online", "transfer", "at_door")
 ACCOUNT_FIELDS: Final = ("account_holder", "iban", "bic")
 
 
@@ -47,29 +53,29 @@ async def create(visitor: Visitor, body: dict[str, Any], idempotency_key: str) -
 
 def validate_basics(fields: Fields, messages: Mapping[str, Any]) -> dict[str, str]:
     """Return error messages by field for a missing title, time or payment method."""
-    times, faults = times_of(fields), {}
+    times, faults = parse_start_and_end(fields), {}
     if not fields.get("title", "").strip():
         faults["title"] = messages["needs_title"]
     if not all(times.values()):
         faults["begins"] = messages["needs_begin"]
     elif times["ends_at"] <= times["starts_at"]:
         faults["ends"] = messages["ends_before"]
-    if _price(fields)["amount_minor"] and not any(map(fields.get, WAYS_TO_PAY)):
+    if _price(fields)["amount_minor"] and not any(map(fields.get, PAYMENT_METHOD_FIELDS)):
         faults["pay"] = messages["needs_pay"]
     return faults
 
 
-def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
+def build_event_body(fields: Fields, now: datetime) -> dict[str, Any]:
     """Build the API request body that creates an event from the submitted form."""
     title, price = fields.get("title", ""), _price(fields)
     languages = languages_of(fields)
-    preset_name = fields["kind"] if fields.get("kind") in KINDS else USUAL
-    times, zone = times_of(fields), fields.get("time_zone", "")
+    preset_name = fields["kind"] if fields.get("kind") in PRESETS else DEFAULT_PRESET
+    times, zone = parse_start_and_end(fields), fields.get("time_zone", "")
     is_online = fields.get("join_url", "").strip() and not fields.get("venue", "").strip()
-    default_seats = limits.ONLINE_SEATS if is_online else KINDS[preset_name].seats
+    default_seats = limits.ONLINE_SEATS if is_online else PRESETS[preset_name].seats
     seats = parse_count(fields["seats"]) if fields.get("seats", "").strip() else default_seats
     body: dict[str, Any] = {
-        "slug": short_name(title) or "event",
+        "slug": slugify(title) or "event",
         "title": {"default": languages[0], "values": {languages[0]: title}},
         "time_zone": zone,
         "languages": languages,
@@ -83,7 +89,7 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
     if is_online and not price["amount_minor"]:
         body["one_per_email"] = True  # people who lose the link tend to register again
     if price["amount_minor"]:
-        body["payment"] = payment_of(fields)
+        body["payment"] = parse_payment_methods(fields)
         # `tax_bp` is the VAT rate in basis points.
         if re.fullmatch(r"\d{1,4}", fields.get("tax_bp", ""), re.ASCII):
             for ticket_type in body["categories"]:
@@ -93,10 +99,10 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
 
 def _price(fields: Fields) -> dict[str, Any]:
     """Parse the price, ignoring the hidden price field of a free event."""
-    return price_of(fields | {"price": ""} if fields.get("kind") == FREE else fields, "price")
+    return price_of(fields | {"price": ""} if fields.get("kind") == FREE_PRESET else fields, "price")
 
 
-def payment_of(fields: Fields) -> dict[str, Any]:
+def parse_payment_methods(fields: Fields) -> dict[str, Any]:
     transfer = None
     if fields.get("transfer"):
         transfer = {name: fields.get(name, "").strip() for name in ACCOUNT_FIELDS}
@@ -111,7 +117,7 @@ def languages_of(fields: Fields) -> list[str]:
     return sorted(chosen, key=lambda language: language != page_language) or [page_language]
 
 
-def times_of(fields: Fields) -> dict[str, str]:
+def parse_start_and_end(fields: Fields) -> dict[str, str]:
     """Parse the start and end.
 
     A missing end follows from the preset; an overnight end moves to the next day.
@@ -119,7 +125,7 @@ def times_of(fields: Fields) -> dict[str, str]:
     begins, ends = fields.get("begins", ""), fields.get("ends", "")
     with suppress(ValueError, OverflowError, TypeError):
         start = datetime.fromisoformat(begins)
-        preset = KINDS.get(fields.get("kind", ""), KINDS[USUAL])
+        preset = PRESETS.get(fields.get("kind", ""), PRESETS[DEFAULT_PRESET])
         end = datetime.fromisoformat(ends) if ends else start + timedelta(hours=preset.hours)
         next_day = end + timedelta(days=1)
         if end < start and end.date() == start.date() and next_day - start <= _OVERNIGHT_MAX:
@@ -128,7 +134,7 @@ def times_of(fields: Fields) -> dict[str, str]:
     return {"starts_at": begins, "ends_at": ends}
 
 
-def from_earlier_form(fields: Fields) -> Fields:
+def convert_legacy_form(fields: Fields) -> Fields:
     """Convert a form saved by release 0.3, which had separate day and time fields and ticket rows.
 
     The price is taken from the first ticket row.
@@ -147,7 +153,7 @@ def from_earlier_form(fields: Fields) -> Fields:
 def _early_until(starts_at: str, zone: str, now: datetime) -> str | None:
     """Return the end of the early price in ISO 8601, or None if there is none."""
     try:
-        end = early_end(datetime.fromisoformat(starts_at).replace(tzinfo=ZoneInfo(zone)), now)
+        end = early_bird_end(datetime.fromisoformat(starts_at).replace(tzinfo=ZoneInfo(zone)), now)
     except (ValueError, OSError, OverflowError, ZoneInfoNotFoundError):
         return None  # the API says what is wrong
     return None if end is None else end.isoformat()

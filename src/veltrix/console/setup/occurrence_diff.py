@@ -16,11 +16,11 @@ from veltrix.formatting.formats import format_percent
 from veltrix.texts import texts
 from veltrix.web.form_merging import merge_patch
 
-_NOTHING: Final = "–"
-_HOURS_OF_DAY: Final = 24
+_EMPTY_VALUE: Final = "–"
+_HOURS_PER_DAY: Final = 24
 
 
-class NewValue(NamedTuple):
+class FieldChange(NamedTuple):
     """The formatted old (`before`) and new (`now`) value of an API field.
 
     If both values format alike, `before` is empty and `now` only says that the value differs.
@@ -31,26 +31,30 @@ class NewValue(NamedTuple):
     now: str
 
 
-def new_values(visitor: Visitor, event: Mapping[str, Any], preview: Mapping[str, Any]) -> list[NewValue]:
+def diff_with_later_occurrences(
+    visitor: Visitor, event: Mapping[str, Any], preview: Mapping[str, Any]
+) -> list[FieldChange]:
     """Return the fields in which an event differs from later occurrences, according to the API's preview."""
     formatter, changes = _ValueFormatter(visitor, event), []
     for name in preview["fields"]:
         old, new = preview["before"].get(name), event.get(name)
-        old_text, new_text = formatter.shown(name, old, new), formatter.shown(name, new, old)
+        old_text, new_text = formatter.format_value(name, old, new), formatter.format_value(name, new, old)
         if old_text == new_text:
             old_text, new_text = "", formatter.words["other"]
-        changes.append(NewValue(name, old_text, new_text))
+        changes.append(FieldChange(name, old_text, new_text))
     return changes
 
 
-def changes_in(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[str, Any]) -> list[NewValue]:
+def describe_patch(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[str, Any]) -> list[FieldChange]:
     """Return the visible changes that a merge patch makes to an event."""
     formatter, patched = _ValueFormatter(visitor, event), merge_patch(event, patch)
     changes = []
     for name in visitor.text["later"]["fields"]:
         old, new = event.get(name), patched.get(name)
-        if (old_text := formatter.shown(name, old, new)) != (new_text := formatter.shown(name, new, old)):
-            changes.append(NewValue(name, old_text, new_text))
+        if (old_text := formatter.format_value(name, old, new)) != (
+            new_text := formatter.format_value(name, new, old)
+        ):
+            changes.append(FieldChange(name, old_text, new_text))
     return changes
 
 
@@ -63,24 +67,24 @@ class _ValueFormatter:
         self._zone: str = event["time_zone"]
         self.words: Mapping[str, str] = visitor.text["later"]
 
-    def shown(self, name: str, value: Any, other: Any) -> str:
+    def format_value(self, name: str, value: Any, other: Any) -> str:
         """Format a value. Of lists and translations, only the parts that differ from `other` are included."""
         # The cancellation deadline and the reminders are given in hours before the start.
         if name in ("returning_until", "reminders"):
             default = limits.REMINDERS_DEFAULT_H if name == "reminders" else (0,)
             hours = default if value is None else value if isinstance(value, list) else [value]
-            return ", ".join(map(self._hours, hours)) or _NOTHING
+            return ", ".join(map(self._format_lead_time, hours)) or _EMPTY_VALUE
         if isinstance(value, bool):
             return self.words["yes" if value else "no"]
         if not value:
-            return _NOTHING
+            return _EMPTY_VALUE
         if name in ("starts_at", "ends_at"):
             return self._visitor.fmt.when(value, self._zone)
         if isinstance(value, dict):
             return self._format_dict(name, value, other or {})
         if isinstance(value, list):
             differing_items = [item for item in value if item not in (other or ())]
-            return ", ".join(self._items(name, differing_items)) or _NOTHING
+            return ", ".join(self._format_items(name, differing_items)) or _EMPTY_VALUE
         return str(value)
 
     def _format_dict(self, name: str, value: Mapping[str, Any], other: Mapping[str, Any]) -> str:
@@ -90,7 +94,7 @@ class _ValueFormatter:
         if name == "payment":
             return ", ".join(self._payment_methods(value))
         if name == "form":
-            return self.shown("questions", value["questions"], other.get("questions"))
+            return self.format_value("questions", value["questions"], other.get("questions"))
         # A waitlist is shown by its size.
         return str(value.get("size", ""))
 
@@ -107,7 +111,7 @@ class _ValueFormatter:
         if payment.get("at_door"):
             yield words["at_door"]
 
-    def _capacity(self, pool: Mapping[str, Any]) -> str:
+    def _format_capacity(self, pool: Mapping[str, Any]) -> str:
         """Format a pool's capacity, naming its ticket types if the event has several pools."""
         ticket_types = [
             ticket_type for ticket_type in self._event["categories"] if pool["key"] in ticket_type["pools"]
@@ -117,18 +121,18 @@ class _ValueFormatter:
         titles = ", ".join(localize_text(ticket_type["title"], self._visitor) for ticket_type in ticket_types)
         return f"{pool['capacity']} ({titles})"
 
-    def _items(self, name: str, items: Sequence[Any]) -> Iterable[str]:
+    def _format_items(self, name: str, items: Sequence[Any]) -> Iterable[str]:
         for item in items:
             if not isinstance(item, dict):
                 yield str(item)
             elif name == "categories":
                 colon = texts(self._visitor.language, "formats")["colon"]
-                yield f"{localize_text(item['title'], self._visitor)}{colon} {self._price(item)}"
+                yield f"{localize_text(item['title'], self._visitor)}{colon} {self._format_price(item)}"
             elif name == "pools":
-                yield self._capacity(item)
+                yield self._format_capacity(item)
             elif name == "refund_steps":
                 rate = format_percent(item["percent"] * 100, self._visitor.language)
-                yield f"{rate} ({self._hours(item['hours'])})"
+                yield f"{rate} ({self._format_lead_time(item['hours'])})"
             elif name == "windows":
                 bounds = (item["opens_at"], item["closes_at"])
                 yield " – ".join(
@@ -136,11 +140,14 @@ class _ValueFormatter:
                 ).strip()
             else:
                 title = (
-                    item.get("title") or item.get("label") or item.get("code") or item.get("key", _NOTHING)
+                    item.get("title")
+                    or item.get("label")
+                    or item.get("code")
+                    or item.get("key", _EMPTY_VALUE)
                 )
                 yield title if isinstance(title, str) else localize_text(title, self._visitor)
 
-    def _price(self, ticket_type: Mapping[str, Any]) -> str:
+    def _format_price(self, ticket_type: Mapping[str, Any]) -> str:
         language, cost = self._visitor.language, ticket_type["price"]
         price = self._visitor.fmt.price(cost["amount_minor"], cost["currency"])
         if not cost["amount_minor"]:
@@ -149,12 +156,12 @@ class _ValueFormatter:
             price=price, rate=format_percent(round(ticket_type["tax_percent"] * 100), language)
         )
 
-    def _hours(self, hours: int) -> str:
+    def _format_lead_time(self, hours: int) -> str:
         if not hours:
             return str(self.words["at_start"])
-        is_whole_days = hours > _HOURS_OF_DAY and hours % _HOURS_OF_DAY == 0
+        is_whole_days = hours > _HOURS_PER_DAY and hours % _HOURS_PER_DAY == 0
         return str(
-            self.words["days"].format(count=hours // _HOURS_OF_DAY)
+            self.words["days"].format(count=hours // _HOURS_PER_DAY)
             if is_whole_days
             else self.words["hours"].format(count=hours)
         )

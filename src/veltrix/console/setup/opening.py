@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, has_confirmed
 from veltrix.console.common.events import event_json, is_paid, read_event
 from veltrix.console.common.pages import (
     ConsolePages,
@@ -30,7 +30,7 @@ from veltrix.series.update_operations import LaterDates
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
-_NOT_READY: Final = 422
+_HTTP_UNPROCESSABLE: Final = 422
 
 
 class OpeningPages:
@@ -61,7 +61,7 @@ class OpeningPages:
             return await change_preview_link(visitor, fields["link"])
         checklist = await checklist_of(visitor, event)
         # With a payment provider's test key, buyers would get valid tickets without paying.
-        if checklist.is_test and not confirmed(fields):
+        if checklist.is_test and not has_confirmed(fields):
             return ask_confirmation(visitor, event, fields, "open_test", people=0)
         with on_problem(_dialog, visitor, fields):
             # The form of release 0.7 also submits the seller, VAT and refund settings.
@@ -70,7 +70,7 @@ class OpeningPages:
                 checklist = await checklist_of(visitor, await read_event(visitor))
             if checklist.to_do:
                 refusal = await _dialog(visitor, fields)
-                refusal.status = _NOT_READY
+                refusal.status = _HTTP_UNPROCESSABLE
                 return refusal
             # The "+" makes the idempotency key differ from the key that `save_answers` uses.
             await visitor.api.post(f"/v1/events/{event.id}/open", key=f"{fields.get('key', '')}+")

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from veltrix.console.common.events import event_json
-from veltrix.console.common.forms import refund_steps, returning_until
+from veltrix.console.common.forms import parse_cancellation_deadline, refund_steps
 from veltrix.console.common.invoice_details import invoice_details, save_exemption_reason
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.event.checklist import missing_seller_details
@@ -34,7 +34,7 @@ async def save_answers(visitor: Visitor, event: EventOut, fields: Fields) -> Non
             _with_vat_rate(event, ticket_type, rate) for ticket_type in event_json(event)["categories"]
         ],
         "returning": may_cancel,
-        "returning_until": returning_until(fields) if may_cancel else None,
+        "returning_until": parse_cancellation_deadline(fields) if may_cancel else None,
         "refund_steps": refund_steps(fields) if may_cancel else [],
     }
     path = f"/v1/events/{event.id}"

@@ -11,13 +11,13 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from veltrix.console.common.pages import Fields
-from veltrix.console.setup.question_rows import edited_text, plain
+from veltrix.console.setup.question_rows import default_text, edited_text
 from veltrix.domain.slots.timetable import MORNING
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.web.form_merging import field_hashes
 
-_ROW: Final = re.compile(r"r(\d{1,4})\.title", re.ASCII)
-_NAMES: Final = ("time", "title", "details")
+_TITLE_FIELD: Final = re.compile(r"r(\d{1,4})\.title", re.ASCII)
+_TEXT_FIELDS: Final = ("time", "title", "details")
 
 
 def fields_of(programme: list[dict[str, Any]]) -> Fields:
@@ -28,19 +28,19 @@ def fields_of(programme: list[dict[str, Any]]) -> Fields:
     fields: Fields = {}
     for row, item in enumerate(programme):
         values = {"day": str(item["day"]), "time": item["time"]}
-        values |= {name: plain(item[name]) for name in ("title", "details")}
+        values |= {name: default_text(item[name]) for name in ("title", "details")}
         # `field_hashes` returns space-separated NAME=HASH pairs. Concatenate the hashes.
         values["key"] = "".join(pair.partition("=")[2] for pair in field_hashes(values).split())
         fields |= {f"r{row}.{name}": text for name, text in (values | {"was": str(row)}).items()}
     return fields
 
 
-def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
+def parse_programme(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
     """Parse the programme, sorted by time. Return the patch and the field names by JSON pointer."""
     stored = {str(row): item for row, item in enumerate(event["programme"])}
     rows: dict[int, dict[str, Any]] = {}
-    for row in (int(match[1]) for match in map(_ROW.fullmatch, fields) if match):
-        submitted = {name: fields.get(f"r{row}.{name}", "").strip() for name in _NAMES}
+    for row in (int(match[1]) for match in map(_TITLE_FIELD.fullmatch, fields) if match):
+        submitted = {name: fields.get(f"r{row}.{name}", "").strip() for name in _TEXT_FIELDS}
         if not any(submitted.values()):
             continue
         stored_item, day = stored.get(fields.get(f"r{row}.was", ""), {}), fields.get(f"r{row}.day", "")
@@ -65,6 +65,6 @@ def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dic
     field_by_pointer = {
         f"/programme/{index}/{name}": f"r{row}.{name}"
         for index, row in enumerate(sorted_rows)
-        for name in (*_NAMES, "day")
+        for name in (*_TEXT_FIELDS, "day")
     }
     return {"programme": [rows[row] for row in sorted_rows]}, field_by_pointer

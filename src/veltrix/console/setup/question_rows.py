@@ -11,22 +11,22 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from veltrix.console.common.forms import short_name, unique_key
+from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.pages import Fields
 from veltrix.console.setup.event_presets import kept_translations
 from veltrix.domain.events.event import QuestionKind
 from veltrix.formatting.number_parsing import (
     ParseFailure,
+    pad_if_ambiguous,
     parse_decimal,
-    unambiguous,
     whole_number,
 )
 
-_ROW: Final = re.compile(r"q(\d{1,3})\.label", re.ASCII)
-_WITH_CHOICES: Final = (QuestionKind.CHOICE.value, QuestionKind.MULTIPLE.value)
-_LIMITS: Final = {"minimum": "number", "maximum": "number", "min_age": "date", "max_age": "date"}
+_LABEL_FIELD: Final = re.compile(r"q(\d{1,3})\.label", re.ASCII)
+_KINDS_WITH_CHOICES: Final = (QuestionKind.CHOICE.value, QuestionKind.MULTIPLE.value)
+_KIND_BY_LIMIT: Final = {"minimum": "number", "maximum": "number", "min_age": "date", "max_age": "date"}
 """The question kind to which each limit option applies."""
-_OPTIONS: Final = ("help", "only_if", "allow_later", *_LIMITS)
+_OPTIONS: Final = ("help", "only_if", "allow_later", *_KIND_BY_LIMIT)
 
 
 def fields_of(questions: list[dict[str, Any]]) -> Fields:
@@ -36,18 +36,18 @@ def fields_of(questions: list[dict[str, Any]]) -> Fields:
         fields |= {
             f"q{row}.key": question["key"],
             f"q{row}.place": str(row),
-            f"q{row}.label": plain(question["label"]),
+            f"q{row}.label": default_text(question["label"]),
             f"q{row}.kind": question["kind"],
             f"q{row}.required": "1" if question["required"] else "",
             f"q{row}.each": "1" if question["scope"] == "seat" else "",
-            **{f"q{row}.choice.{key}": plain(text) for key, text in question["choices"].items()},
+            **{f"q{row}.choice.{key}": default_text(text) for key, text in question["choices"].items()},
             **{f"q{row}.ticket.{key}": "1" for key in question["categories"]},
             **{
-                f"q{row}.{name}": unambiguous(f"{question[name]:.15g}")
-                for name in _LIMITS
+                f"q{row}.{name}": pad_if_ambiguous(f"{question[name]:.15g}")
+                for name in _KIND_BY_LIMIT
                 if name in question
             },
-            f"q{row}.help": plain(question.get("help")),
+            f"q{row}.help": default_text(question.get("help")),
             f"q{row}.allow_later": "1" if question.get("allow_later") else "",
         }
         if condition := question.get("only_if"):
@@ -57,7 +57,7 @@ def fields_of(questions: list[dict[str, Any]]) -> Fields:
 
 def rows_of(fields: Fields) -> list[int]:
     """Return the row numbers in display order."""
-    rows = [int(match[1]) for match in map(_ROW.fullmatch, fields) if match]
+    rows = [int(match[1]) for match in map(_LABEL_FIELD.fullmatch, fields) if match]
     return sorted(rows, key=lambda row: (_sort_position(fields, row), row))
 
 
@@ -67,7 +67,7 @@ def choices_of(fields: Fields, row: int) -> list[str]:
     return [name.removeprefix(prefix) for name in fields if name.startswith(prefix)]
 
 
-def moved(fields: Fields, row: int, step: int) -> Fields:
+def move_question(fields: Fields, row: int, step: int) -> Fields:
     """Return the fields with a question moved down (`step` 1) or up (`step` -1)."""
     rows = rows_of(fields)
     if row in rows:
@@ -76,7 +76,7 @@ def moved(fields: Fields, row: int, step: int) -> Fields:
     return fields | {f"q{row}.place": str(position) for position, row in enumerate(rows)}
 
 
-def questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
+def parse_questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
     """Parse the questions. Return the patch (empty if unchanged) and the field names by JSON pointer."""
     existing_by_key = {entry["key"]: entry for entry in event["form"]["questions"]}
     parsed: list[dict[str, Any]] = []
@@ -94,17 +94,17 @@ def questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any],
         used_keys = {*existing_by_key, *(entry["key"] for entry in parsed)}
         kind = fields.get(f"q{row}.kind", "text")
         question = (
-            (existing or {"key": unique_key(short_name(label) or "question", used_keys)})
+            (existing or {"key": unique_key(slugify(label) or "question", used_keys)})
             | {
                 "label": edited_text(existing and existing["label"], label, event),
                 "kind": kind,
                 "required": bool(fields.get(f"q{row}.required")),
                 "scope": "seat" if fields.get(f"q{row}.each") else "registration",
-                "choices": _choices(fields, f"q{row}.choice", existing, event)
-                if kind in _WITH_CHOICES
+                "choices": _parse_choices(fields, f"q{row}.choice", existing, event)
+                if kind in _KINDS_WITH_CHOICES
                 else {},
             }
-            | _options(fields, f"q{row}.", existing or {}, event)
+            | _parse_options(fields, f"q{row}.", existing or {}, event)
         )
         parsed.append({name: value for name, value in question.items() if value is not None})
     if parsed == event["form"]["questions"] and [*existing_by_key] == [entry["key"] for entry in parsed]:
@@ -112,7 +112,7 @@ def questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any],
     return {"form": {"version": event["form"]["version"] + 1, "questions": parsed}}, field_by_pointer
 
 
-def _options(
+def _parse_options(
     fields: Fields, prefix: str, existing: Mapping[str, Any], event: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Parse a question's options, with None for those that are unset or do not apply to its kind."""
@@ -134,15 +134,15 @@ def _options(
         if row_fields.get("kind") == QuestionKind.FILE and row_fields.get("allow_later")
         else None,
         **{
-            name: _limit(row_fields.get(name, ""), fields.get("lang", "en"))
+            name: _parse_limit(row_fields.get(name, ""), fields.get("lang", "en"))
             if row_fields.get("kind") == kind
             else None
-            for name, kind in _LIMITS.items()
+            for name, kind in _KIND_BY_LIMIT.items()
         },
     }
 
 
-def _limit(text: str, language: str) -> float | ParseFailure | None:
+def _parse_limit(text: str, language: str) -> float | ParseFailure | None:
     if not text:
         return None
     if (number := parse_decimal(text, language)) is None:
@@ -150,7 +150,7 @@ def _limit(text: str, language: str) -> float | ParseFailure | None:
     return int(number) if number == int(number) else float(number)
 
 
-def plain(text: Mapping[str, Any] | None) -> str:
+def default_text(text: Mapping[str, Any] | None) -> str:
     """Return a translatable text in its default language, which is the language that the form edits."""
     return "" if text is None else str(text["values"][text["default"]])
 
@@ -175,7 +175,7 @@ def _sort_position(fields: Fields, row: int) -> int:
     return row if position is None else position
 
 
-def _choices(
+def _parse_choices(
     fields: Fields, name: str, question: Mapping[str, Any] | None, event: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Parse a question's choices by key.
@@ -186,16 +186,16 @@ def _choices(
     # Choices that were removed earlier get their old key back if their text is entered again.
     former = question["former_choices"] if question else {}
     choices = {
-        key: edited_text(text, fields.get(f"{name}.{key}", plain(text)), event)
+        key: edited_text(text, fields.get(f"{name}.{key}", default_text(text)), event)
         for key, text in existing.items()
-        if fields.get(f"{name}.{key}", plain(text)).strip()
+        if fields.get(f"{name}.{key}", default_text(text)).strip()
     }
-    texts = {plain(text) for text in choices.values()}
-    former_keys = {plain(text): key for key, text in former.items()}
+    texts = {default_text(text) for text in choices.values()}
+    former_keys = {default_text(text): key for key, text in former.items()}
     for line in filter(None, map(str.strip, fields.get(f"{name}s", "").splitlines())):
         if line not in texts:
             key = former_keys.get(line) or unique_key(
-                short_name(line) or "choice", {*existing, *former, *choices}
+                slugify(line) or "choice", {*existing, *former, *choices}
             )
             choices[key] = former.get(key) or edited_text(None, line, event)
             texts.add(line)

@@ -20,7 +20,7 @@ from veltrix.web.requests import HttpResponse
 _TIME_DEPENDENT_FIELDS: Final = ("programme", "windows", "categories", "check_in_lists")
 
 
-def _times(event: EventOut, patch: dict[str, Any]) -> dict[str, Any]:
+def _new_times(event: EventOut, patch: dict[str, Any]) -> dict[str, Any]:
     """Return the new start and end. The end is None for a multi-day event, as the start determines it."""
     ends_at = None if event.days else patch.get("ends_at", event.ends_at)
     return {"starts_at": patch.get("starts_at", event.starts_at), "ends_at": ends_at}
@@ -36,7 +36,7 @@ async def read_impact(visitor: Visitor, event: EventOut, patch: dict[str, Any]) 
         return None
     try:
         return await visitor.api.read(
-            RescheduleImpact, f"/v1/events/{event.id}/reschedule-impact", **_times(event, patch)
+            RescheduleImpact, f"/v1/events/{event.id}/reschedule-impact", **_new_times(event, patch)
         )
     except Problem as problem:
         if problem.code == "upgrade_in_progress":
@@ -44,7 +44,7 @@ async def read_impact(visitor: Visitor, event: EventOut, patch: dict[str, Any]) 
         raise
 
 
-def following_changes(event: EventOut, impact: RescheduleImpact) -> dict[str, Any]:
+def dependent_changes(event: EventOut, impact: RescheduleImpact) -> dict[str, Any]:
     """Return the fields that move with the event's time, such as the programme, for patching a series."""
     before, after = event_json(event), event_json(impact.event)
     return {name: after[name] for name in _TIME_DEPENDENT_FIELDS if after[name] != before[name]}
@@ -67,7 +67,7 @@ async def ask_to_reschedule(
         impact=impact,
         fields=fields,
         people=recipient_count,
-        told=visitor.promise(visitor.text["questions"]["mails"].format(count=recipient_count)),
+        told=visitor.mail_notice(visitor.text["questions"]["mails"].format(count=recipient_count)),
         forecast=await mail_forecast(visitor, event.time_zone, recipient_count, bulk=False),
         note_max_chars=limits.CHANGE_NOTE_MAX_CHARS,
     )
@@ -76,7 +76,7 @@ async def ask_to_reschedule(
 async def reschedule(
     visitor: Visitor, event: EventOut, fields: Fields, patch: dict[str, Any], key: str
 ) -> None:
-    body = _times(event, patch) | {
+    body = _new_times(event, patch) | {
         name: name in fields for name in ("revalidate_tickets", "full_refund", "reopen")
     }
     body |= {"notify": fields.get("notify") != "no", "change_note": fields.get("change_note", "")}

@@ -20,7 +20,7 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
-from veltrix.console.setup.occurrence_diff import new_values
+from veltrix.console.setup.occurrence_diff import diff_with_later_occurrences
 from veltrix.payments.online.operations import UnsentRefunds
 from veltrix.ports.access import Scope
 from veltrix.registrations.summaries import EventSummary
@@ -31,7 +31,7 @@ from veltrix.series.update_operations import LaterDates
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_ALSO: Final = "also."
+_INCLUDE_PREFIX: Final = "also."
 
 
 class LaterDatePages:
@@ -50,7 +50,7 @@ class LaterDatePages:
 
     @console_form("/series/{series}/later", "changeLaterDates", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        series = visitor.call.params["series"]
+        series = visitor.request.params["series"]
         with on_problem(self._page, visitor, fields):
             return await change_dates(visitor, series, fields)
 
@@ -60,7 +60,9 @@ class LaterDatePages:
         event = await api.read(EventOut, f"/v1/events/{fields.get('event', '')}")
         preview = await api.read(LaterDates, f"{series.api_path}/changes", event=event.id, what=action)
         paid = is_paid(event)
-        refund, unsent = await _refunds(visitor, preview.dates) if action == "cancel" and paid else ("", "")
+        refund, unsent = (
+            await _refund_totals(visitor, preview.dates) if action == "cancel" and paid else ("", "")
+        )
         return visitor.page(
             "later_dates.html",
             problem,
@@ -69,7 +71,9 @@ class LaterDatePages:
             what=action,
             found=preview,
             fields=fields,
-            new=new_values(visitor, msgspec.to_builtins(event), msgspec.to_builtins(preview)),
+            new=diff_with_later_occurrences(
+                visitor, msgspec.to_builtins(event), msgspec.to_builtins(preview)
+            ),
             booked=sum(date.taken + date.waiting for date in (*preview.dates, *preview.by_hand)),
             paid=paid,
             refund=refund,
@@ -81,7 +85,9 @@ class LaterDatePages:
 async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpResponse:
     """Start the submitted action and redirect to the series. Raises `Problem`."""
     included_dates = [
-        name.removeprefix(_ALSO) for name, is_ticked in fields.items() if name.startswith(_ALSO) and is_ticked
+        name.removeprefix(_INCLUDE_PREFIX)
+        for name, is_ticked in fields.items()
+        if name.startswith(_INCLUDE_PREFIX) and is_ticked
     ]
     refund = bool(fields.get("refund"))
     body = {
@@ -94,7 +100,7 @@ async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpRes
     return visitor.redirect(f"/console/series/{series}", f"later_{body['what']}")
 
 
-async def _refunds(visitor: Visitor, dates: list[SeriesDateOut]) -> tuple[str, str]:
+async def _refund_totals(visitor: Visitor, dates: list[SeriesDateOut]) -> tuple[str, str]:
     """Return the refund total for cancelling these occurrences, and the amount that cannot be sent.
 
     Both are empty while any summary is incomplete.

@@ -13,20 +13,24 @@ from typing import Final
 from veltrix.console.common.confirmation import (
     ANNOUNCED_FIELDS,
     ask_confirmation,
-    confirmed,
-    settings_question,
+    has_confirmed,
+    next_settings_confirmation,
 )
-from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, conflict_messages
+from veltrix.console.common.edit_conflicts import (
+    EDIT_CONFLICT_PROBLEM,
+    VERSION_CONFLICT_CODES,
+    conflict_messages,
+)
 from veltrix.console.common.events import event_json, is_paid, read_event
 from veltrix.console.common.mail_forecast import mail_forecast
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.setup import question_rows
 from veltrix.console.setup.event_patches import Patch, fields_of, patch_of
-from veltrix.console.setup.occurrence_diff import changes_in
-from veltrix.console.setup.rescheduling import ask_to_reschedule, following_changes, read_impact, reschedule
+from veltrix.console.setup.occurrence_diff import describe_patch
+from veltrix.console.setup.rescheduling import ask_to_reschedule, dependent_changes, read_impact, reschedule
 from veltrix.console.setup.settings_dialogs import (
-    PARTS,
     REFUND_TERMS,
+    SETTINGS_DIALOGS,
     DialogView,
     draw_locks,
     programme_days,
@@ -42,9 +46,9 @@ from veltrix.web.form_merging import SEEN, VERSION, MergeResult, field_hashes, m
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_ATTEMPTS: Final = 5
-_MOVES: Final = {"up": -1, "down": 1}
-_REDRAWS: Final = ("more", "preview")
+_MAX_SAVE_ATTEMPTS: Final = 5
+_MOVE_OFFSETS: Final = {"up": -1, "down": 1}
+_REDISPLAY_BUTTONS: Final = ("more", "preview")
 """The names of the buttons that redisplay a dialog without saving."""
 
 
@@ -64,7 +68,7 @@ class SettingsPages:
         event = await read_event(visitor)
         summary = SettingsSummary(visitor, event)
         return visitor.page(
-            "advanced_settings.html", event=event, settings=summary.advanced(), endings=summary.endings()
+            "advanced_settings.html", event=event, settings=summary.advanced(), endings=summary.stop_links()
         )
 
     @console_page("GET", "/events/{event}/settings/questions", "questions", Scope.READ)
@@ -87,7 +91,7 @@ class SettingsPages:
     async def dialog(self, visitor: Visitor) -> HttpResponse:
         query = visitor.query
         context: Fields = {name: query[name] for name in ("row", "from") if name in query}
-        return await _dialog(visitor, await read_event(visitor), _part_of(visitor), context)
+        return await _dialog(visitor, await read_event(visitor), _requested_part(visitor), context)
 
     @console_page("GET", "/events/{event}/privacy", "privacy", Scope.READ)
     async def retention(self, visitor: Visitor) -> HttpResponse:
@@ -95,9 +99,9 @@ class SettingsPages:
 
     @console_form("/events/{event}/settings/{part}", "saveSetting", Scope.WRITE)
     async def save_part(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        part = _part_of(visitor)
+        part = _requested_part(visitor)
         fields |= REFUND_TERMS.get(fields.get("terms", ""), {})
-        if any(name in fields for name in _REDRAWS):
+        if any(name in fields for name in _REDISPLAY_BUTTONS):
             return await _dialog(visitor, await read_event(visitor), part, fields)
         return await _save(visitor, fields, part)
 
@@ -105,7 +109,7 @@ class SettingsPages:
     async def arrange_questions(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Move or remove a question."""
         event = await read_event(visitor)
-        if fields.get("action") == "remove" and event.status != "draft" and not confirmed(fields):
+        if fields.get("action") == "remove" and event.status != "draft" and not has_confirmed(fields):
             return ask_confirmation(visitor, event, fields, "remove_question", people=0)
         return await _save(visitor, fields, "question")
 
@@ -125,7 +129,9 @@ class SettingsPages:
             raise Problem("precondition_failed")
         current = fields_of(event_json(event), visitor.offered_languages)
         keys = {
-            name: text for name, text in current.items() if PARTS["item"].has(name) and name.endswith(".key")
+            name: text
+            for name, text in current.items()
+            if SETTINGS_DIALOGS["item"].has_field(name) and name.endswith(".key")
         }
         return await _save(visitor, fields | keys, "item")
 
@@ -135,9 +141,9 @@ class SettingsPages:
         return await _save(visitor, {"delete": "", "kept_days": fields.pop("days", "")} | fields, "retention")
 
 
-def _part_of(visitor: Visitor) -> str:
-    part = visitor.call.params["part"]
-    if part not in PARTS:
+def _requested_part(visitor: Visitor) -> str:
+    part = visitor.request.params["part"]
+    if part not in SETTINGS_DIALOGS:
         raise Problem("not_found")
     return part
 
@@ -147,29 +153,29 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
 
     If `part` is empty, errors appear in the dialog that contains their field.
     """
-    for attempt in range(_ATTEMPTS):
+    for attempt in range(_MAX_SAVE_ATTEMPTS):
         event = await read_event(visitor)
         merged = _merge(visitor, fields, event)
         if not merged.is_conflict_free:
             return await _dialog_with_errors(
-                visitor, event, part, merged, CHANGED, conflict_messages(visitor, merged)
+                visitor, event, part, merged, EDIT_CONFLICT_PROBLEM, conflict_messages(visitor, merged)
             )
         patch = patch_of(_with_row_action(merged.fields, part), event_json(event), visitor.offered_languages)
         try:
             # Each attempt may send a different patch, so it needs its own idempotency key.
-            if response := await _send(
+            if response := await _confirm_and_apply(
                 visitor, event, fields, patch, f"{fields.get('key', '')}{'+' * attempt}"
             ):
                 return response
         except Problem as problem:
-            if problem.code in OUTDATED:
+            if problem.code in VERSION_CONFLICT_CODES:
                 continue  # the event was changed concurrently
             faults = {
                 _field_for_pointer(pointer, patch): text for pointer, text in visitor.faults(problem).items()
             }
             return await _dialog_with_errors(visitor, event, part, merged, problem, faults)
         if part == "item" and "again" in fields:
-            return await _next_item(visitor, await read_event(visitor), fields)
+            return await _next_programme_item_dialog(visitor, await read_event(visitor), fields)
         # A free event has just got its first price, so ask for the VAT rate next.
         if fields.get("from") == "first_price":
             return visitor.redirect(f"/console/events/{event.id}/vat")
@@ -178,7 +184,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
     raise Problem("event_busy")
 
 
-async def _send(
+async def _confirm_and_apply(
     visitor: Visitor, event: EventOut, fields: Fields, patch: Patch, key: str
 ) -> HttpResponse | None:
     """Save a patch. Return a required confirmation, a redirect to the series, or None. Raises `Problem`."""
@@ -188,11 +194,11 @@ async def _send(
             if not (confirmation := await ask_to_reschedule(visitor, event, fields, impact)):
                 await reschedule(visitor, event, fields, patch.body, key)
             return confirmation
-        patch.body.update(following_changes(event, impact))
+        patch.body.update(dependent_changes(event, impact))
     if confirmation := await _next_confirmation(visitor, event, fields, patch):
         return confirmation
     if patch.body and "move_event" in fields.get("sure", ""):  # a resubmitted form has an empty patch
-        patch.body.update(_announcement(event, fields))
+        patch.body.update(_notification_options(event, fields))
     if has_later_dates:
         body = {"event": event.id, "patch": patch.body}
         await visitor.api.post(f"/v1/series/{event.series}/changes", body, key=key)
@@ -202,7 +208,7 @@ async def _send(
     return None
 
 
-def _announcement(event: EventOut, fields: Fields) -> dict[str, object]:
+def _notification_options(event: EventOut, fields: Fields) -> dict[str, object]:
     """Return the patch fields for the notification and refund options chosen for a new time or venue."""
     body: dict[str, object] = {}
     if "full_refund" not in fields:
@@ -224,7 +230,7 @@ async def _ask_to_notify(
     """
     changed: dict[str, object] = {name: patch.body[name] for name in ANNOUNCED_FIELDS if name in patch.body}
     try:
-        announced = changes_in(visitor, event_json(event), changed)
+        announced = describe_patch(visitor, event_json(event), changed)
     except (ValueError, OverflowError):  # the API explains an invalid time
         announced = []
     return ask_confirmation(
@@ -234,7 +240,7 @@ async def _ask_to_notify(
         "move_event",
         people,
         choice="full_refund" if is_paid(event) else "",
-        later=bool(event.series),
+        offer_later_occurrences=bool(event.series),
         note=await mail_forecast(visitor, event.time_zone, people, bulk=False),
         announced=announced,
         preselected=any(change.name in ("starts_at", "time_zone") for change in announced),
@@ -249,7 +255,7 @@ def _merge(visitor: Visitor, fields: Fields, event: EventOut) -> MergeResult:
             current | {name: text for name, text in fields.items() if name not in (SEEN, VERSION)}
         )
     merged = merge_form(fields, current)
-    merged.theirs = {name: text for name, text in merged.theirs.items() if not name.endswith(".place")}
+    merged.conflicts = {name: text for name, text in merged.conflicts.items() if not name.endswith(".place")}
     return merged
 
 
@@ -257,13 +263,13 @@ def _with_row_action(fields: Fields, part: str) -> Fields:
     """Return the fields after applying `action` (move or remove) to the row whose key is in the field
     `row`.
     """
-    action, row_letter = fields.get("action", ""), PARTS[part].rows if part else ""
+    action, row_letter = fields.get("action", ""), SETTINGS_DIALOGS[part].row_letter if part else ""
     if not (action and row_letter):
         return fields
     row = row_number(fields, row_letter, fields.get("row", ""))
     if action == "remove":
         return {name: text for name, text in fields.items() if not name.startswith(f"{row_letter}{row}.")}
-    return question_rows.moved(fields, row, _MOVES.get(action, 0))
+    return question_rows.move_question(fields, row, _MOVE_OFFSETS.get(action, 0))
 
 
 async def _next_confirmation(
@@ -271,7 +277,7 @@ async def _next_confirmation(
 ) -> HttpResponse | None:
     """Return the next confirmation page that the change requires, if any."""
     answered = fields.get("sure", "")
-    if question := await settings_question(visitor, event, patch.body, answered):
+    if question := await next_settings_confirmation(visitor, event, patch.body, answered):
         name, people = question
         if name == "move_event":
             return await _ask_to_notify(visitor, event, fields, patch, people)
@@ -284,7 +290,7 @@ async def _next_confirmation(
     including_this = await visitor.api.read(LaterDates, path, event=event.id, what="cancel")
     dates = [date for date in including_this.dates if date.event == event.id] + later.dates
     preview = {
-        "new": changes_in(visitor, event_json(event), patch.body),
+        "new": describe_patch(visitor, event_json(event), patch.body),
         "dates": dates,
         "by_hand": later.by_hand,
     }
@@ -292,7 +298,7 @@ async def _next_confirmation(
     return ask_confirmation(visitor, event, fields, "later_dates", people=0, who=str(booked), preview=preview)
 
 
-async def _next_item(visitor: Visitor, event: EventOut, saved: Fields) -> HttpResponse:
+async def _next_programme_item_dialog(visitor: Visitor, event: EventOut, saved: Fields) -> HttpResponse:
     """Show the dialog for another programme item, preset to the day of the item just added."""
     day = next((text for name, text in saved.items() if name.endswith(".day")), "1")
     return await _dialog(visitor, event, "item", {"added": "1", f"r{len(event.programme)}.day": day})
@@ -307,7 +313,11 @@ async def _dialog_with_errors(
     faults: Mapping[str, str],
 ) -> HttpResponse:
     if not part:
-        faulty = (name for name, dialog in PARTS.items() if not dialog.rows and any(map(dialog.has, faults)))
+        faulty = (
+            name
+            for name, dialog in SETTINGS_DIALOGS.items()
+            if not dialog.row_letter and any(map(dialog.has_field, faults))
+        )
         part = next(faulty, "details")
     return await _dialog(visitor, event, part, merged.fields, problem, faults)
 
@@ -321,7 +331,7 @@ async def _dialog(
     faults: Mapping[str, str] | None = None,
 ) -> HttpResponse:
     """Render a dialog, carrying along submitted fields of other dialogs and listing their errors."""
-    dialog = PARTS[name]
+    dialog = SETTINGS_DIALOGS[name]
     current = fields_of(event_json(event), visitor.offered_languages)
     faults = faults or {}
     fields = current | submitted
@@ -329,11 +339,13 @@ async def _dialog(
         (field, text)
         for field, text in submitted.items()
         if text != current.get(field, "")
-        and not dialog.has(field)
-        and any(other.has(field) for other in PARTS.values())
+        and not dialog.has_field(field)
+        and any(other.has_field(field) for other in SETTINGS_DIALOGS.values())
     ]
     dialog_fields = {
-        field: text for field, text in current.items() if dialog.has(field) or field in dict(other_edits)
+        field: text
+        for field, text in current.items()
+        if dialog.has_field(field) or field in dict(other_edits)
     }
     # Hidden fields. `SEEN` holds hashes of the stored values, by which saving detects concurrent edits.
     hidden_fields = {
@@ -346,9 +358,9 @@ async def _dialog(
         for field in (SEEN, VERSION, "row", "from", "added", "change_note")
         if field in submitted
     }
-    row = row_number(fields, dialog.rows, submitted.get("row", "")) if dialog.rows else 0
-    row_prefix = f"{dialog.rows}{row}." if dialog.rows else ""
-    if (row_key := f"{dialog.rows}{row}.key") in fields:
+    row = row_number(fields, dialog.row_letter, submitted.get("row", "")) if dialog.row_letter else 0
+    row_prefix = f"{dialog.row_letter}{row}." if dialog.row_letter else ""
+    if (row_key := f"{dialog.row_letter}{row}.key") in fields:
         hidden_fields[row_key] = fields[row_key]
     return visitor.page(
         "setting.html",
@@ -362,9 +374,9 @@ async def _dialog(
         fields=fields,
         faults=faults,
         other_faults=[
-            _with_setting(visitor, field, text)
+            _prefix_dialog_title(visitor, field, text)
             for field, text in faults.items()
-            if not (dialog.has(field) and field.startswith(row_prefix)) and field != "removed"
+            if not (dialog.has_field(field) and field.startswith(row_prefix)) and field != "removed"
         ],
         row=row,
         view=DialogView(visitor, event, fields),
@@ -372,16 +384,23 @@ async def _dialog(
     )
 
 
-def _with_setting(visitor: Visitor, field: str, fault: str) -> str:
+def _prefix_dialog_title(visitor: Visitor, field: str, fault: str) -> str:
     """Prefix an error with the title of the dialog that contains its field."""
     titles, colon = visitor.text["settings"]["parts"], texts(visitor.language, "formats")["colon"]
     return next(
-        (f"{titles[name]}{colon} {fault}" for name, dialog in PARTS.items() if dialog.has(field)), fault
+        (
+            f"{titles[name]}{colon} {fault}"
+            for name, dialog in SETTINGS_DIALOGS.items()
+            if dialog.has_field(field)
+        ),
+        fault,
     )
 
 
 def _return_url(event: EventOut, part: str, fields: Fields) -> str:
-    page = "" if fields.get("from") in ("overview", "first_price") else PARTS[part or "details"].page
+    page = (
+        "" if fields.get("from") in ("overview", "first_price") else SETTINGS_DIALOGS[part or "details"].page
+    )
     return f"/console/events/{event.id}{page}"
 
 
@@ -389,7 +408,7 @@ def _field_for_pointer(pointer: str, patch: Patch) -> str:
     """Return the form field for an API error's JSON pointer: by longest matching prefix, else by name."""
     prefix = pointer
     while prefix:
-        if prefix in patch.places:
-            return str(patch.places[prefix])
+        if prefix in patch.field_by_pointer:
+            return str(patch.field_by_pointer[prefix])
         prefix = prefix.rpartition("/")[0]
     return pointer.split("/")[1] if "/" in pointer else ""

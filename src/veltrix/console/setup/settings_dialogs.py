@@ -15,22 +15,22 @@ from zoneinfo import available_timezones
 
 from veltrix.console.common.event_sentences import EventSentences
 from veltrix.console.common.events import answer_labels, text_of, ticket_type_titles
-from veltrix.console.common.forms import refund_steps, returning_until
+from veltrix.console.common.forms import parse_cancellation_deadline, refund_steps
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.setup import question_rows
-from veltrix.console.setup.event_patches import REMINDER
+from veltrix.console.setup.event_patches import REMINDER_PREFIX
 from veltrix.domain import limits
 from veltrix.domain.events.event import SETTINGS, QuestionKind
 from veltrix.domain.events.settings import Setting
-from veltrix.domain.money.refunds import promised_until
+from veltrix.domain.money.refunds import cap_refund_deadlines
 from veltrix.domain.orders.registration import PromisedRefund
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.refund_terms import refund_terms
 from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.events import EventOut
 
-_ADVANCED: Final = "/settings/advanced"
-_QUESTIONS: Final = "/settings/questions"
+_ADVANCED_PAGE: Final = "/settings/advanced"
+_QUESTIONS_PAGE: Final = "/settings/questions"
 _HOUR_MS: Final = 3_600_000
 _DEADLINE_HOURS: Final = (2, 12, 24, 48, 72, 168, 336, 720, 1440, 2160)
 _REMINDER_HOURS: Final = (2, 24, 72, 168)
@@ -39,47 +39,47 @@ _HOLD_MINUTES: Final = (10, 15, 30, 60, 120, 720, 1440, 2880, 4320)
 Options = list[tuple[str, str]]
 
 
-class Part(NamedTuple):
+class SettingsDialog(NamedTuple):
     """The definition of one settings dialog."""
 
-    fields: str
+    field_pattern: str
     """A regular expression that matches the dialog's field names."""
     page: str = "/settings"
     """The path, relative to the event, of the page that opens the dialog."""
-    rows: str = ""
+    row_letter: str = ""
     """The field prefix letter if the dialog edits one row of a list, such as `q` for questions."""
 
-    def has(self, name: str) -> bool:
-        return re.fullmatch(self.fields, name) is not None
+    def has_field(self, name: str) -> bool:
+        return re.fullmatch(self.field_pattern, name) is not None
 
 
-PARTS: Final[Mapping[str, Part]] = {
-    "details": Part("title|description"),
-    "time": Part("begins|ends|time_zone"),
-    "venue": Part("venue|join_url"),
-    "period": Part("opens|closes"),
-    "waitlist": Part("waitlist"),
-    "draw": Part("draw|draw_closes|draw_beacon|draw_payment_days"),
-    "approval": Part("needs_approval|approval_days|one_application"),
-    "invited": Part("invited_only|hides_details"),
-    "methods": Part("online|transfer|at_door|account_holder|iban|days"),
-    "refunds": Part(r"returning|returning_until|back\..*"),
-    "reminders": Part(r"reminder\..*"),
-    "names": Part("attendee_names", _QUESTIONS),
-    "question": Part(r"q\d+\..*", _QUESTIONS, rows="q"),
-    "item": Part(r"r\d+\..*", "/programme", rows="r"),
-    "languages": Part(r"language\..*", _ADVANCED),
-    "passing": Part("passing_on", _ADVANCED),
-    "holds": Part("minutes|waitlist_minutes", _ADVANCED),
-    "transfer": Part("transfers_in_time|transfer_grace_days|ends_days|bic", _ADVANCED),
-    "prorated": Part("prorated"),
-    "cash": Part("cash_at_door", _ADVANCED),
-    "unpaid": Part("limits_unpaid|network_percent|mailbox_seats", _ADVANCED),
-    "retention": Part("delete|kept_days", _ADVANCED),
+SETTINGS_DIALOGS: Final[Mapping[str, SettingsDialog]] = {
+    "details": SettingsDialog("title|description"),
+    "time": SettingsDialog("begins|ends|time_zone"),
+    "venue": SettingsDialog("venue|join_url"),
+    "period": SettingsDialog("opens|closes"),
+    "waitlist": SettingsDialog("waitlist"),
+    "draw": SettingsDialog("draw|draw_closes|draw_beacon|draw_payment_days"),
+    "approval": SettingsDialog("needs_approval|approval_days|one_application"),
+    "invited": SettingsDialog("invited_only|hides_details"),
+    "methods": SettingsDialog("online|transfer|at_door|account_holder|iban|days"),
+    "refunds": SettingsDialog(r"returning|returning_until|back\..*"),
+    "reminders": SettingsDialog(r"reminder\..*"),
+    "names": SettingsDialog("attendee_names", _QUESTIONS_PAGE),
+    "question": SettingsDialog(r"q\d+\..*", _QUESTIONS_PAGE, row_letter="q"),
+    "item": SettingsDialog(r"r\d+\..*", "/programme", row_letter="r"),
+    "languages": SettingsDialog(r"language\..*", _ADVANCED_PAGE),
+    "passing": SettingsDialog("passing_on", _ADVANCED_PAGE),
+    "holds": SettingsDialog("minutes|waitlist_minutes", _ADVANCED_PAGE),
+    "transfer": SettingsDialog("transfers_in_time|transfer_grace_days|ends_days|bic", _ADVANCED_PAGE),
+    "prorated": SettingsDialog("prorated"),
+    "cash": SettingsDialog("cash_at_door", _ADVANCED_PAGE),
+    "unpaid": SettingsDialog("limits_unpaid|network_percent|mailbox_seats", _ADVANCED_PAGE),
+    "retention": SettingsDialog("delete|kept_days", _ADVANCED_PAGE),
 }
 
 
-def _terms(returning: str, full_refund_hours: int | None = None) -> Fields:
+def _refund_policy_fields(returning: str, full_refund_hours: int | None = None) -> Fields:
     """Return the form fields of a preset refund policy. `returning` is "1" if buyers may cancel."""
     fields = {f"back.{row}.percent": "" for row in range(limits.REFUND_STEPS_MAX)}
     if full_refund_hours is not None:
@@ -89,9 +89,9 @@ def _terms(returning: str, full_refund_hours: int | None = None) -> Fields:
 
 _FULL_REFUND_HOURS: Final = (0, 24, 168, 336, 720)
 REFUND_TERMS: Final[Mapping[str, Fields]] = {
-    "undecided": _terms(returning="1"),
-    **{f"full-{hours}": _terms("1", hours) for hours in _FULL_REFUND_HOURS},
-    "none": _terms(returning=""),
+    "undecided": _refund_policy_fields(returning="1"),
+    **{f"full-{hours}": _refund_policy_fields("1", hours) for hours in _FULL_REFUND_HOURS},
+    "none": _refund_policy_fields(returning=""),
 }
 """The preset refund policies of the field `terms`, each with the form fields that it sets."""
 
@@ -149,7 +149,7 @@ class DialogView:
         self.has_beacon_relays = visitor.console.settings.current.has_beacon_relays
 
     def settings(self, part: str) -> dict[str, Setting]:
-        return {name: setting for name, setting in SETTINGS.items() if PARTS[part].has(name)}
+        return {name: setting for name, setting in SETTINGS.items() if SETTINGS_DIALOGS[part].has_field(name)}
 
     def time_zones(self) -> list[str]:
         return _time_zones()
@@ -188,9 +188,11 @@ class DialogView:
         return [(str(count), self._sentences.duration(count)) for count in minutes]
 
     def reminders(self) -> Options:
-        entered = (name.removeprefix(REMINDER) for name in self._fields if name.startswith(REMINDER))
+        entered = (
+            name.removeprefix(REMINDER_PREFIX) for name in self._fields if name.startswith(REMINDER_PREFIX)
+        )
         hours = _with_custom_values(_REMINDER_HOURS, entered)
-        return [(f"{REMINDER}{hour}", self._sentences.before_start(hour)) for hour in reversed(hours)]
+        return [(f"{REMINDER_PREFIX}{hour}", self._sentences.before_start(hour)) for hour in reversed(hours)]
 
     def terms_options(self) -> Options:
         sentences = self._sentences
@@ -228,12 +230,12 @@ class DialogView:
         if not (self.is_paid and self._fields.get("returning")):
             return ""
         starts_ms = round(datetime.fromisoformat(self._event.start_time).timestamp() * 1000)
-        steps, deadline_hours = refund_steps(self._fields), returning_until(self._fields) or 0
+        steps, deadline_hours = refund_steps(self._fields), parse_cancellation_deadline(self._fields) or 0
         numbers = [deadline_hours, *(value for step in steps for value in step.values())]
         if not isinstance(deadline_hours, int) or not all(isinstance(number, int) for number in numbers):
             return ""
         promised = [PromisedRefund(starts_ms - step["hours"] * _HOUR_MS, step["percent"]) for step in steps]
-        terms, fmt = promised_until(promised, starts_ms - deadline_hours * _HOUR_MS), self._visitor.fmt
+        terms, fmt = cap_refund_deadlines(promised, starts_ms - deadline_hours * _HOUR_MS), self._visitor.fmt
         return refund_terms(terms, fmt.now_ms, self._event.time_zone, fmt.language)
 
 

@@ -24,7 +24,7 @@ from veltrix.texts import language_names
 
 
 @dataclass(frozen=True, slots=True)
-class Setting:
+class SummaryRow:
     """A summary row. `name` is the text key of its label."""
 
     name: str
@@ -39,23 +39,25 @@ class SettingsSummary:
         self._visitor = visitor
         self._event = event
         self._sentences = EventSentences(visitor, event)
-        self._base = f"/console/events/{event.id}"
+        self._event_path = f"/console/events/{event.id}"
         self._is_series = event.id.startswith(SERIES)
 
-    async def sections(self) -> dict[str, list[Setting]]:
+    async def sections(self) -> dict[str, list[SummaryRow]]:
         sentences, member = self._sentences, self._visitor.member
         branding = await self._visitor.console.brandings.find(member.organizer, self._event.id)
         sections = {
             "event": list(self._event_rows(has_picture=bool(branding.picture))),
             "sale": [
                 self._dialog_row("period", sentences.sale_period()),
-                Setting("questions", sentences.questions(), f"{self._base}/settings/questions", dialog=False),
+                SummaryRow(
+                    "questions", sentences.questions(), f"{self._event_path}/settings/questions", dialog=False
+                ),
                 self._dialog_row("waitlist", sentences.waitlist()),
             ],
         }
         languages = {*(self._event.languages or branding.languages), *self._event.title.values}
         if languages != {self._event.title.default}:
-            sections["event"].append(self._translations())
+            sections["event"].append(self._translations_row())
         if self._event.draw:
             sections["sale"].append(self._dialog_row("draw", sentences.allocation()))
         elif not (self._is_series or self._event.series):
@@ -63,21 +65,21 @@ class SettingsSummary:
             audience = self._visitor.text["invitations"]["only" if self._event.invited_only else "everybody"]
             sections["sale"].append(self._dialog_row("invited", audience))
         if sentences.is_paid or sentences.payment_methods():
-            sections["payment"] = await self._payment()
+            sections["payment"] = await self._payment_rows()
         if not sentences.is_paid:
             sections["sale"].append(
-                Setting("cancelling", sentences.refunds(), f"{self._base}/settings/refunds")
+                SummaryRow("cancelling", sentences.refunds(), f"{self._event_path}/settings/refunds")
             )
-        return sections | {"mail": [await self._contact(branding.contact), *self._attendance()]}
+        return sections | {"mail": [await self._contact_row(branding.contact), *self._attendance_rows()]}
 
-    def advanced(self) -> Iterator[Setting]:
+    def advanced(self) -> Iterator[SummaryRow]:
         event, say = self._event, self._sentences.say
         names = language_names()
         yield self._dialog_row(
             "languages",
             ", ".join(names.get(tag, tag) for tag in event.languages or self._visitor.offered_languages),
         )
-        yield Setting("look", say("look"), f"{self._base}/branding")
+        yield SummaryRow("look", say("look"), f"{self._event_path}/branding")
         if not (event.draw or self._is_series or event.series):
             yield self._dialog_row("draw", self._sentences.allocation())
         yield self._dialog_row("passing", say("passing_on" if event.passing_on else "no_passing_on"))
@@ -94,22 +96,24 @@ class SettingsSummary:
                 until = self._sentences.until(days * 24) if days else say("until_end")
                 yield self._dialog_row("transfer", say("transfers", until=until))
             yield self._dialog_row("cash", say("cash" if payment.cash_at_door else "no_cash"))
-            yield self._dialog_row("unpaid", self._unpaid_limit())
-        yield self._dialog_row("retention", self._retention())
+            yield self._dialog_row("unpaid", self._describe_unpaid_limit())
+        yield self._dialog_row("retention", self._describe_retention())
 
-    def endings(self) -> list[Link]:
+    def stop_links(self) -> list[Link]:
         """Return the links from the event's header menu that stop the sale or the event."""
         header = None if self._is_series else self._visitor.navigation.header(self._event)
         return [link for link in header.menu if link.danger or link.action == "close"] if header else []
 
-    def _translations(self) -> Setting:
+    def _translations_row(self) -> SummaryRow:
         names = (language_names().get(tag, tag) for tag in languages_of(self._visitor, self._event)[1:])
-        return Setting("translations", ", ".join(names), f"{self._base}/settings/translations", dialog=False)
+        return SummaryRow(
+            "translations", ", ".join(names), f"{self._event_path}/settings/translations", dialog=False
+        )
 
-    def _dialog_row(self, name: str, value: str) -> Setting:
-        return Setting(name, value, f"{self._base}/settings/{name}")
+    def _dialog_row(self, name: str, value: str) -> SummaryRow:
+        return SummaryRow(name, value, f"{self._event_path}/settings/{name}")
 
-    def _event_rows(self, *, has_picture: bool) -> Iterator[Setting]:
+    def _event_rows(self, *, has_picture: bool) -> Iterator[SummaryRow]:
         event, sentences, fmt = self._event, self._sentences, self._visitor.fmt
         title, times = sentences.translated(event.title), (event.start_time, event.end_time, event.time_zone)
         yield self._dialog_row(
@@ -117,19 +121,21 @@ class SettingsSummary:
         )
         hours = fmt.hours(*times)
         if schedule := schedule_of(event, fmt):
-            yield Setting("time", schedule.summary, f"{self._base}/days", dialog=False)
+            yield SummaryRow("time", schedule.summary, f"{self._event_path}/days", dialog=False)
         else:
             yield self._dialog_row("time", hours if self._is_series else f"{fmt.days(*times)}, {hours}")
         places = [sentences.translated(event.venue) if event.venue else "", event.join_url or ""]
         yield self._dialog_row("venue", " · ".join(filter(None, places)) or sentences.say("not_set"))
-        yield Setting(
-            "picture", sentences.say("own_picture" if has_picture else "pattern"), f"{self._base}/picture"
+        yield SummaryRow(
+            "picture",
+            sentences.say("own_picture" if has_picture else "pattern"),
+            f"{self._event_path}/picture",
         )
         count = sum(not item.slots for item in event.programme)
         items = sentences.say("programme" if count else "programme_zero", count=count)
-        yield Setting("programme", items, f"{self._base}/programme", dialog=False)
+        yield SummaryRow("programme", items, f"{self._event_path}/programme", dialog=False)
 
-    async def _payment(self) -> list[Setting]:
+    async def _payment_rows(self) -> list[SummaryRow]:
         sentences = self._sentences
         settings = [self._dialog_row("methods", sentences.payment_methods() or sentences.say("not_set"))]
         if not sentences.is_paid:
@@ -141,37 +147,41 @@ class SettingsSummary:
                     "prorated", sentences.say("prorated" if self._event.prorated else "not_prorated")
                 )
             )
-        settings.append(Setting("vat", sentences.vat(), f"{self._base}/vat?from=settings"))
+        settings.append(SummaryRow("vat", sentences.vat(), f"{self._event_path}/vat?from=settings"))
         # Members who are restricted to certain events cannot read the invoice settings.
         if not self._visitor.member.events:
             details = await invoice_details(self._visitor)
             name = details.name if details else ""
             issuer = sentences.say("invoices", name=name) if name else sentences.say("not_set")
-            href = "/console/invoices" if name else with_origin("/console/invoices", f"{self._base}/settings")
-            settings.append(Setting("invoices", issuer, href, dialog=not name))
+            href = (
+                "/console/invoices"
+                if name
+                else with_origin("/console/invoices", f"{self._event_path}/settings")
+            )
+            settings.append(SummaryRow("invoices", issuer, href, dialog=not name))
         return settings
 
-    async def _contact(self, email: str) -> Setting:
+    async def _contact_row(self, email: str) -> SummaryRow:
         """Return the contact row, which links to the organizer's contact unless the event overrides it."""
         member, say = self._visitor.member, self._sentences.say
         event_branding = await self._visitor.console.brandings.stored(member.organizer, self._event.id)
-        organizer_href = with_origin("/console/legal/contact", f"{self._base}/settings")
-        href = f"{self._base}/branding" if event_branding.contact or member.events else organizer_href
-        return Setting("contact", say("contact", email=email) if email else say("not_set"), href)
+        organizer_href = with_origin("/console/legal/contact", f"{self._event_path}/settings")
+        href = f"{self._event_path}/branding" if event_branding.contact or member.events else organizer_href
+        return SummaryRow("contact", say("contact", email=email) if email else say("not_set"), href)
 
-    def _attendance(self) -> Iterator[Setting]:
+    def _attendance_rows(self) -> Iterator[SummaryRow]:
         yield self._dialog_row("reminders", self._sentences.reminders())
         if not self._is_series:
-            yield Setting("check_in", self._sentences.check_in(), f"{self._base}/door", dialog=False)
+            yield SummaryRow("check_in", self._sentences.check_in(), f"{self._event_path}/door", dialog=False)
 
-    def _unpaid_limit(self) -> str:
+    def _describe_unpaid_limit(self) -> str:
         limit, say = self._event.unpaid_limit, self._sentences.say
         if not limit:
             return say("no_unpaid_limit")
         seats = max(limit.mailbox_seats, self._event.seats_per_registration)
         return say("unpaid_limit", seats=seats, percent=limit.network_percent)
 
-    def _retention(self) -> str:
+    def _describe_retention(self) -> str:
         event = self._event
         if event.answers_kept_days is None:
             return self._sentences.say("answers_kept")

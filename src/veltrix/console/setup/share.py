@@ -53,7 +53,7 @@ class SharePages:
     @console_page("GET", "/events/{event}/share", "share", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         """Show the event's link and QR code or, with `?short=1`, the form for choosing a short link."""
-        return await _share(visitor, {} if "short" in visitor.query else None)
+        return await _share_dialog(visitor, {} if "short" in visitor.query else None)
 
     @console_form("/events/{event}/share", "saveShare", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -61,13 +61,13 @@ class SharePages:
         if fields.get("link"):
             return await change_preview_link(visitor, fields["link"])
         path = f"/v1/events/{visitor.event_id}/short-address"
-        with on_problem(_share, visitor, fields):
+        with on_problem(_share_dialog, visitor, fields):
             await visitor.api.put(path, {"word": fields.get("word", "").strip()})
-        return await _share(visitor)
+        return await _share_dialog(visitor)
 
     @console_page("GET", "/events/{event}/picture", "picture", Scope.WRITE)
     async def picture(self, visitor: Visitor) -> HttpResponse:
-        return await _picture(visitor)
+        return await _picture_dialog(visitor)
 
     @console_page("POST", "/events/{event}/picture", "savePicture", Scope.WRITE)
     async def change_picture(self, visitor: Visitor) -> HttpResponse:
@@ -83,7 +83,7 @@ class SharePages:
         except Problem as problem:
             if not problem.errors:
                 raise
-            return await _picture(visitor, problem)
+            return await _picture_dialog(visitor, problem)
         return visitor.redirect(f"/console/events/{event.id}/settings", "saved")
 
 
@@ -91,10 +91,10 @@ async def change_preview_link(visitor: Visitor, action: str) -> HttpResponse:
     """Revoke a draft's preview link if `action` is "end"; otherwise create the link."""
     path = f"/v1/events/{visitor.event_id}/preview"
     await (visitor.api.delete(path) if action == "end" else visitor.api.post(path))
-    return await _share(visitor)
+    return await _share_dialog(visitor)
 
 
-async def _share(
+async def _share_dialog(
     visitor: Visitor, link_fields: Fields | None = None, problem: Problem | None = None
 ) -> HttpResponse:
     """Render the share dialog or, if `link_fields` is given, the short link form."""
@@ -115,7 +115,7 @@ async def _share(
     )
 
 
-async def _picture(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
+async def _picture_dialog(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
     event = await read_event(visitor)
     branding = await visitor.api.read(BrandingOut, f"/v1/events/{event.id}/branding")
     faults = _faults(visitor, problem, "file")

@@ -10,10 +10,10 @@ from collections.abc import Iterator
 from hashlib import blake2b
 from typing import Any, Final, NamedTuple
 
-from veltrix.console.common.edit_conflicts import CHANGED, conflict_messages
+from veltrix.console.common.edit_conflicts import EDIT_CONFLICT_PROBLEM, conflict_messages
 from veltrix.console.common.events import event_json, languages_of, read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.setup.question_rows import plain
+from veltrix.console.setup.question_rows import default_text
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut
@@ -22,10 +22,10 @@ from veltrix.web.form_merging import SEEN, VERSION, field_hashes, merge_form
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_PARTS: Final = ("title", "description", "venue", "categories", "form", "programme", "payment")
-_LISTS: Final = ("/categories/", "/form/", "/programme/")
+_TRANSLATABLE_FIELDS: Final = ("title", "description", "venue", "categories", "form", "programme", "payment")
+_LIST_POINTERS: Final = ("/categories/", "/form/", "/programme/")
 """Pointers into lists, which a merge patch replaces whole. Elsewhere, null removes a translation."""
-_PREFIX: Final = "text."
+_FIELD_PREFIX: Final = "text."
 
 
 class _Text(NamedTuple):
@@ -48,18 +48,20 @@ class TranslationPages:
     @console_form("/events/{event}/settings/translations", "saveTranslations", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
-        language, body = _language(visitor, event), event_json(event)
+        language, body = _requested_language(visitor, event), event_json(event)
         texts = _texts(body, language)
         current = _fields(texts, language)
         merged = merge_form(fields, current)
-        is_outdated = any(name.startswith(_PREFIX) and name not in current for name in fields)
+        is_outdated = any(name.startswith(_FIELD_PREFIX) and name not in current for name in fields)
         if is_outdated or not merged.is_conflict_free:
-            return _page(visitor, event, merged.fields, conflict_messages(visitor, merged), CHANGED)
+            return _page(
+                visitor, event, merged.fields, conflict_messages(visitor, merged), EDIT_CONFLICT_PROBLEM
+            )
         for text in texts:
             submitted = merged.fields[text.field].replace("\r\n", "\n").strip()
             if submitted != current[text.field]:
                 text.values[language] = submitted or None
-                if not submitted and text.pointer.startswith(_LISTS):
+                if not submitted and text.pointer.startswith(_LIST_POINTERS):
                     del text.values[language]
         try:
             if patch := _patch(event, body):
@@ -79,7 +81,7 @@ class TranslationPages:
 
 def _patch(event: EventOut, translated: dict[str, Any]) -> dict[str, Any]:
     before = event_json(event)
-    patch = {part: translated[part] for part in _PARTS if translated[part] != before[part]}
+    patch = {part: translated[part] for part in _TRANSLATABLE_FIELDS if translated[part] != before[part]}
     if "form" in patch:
         patch["form"]["version"] += 1
     if "venue" in patch:  # a translated venue must not trigger mails or refunds
@@ -93,13 +95,13 @@ def _texts(body: dict[str, Any], language: str) -> list[_Text]:
     def walk(value: Any, pointer: str) -> Iterator[_Text]:
         if isinstance(value, dict) and isinstance(value.get("default"), str):
             if value["default"] != language:
-                digest = blake2b(plain(value).encode(), digest_size=8).hexdigest()
-                yield _Text(_PREFIX + digest, pointer, plain(value), value["values"])
+                digest = blake2b(default_text(value).encode(), digest_size=8).hexdigest()
+                yield _Text(_FIELD_PREFIX + digest, pointer, default_text(value), value["values"])
         elif isinstance(value, dict | list) and not pointer.endswith("/former_choices"):
             for key, child in value.items() if isinstance(value, dict) else enumerate(value):
                 yield from walk(child, f"{pointer}/{key}")
 
-    return list(walk({part: body[part] for part in _PARTS}, ""))
+    return list(walk({part: body[part] for part in _TRANSLATABLE_FIELDS}, ""))
 
 
 def _fields(texts: list[_Text], language: str) -> Fields:
@@ -108,7 +110,7 @@ def _fields(texts: list[_Text], language: str) -> Fields:
     return {text.field: "" if text.field in missing else text.values[language] or "" for text in texts}
 
 
-def _languages(visitor: Visitor, event: EventOut) -> list[str]:
+def _target_languages(visitor: Visitor, event: EventOut) -> list[str]:
     """Return the target languages, ending with the event's default language if texts need it too."""
     default_language, *others = languages_of(visitor, event)
     return (
@@ -116,8 +118,8 @@ def _languages(visitor: Visitor, event: EventOut) -> list[str]:
     )
 
 
-def _language(visitor: Visitor, event: EventOut) -> str:
-    languages = _languages(visitor, event)
+def _requested_language(visitor: Visitor, event: EventOut) -> str:
+    languages = _target_languages(visitor, event)
     if (language := visitor.query.get("into", languages[0])) not in languages:
         raise Problem("not_found")
     return language
@@ -134,7 +136,7 @@ def _page(
     faults: dict[str, str],
     problem: Problem | None = None,
 ) -> HttpResponse:
-    language, names = _language(visitor, event), language_names()
+    language, names = _requested_language(visitor, event), language_names()
     texts = _texts(event_json(event), language)
     current = _fields(texts, language)
     return visitor.page(
@@ -144,7 +146,7 @@ def _page(
         into=language,
         targets=[
             Link(names.get(tag, tag), _url(event, tag), current=tag == language)
-            for tag in _languages(visitor, event)
+            for tag in _target_languages(visitor, event)
         ],
         originals={text.field: text for text in texts}.values(),
         state={SEEN: field_hashes(current, event.version), VERSION: event.version, "key": visitor.new_key()},

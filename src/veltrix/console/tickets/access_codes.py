@@ -7,11 +7,11 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.console.common.ticket_types import Code
-from veltrix.console.tickets.form_fields import FREE, LESS, PERCENT, PRICE
+from veltrix.console.tickets.form_fields import AMOUNT_OFF, FIXED_PRICE, FREE, PERCENT
 from veltrix.console.tickets.form_values import Row
 from veltrix.formatting.number_parsing import ParseFailure
 
-_DISCOUNT_FIELDS: Final = {PERCENT: "percent", LESS: "amount_minor", PRICE: "price_minor"}
+_DISCOUNT_FIELDS: Final = {PERCENT: "percent", AMOUNT_OFF: "amount_minor", FIXED_PRICE: "price_minor"}
 """The API field for each kind of discount: a percentage off, an amount off, or a fixed price."""
 
 
@@ -20,7 +20,7 @@ def code_request_body(code: Code) -> dict[str, Any]:
     return {name: value for name, value in msgspec.to_builtins(code).items() if name not in ("used", "code")}
 
 
-def code_of(row: Row, existing: dict[str, Any], currency: str, zone: str) -> dict[str, Any]:
+def parse_code_row(row: Row, existing: dict[str, Any], currency: str, zone: str) -> dict[str, Any]:
     """Apply a row's changes to a code, except for the ticket types to which it applies."""
     code = dict(existing)
     if row.changed("label"):
@@ -31,9 +31,9 @@ def code_of(row: Row, existing: dict[str, Any], currency: str, zone: str) -> dic
         code["closes_at"] = row.instant("until", zone)
     # A single code has a limit of `uses`, and a batch has a `count` of single-use codes.
     if "uses" in existing and row.changed("uses"):
-        code["uses"] = row.whole("uses")
+        code["uses"] = row.integer("uses")
     if "count" in existing and row.changed("count"):
-        code["count"] = row.whole("count") if row.text("count") else ParseFailure("missing")
+        code["count"] = row.integer("count") if row.text("count") else ParseFailure("missing")
     return code
 
 

@@ -17,26 +17,32 @@ from veltrix.console.common.ticket_types import (
     Code,
     SteppedTicketType,
     area_of,
-    closed_to_public,
+    code_protected_keys,
     codes_of,
     currency_of,
-    house_pool,
     is_over,
     key_of,
     price_areas,
     seats_pool,
     step_pool,
     ticket_types,
+    venue_pool,
 )
-from veltrix.console.tickets.form_values import amount_text, last_day, local, percent_text, plain
+from veltrix.console.tickets.form_values import (
+    amount_text,
+    default_text,
+    format_local_time,
+    last_day,
+    percent_text,
+)
 from veltrix.schemas.access_codes import AccessCodeOut
 from veltrix.schemas.events import EventOut
 
-CODE, HIDDEN = "code", "hidden"
+NEEDS_CODE, HIDDEN = "code", "hidden"
 """Access restrictions: the ticket type requires a code, or is also hidden without one."""
-FREE, PERCENT, LESS, PRICE = "free", "percent", "less", "price"
+FREE, PERCENT, AMOUNT_OFF, FIXED_PRICE = "free", "percent", "less", "price"
 """The kinds of discount that a code can give."""
-ROWS: Final = {"t": False, "x": True}
+IS_EXTRA_BY_LETTER: Final = {"t": False, "x": True}
 """Whether the rows with each prefix letter are extras."""
 
 
@@ -52,7 +58,7 @@ def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
     keys = [ticket_type.key for ticket_type in types]
     for row, pool in enumerate(_shared_pools(event, types)):
         fields |= {f"p{row}.key": pool, f"p{row}.seats": str(capacities[pool])}
-    for letter, is_extra in ROWS.items():
+    for letter, is_extra in IS_EXTRA_BY_LETTER.items():
         for row, ticket_type in enumerate(
             ticket_type for ticket_type in types if ticket_type.is_extra == is_extra
         ):
@@ -84,7 +90,7 @@ def _capacities(event: EventOut) -> dict[str, int]:
 
 def _shared_pools(event: EventOut, types: list[SteppedTicketType]) -> list[str]:
     """Return the pools that belong to no single ticket type or price area, the event-wide pool first."""
-    event_wide_pool = house_pool(event)
+    event_wide_pool = venue_pool(event)
     excluded = {event_wide_pool, *(ticket_type.pool for ticket_type in types)}
     excluded |= {step_pool(step, ticket_type.last) for ticket_type in types for step in ticket_type.steps}
     excluded |= {day.key for day in event.days if day.cancelled}  # their pools limit nothing
@@ -99,33 +105,37 @@ def _ticket_type_fields(
     currency, has_ended = final_step.price.currency, is_over(final_step.closes_at, now_ms)
     tax_part = final_step.tax_parts[0] if final_step.tax_parts else None
     return {
-        "title": plain(final_step.title),
-        "summary": plain(final_step.summary),
+        "title": default_text(final_step.title),
+        "summary": default_text(final_step.summary),
         "price": amount_text(final_step.price.amount_minor, currency, language),
         "least": "0"
         if final_step.minimum_minor == 0
         else amount_text(final_step.minimum_minor, currency, language),
         "admits": "" if final_step.admits == 1 else str(final_step.admits),
-        "seats": _limit(ticket_type, event),
+        "seats": _own_limit_text(ticket_type, event),
         **({"area": area_of(event, ticket_type)} if event.hall else {}),
-        "who": HIDDEN if final_step.hidden else CODE if ticket_type.key in closed_to_public(event) else "",
+        "who": HIDDEN
+        if final_step.hidden
+        else NEEDS_CODE
+        if ticket_type.key in code_protected_keys(event)
+        else "",
         "approval": _checkbox_value(final_step.needs_approval),
         "tax": percent_text(final_step.tax_percent, language),
-        "part": plain(tax_part.title) if tax_part else "",
+        "part": default_text(tax_part.title) if tax_part else "",
         "part_price": amount_text(tax_part.amount_minor, currency, language) if tax_part else "",
         "part_tax": percent_text(tax_part.tax_percent, language) if tax_part else "",
         "worth": "0"
         if final_step.worth_minor == 0
         else amount_text(final_step.worth_minor, currency, language),
-        "opens": local(final_step.opens_at, zone),
-        "closes": "" if has_ended else local(final_step.closes_at, zone),
+        "opens": format_local_time(final_step.opens_at, zone),
+        "closes": "" if has_ended else format_local_time(final_step.closes_at, zone),
         "off": _checkbox_value(has_ended),
         "slots_only": _checkbox_value(final_step.days == []),
         **{f"day.{key}": "1" for key in final_step.days or ()},
     }
 
 
-def _limit(ticket_type: SteppedTicketType, event: EventOut) -> str:
+def _own_limit_text(ticket_type: SteppedTicketType, event: EventOut) -> str:
     """Return the ticket type's own limit; empty if only the shared capacity limits it."""
     capacities = _capacities(event)
     shared_capacity = capacities.get(seats_pool(event, ticket_type))
@@ -142,13 +152,13 @@ def _price_step_fields(
 ) -> Fields:
     fields: Fields = {}
     for row, step in enumerate(ticket_type.steps):
-        title, pool = plain(step.title), step_pool(step, ticket_type.last)
+        title, pool = default_text(step.title), step_pool(step, ticket_type.last)
         fields |= {
             f"s{row}.key": step.key,
             f"s{row}.until": last_day(step.closes_at, zone),
             f"s{row}.sold": str(capacities[pool] // ticket_type.seat_count) if pool else "",
             f"s{row}.price": amount_text(step.price.amount_minor, step.price.currency, language) or "0",
-            f"s{row}.title": "" if title == plain(ticket_type.last.title) else title,
+            f"s{row}.title": "" if title == default_text(ticket_type.last.title) else title,
         }
     return fields
 
@@ -159,10 +169,10 @@ def _code_fields(code: Code, event: EventOut, language: str) -> Fields:
     if discount and discount.percent is not None:
         kind, value = PERCENT, percent_text(discount.percent, language)
     elif discount and discount.amount_minor is not None:
-        kind, value = LESS, amount_text(discount.amount_minor, currency, language)
+        kind, value = AMOUNT_OFF, amount_text(discount.amount_minor, currency, language)
     elif discount:
         value = amount_text(discount.price_minor, currency, language)
-        kind = PRICE if value else FREE
+        kind = FIXED_PRICE if value else FREE
     return {
         "key": key_of(code),
         "label": code.label,

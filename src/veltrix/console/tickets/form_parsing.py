@@ -16,34 +16,34 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from veltrix.console.common.forms import short_name, unique_key
+from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.ticket_types import (
     SteppedTicketType,
     currency_of,
-    house_pool,
     is_over,
     price_areas,
     step_pool,
     ticket_types,
     vat_rate,
+    venue_pool,
 )
 from veltrix.console.tickets.form_fields import HIDDEN
 from veltrix.console.tickets.form_values import Row, edited_text
-from veltrix.console.tickets.tax_parts import scaled_parts, with_part
+from veltrix.console.tickets.tax_parts import parse_tax_parts, scale_tax_parts
 from veltrix.formatting.number_parsing import ParseFailure
 from veltrix.schemas.events import CategoryOut, EventOut
 
 TicketTypeBody = dict[str, Any]
 """An entry of a request's `categories`. Invalid input appears in it as `ParseFailure`."""
 
-_NEW: Final[Mapping[str, Any]] = {
+_NEW_TYPE_DEFAULTS: Final[Mapping[str, Any]] = {
     "title": None, "price": {"amount_minor": 0, "currency": "EUR"}, "opens_at": None, "closes_at": None,
     "summary": None, "addon_to": None, "group": None, "hidden": False, "after": None, "tax_percent": 0.0,
     "minimum_minor": None, "needs_code": False, "tax_parts": [], "worth_minor": None, "card": None,
     "needs_approval": False,
 }  # fmt: skip
 """The default fields of a new ticket type."""
-_SHARED: Final = ("summary", "hidden", "needs_code", "needs_approval", "tax_percent", "opens_at")
+_SHARED_STEP_FIELDS: Final = ("summary", "hidden", "needs_code", "needs_approval", "tax_percent", "opens_at")
 """The fields that all price steps of a ticket type share."""
 _LAST_STEP_FIELDS: Final = {
     "": "title", "/price": "price", "/minimum_minor": "least", "/tax_percent": "tax", "/opens_at": "opens",
@@ -64,7 +64,7 @@ class Sales(NamedTuple):
     """Ticket counts by price step key. `taken` counts the tickets that hold a seat."""
 
     taken: Mapping[str, int]
-    wanted: Mapping[str, int]
+    taken_or_waitlisted: Mapping[str, int]
 
 
 class TicketTypesParser:
@@ -78,26 +78,26 @@ class TicketTypesParser:
         self._sales = sales
         self._currency = (form.text("currency") if self._is_draft else "") or currency_of(event)
         self._currency_changed = self._is_draft and form.changed("currency")
-        self._existing = {ticket.key: ticket for ticket in ticket_types(event)}
+        self._existing_types = {ticket.key: ticket for ticket in ticket_types(event)}
         self._vat = vat_rate(event)
         self._areas = price_areas(event)
-        self._house = "" if house_pool(event) in self._areas else house_pool(event)
+        self._venue_pool = "" if venue_pool(event) in self._areas else venue_pool(event)
         # The price steps of each parsed ticket type, with the final step last.
-        self._tickets: list[list[TicketTypeBody]] = []
+        self._parsed_types: list[list[TicketTypeBody]] = []
         self._public_keys: set[str] = set()
         self._is_reordered = False
         # Form field names for error messages, by price step key plus JSON pointer, or by "pool KEY".
-        self._fields: dict[str, str] = {}
+        self._error_fields: dict[str, str] = {}
         self.delete_fields: dict[str, str] = {}
         """The form field that deleted a ticket type, by the key of each of its price steps."""
         self.pools: dict[str, dict[str, Any]] = {pool.key: msgspec.to_builtins(pool) for pool in event.pools}
         self._used_keys = {*self.pools, *(ticket_type.key for ticket_type in event.categories)}
         for row in form.rows("p"):
-            self._read_shared(row)
+            self._parse_shared_capacity(row)
 
-    def read(self, row: Row, *, extra: bool) -> None:
+    def parse_row(self, row: Row, *, extra: bool) -> None:
         """Parse the row of a ticket type or extra. An empty new row is skipped."""
-        ticket = self._existing.get(row.text("key"))
+        ticket = self._existing_types.get(row.text("key"))
         if row.text("gone") and self._delete(row, ticket):
             return
         if ticket is None and not any(row.text(name) for name in ("title", "price", "open")):
@@ -109,22 +109,22 @@ class TicketTypesParser:
             final_step["after"] = steps[-1]["key"]
         elif ticket is not None and ticket.steps:
             final_step["after"] = ticket.steps[0].after
-        self._tickets.append([*steps, final_step])
-        self._name_fields(final_step, row, _LAST_STEP_FIELDS)
+        self._parsed_types.append([*steps, final_step])
+        self._record_error_fields(final_step, row, _LAST_STEP_FIELDS)
         if not row.text("who"):
-            self._public_keys.update(entry["key"] for entry in self._tickets[-1])
+            self._public_keys.update(entry["key"] for entry in self._parsed_types[-1])
 
-    def limit_days(self, form: Row) -> None:
+    def apply_day_capacities(self, form: Row) -> None:
         """Apply per-day capacities: each ticket takes a seat in the pool of every day it is valid on."""
         days = [day.key for day in self._event.days]
-        if form.text("seats_day") and self._house:
+        if form.text("seats_day") and self._venue_pool:
             for day in days:
                 self._resize(day, form, "seats_day")
-            venue_capacity = self.pools[self._house]["capacity"]
-            if isinstance(seats := form.whole("seats_day"), int):
+            venue_capacity = self.pools[self._venue_pool]["capacity"]
+            if isinstance(seats := form.integer("seats_day"), int):
                 for pool in (
-                    self._house,
-                    *(ticket.pool for ticket in self._existing.values() if not ticket.is_extra),
+                    self._venue_pool,
+                    *(ticket.pool for ticket in self._existing_types.values() if not ticket.is_extra),
                 ):
                     if pool and pool not in days and self.pools[pool]["capacity"] == venue_capacity:
                         self.pools[pool]["capacity"] = seats * len(days)
@@ -141,15 +141,15 @@ class TicketTypesParser:
     @property
     def categories(self) -> list[TicketTypeBody]:
         """The price steps of all parsed ticket types and extras, as entries of the API's `categories`."""
-        return [entry for steps in self._tickets for entry in steps]
+        return [entry for steps in self._parsed_types for entry in steps]
 
     @property
     def keys(self) -> list[str]:
         """The keys of all tickets and extras."""
-        return [steps[-1]["key"] for steps in self._tickets]
+        return [steps[-1]["key"] for steps in self._parsed_types]
 
     @property
-    def costs(self) -> bool:
+    def has_prices(self) -> bool:
         """Whether any price step has a price or lets the buyer choose an amount."""
         return any(
             entry["price"]["amount_minor"] or entry["minimum_minor"] is not None for entry in self.categories
@@ -157,14 +157,14 @@ class TicketTypesParser:
 
     def price_step_keys(self, keys: Collection[str]) -> list[str]:
         """Return the keys of all price steps of these ticket types."""
-        return [entry["key"] for steps in self._tickets if steps[-1]["key"] in keys for entry in steps]
+        return [entry["key"] for steps in self._parsed_types if steps[-1]["key"] in keys for entry in steps]
 
-    def chosen(self, row: Row, *, before: bool = False) -> list[str]:
+    def checked_types(self, row: Row, *, before: bool = False) -> list[str]:
         """Return the keys of the ticket types checked in a row; with `before`, as they were before the
         edit.
         """
         if before:
-            return [key for key in self.keys if row.before(f"for.{key}")]
+            return [key for key in self.keys if row.original_text(f"for.{key}")]
         return [key for key in self.keys if row.text(f"for.{key}")]
 
     def updated_references(self, keys: list[str]) -> list[str]:
@@ -179,7 +179,7 @@ class TicketTypesParser:
         """Whether the form makes this price step available without a code."""
         return entry["key"] in self._public_keys
 
-    def in_order(self) -> list[TicketTypeBody]:
+    def ordered_steps(self) -> list[TicketTypeBody]:
         """Return all price steps, in their original order unless any were moved, added or removed."""
         stored_keys = [ticket_type.key for ticket_type in self._event.categories]
         step_by_key = {entry["key"]: entry for entry in self.categories}
@@ -190,27 +190,31 @@ class TicketTypesParser:
     def fields_by_pointer(self) -> dict[str, str]:
         """Map JSON pointers in the request body to form fields, so that API errors appear at their field."""
         fields = {"/categories": next(iter(self.delete_fields.values()), "")}  # if all were deleted
-        for index, entry in enumerate(self.in_order()):
+        for index, entry in enumerate(self.ordered_steps()):
             for suffix in _LAST_STEP_FIELDS | _EARLIER_STEP_FIELDS:
-                if field := self._fields.get(f"{entry['key']}{suffix}"):
+                if field := self._error_fields.get(f"{entry['key']}{suffix}"):
                     fields[f"/categories/{index}{suffix}"] = field
         for index, pool in enumerate(self.pools):
-            if field := self._fields.get(f"pool {pool}"):
+            if field := self._error_fields.get(f"pool {pool}"):
                 fields[f"/pools/{index}"] = field
         return fields
 
     # -- parsing
 
-    def _read_shared(self, row: Row) -> None:
+    def _parse_shared_capacity(self, row: Row) -> None:
         """Parse a shared capacity, and resize the ticket types that have no lower limit of their own."""
         pool = self.pools.get(row.text("key"))
         if pool is None or not row.changed("seats"):
             return
         old_capacity = pool["capacity"]
         self._resize(pool["key"], row, "seats")
-        for ticket in self._existing.values():
+        for ticket in self._existing_types.values():
             own_pool = self.pools.get(ticket.pool)
-            if pool["key"] == self._house and own_pool is not None and own_pool["capacity"] >= old_capacity:
+            if (
+                pool["key"] == self._venue_pool
+                and own_pool is not None
+                and own_pool["capacity"] >= old_capacity
+            ):
                 own_pool["capacity"] = self.pools[pool["key"]]["capacity"]
 
     def _resize(self, pool: str, row: Row, name: str) -> None:
@@ -218,16 +222,16 @@ class TicketTypesParser:
 
         An empty field means the capacity of the row's price area, or else of the venue pool.
         """
-        self._fields[f"pool {pool}"] = row.prefix + name
-        capacity: Any = row.whole(name)
-        seat_count = admits_of(row.outermost) or 1
+        self._error_fields[f"pool {pool}"] = row.prefix + name
+        capacity: Any = row.integer(name)
+        seat_count = people_per_ticket(row.top_level_row) or 1
         if isinstance(capacity, int):
             capacity *= seat_count
         elif capacity is None:
-            shared_pool = self.pools.get(row.text("area") or self._house)
+            shared_pool = self.pools.get(row.text("area") or self._venue_pool)
             capacity = (
                 ParseFailure("missing")
-                if shared_pool is None or pool == self._house
+                if shared_pool is None or pool == self._venue_pool
                 else shared_pool["capacity"]
             )
         type_keys = (ticket_type.key for ticket_type in self._event.categories if pool in ticket_type.pools)
@@ -267,9 +271,9 @@ class TicketTypesParser:
         if row.changed("tax"):
             body["tax_percent"] = row.percent("tax")
         elif ticket is None or (not ticket.may_cost and row.changed("price", "least")):
-            body["tax_percent"] = self._vat if admits_of(row) else 0.0
+            body["tax_percent"] = self._vat if people_per_ticket(row) else 0.0
         if row.changed("part", "part_price", "part_tax"):
-            body["tax_parts"] = with_part(row, body)
+            body["tax_parts"] = parse_tax_parts(row, body)
         if row.changed("worth"):
             worth = row.amount("worth", body["price"]["currency"])
             body["worth_minor"] = worth if row.text("worth") else None
@@ -294,11 +298,17 @@ class TicketTypesParser:
         """Create the entry for a new ticket type or extra, with its own pool so that it can be limited
         later.
         """
-        key = self._reserve_key(short_name(row.text("title")) or "ticket")
+        key = self._reserve_key(slugify(row.text("title")) or "ticket")
         self._resize(key, row, "seats")
-        pools = [key] if extra or not self._house else [self._house, key]
+        pools = [key] if extra or not self._venue_pool else [self._venue_pool, key]
         price = {"amount_minor": 0, "currency": self._currency}
-        return {**_NEW, "key": key, "pools": pools, "price": price, "addon_to": [] if extra else None}
+        return {
+            **_NEW_TYPE_DEFAULTS,
+            "key": key,
+            "pools": pools,
+            "price": price,
+            "addon_to": [] if extra else None,
+        }
 
     def _reserve_key(self, base_key: str) -> str:
         key = unique_key(base_key, self._used_keys)
@@ -317,15 +327,15 @@ class TicketTypesParser:
     def _set_admits_and_pools(self, row: Row, ticket: SteppedTicketType | None, body: TicketTypeBody) -> None:
         """Set how many people the ticket admits, and its pools. A donation needs no pool."""
         if row.changed("admits"):
-            body["admits"] = row.whole("admits") if row.text("admits") else 1
+            body["admits"] = row.integer("admits") if row.text("admits") else 1
             if ticket and not self._is_draft:
                 return  # the API refuses the change
-        if not (admits_of(row) or row.text("seats")):
+        if not (people_per_ticket(row) or row.text("seats")):
             self.pools.pop(ticket.pool if ticket else body["key"], None)
             body["pools"] = []
             return
-        if self._house and not body["pools"]:
-            body["pools"] = [self._house]
+        if self._venue_pool and not body["pools"]:
+            body["pools"] = [self._venue_pool]
         self._set_area(row, body)
         if ticket is not None and row.changed("seats", "area", "admits"):
             self._set_limit(row, ticket.pool, body)
@@ -345,9 +355,9 @@ class TicketTypesParser:
     def _set_extra(self, row: Row, body: TicketTypeBody) -> None:
         """Set an extra's group of alternatives and the ticket types to which it can be added."""
         if row.changed("group"):
-            body["group"] = short_name(row.text("group")) or None
-        if self.chosen(row) != self.chosen(row, before=True):
-            body["addon_to"] = self.price_step_keys(self.chosen(row))
+            body["group"] = slugify(row.text("group")) or None
+        if self.checked_types(row) != self.checked_types(row, before=True):
+            body["addon_to"] = self.price_step_keys(self.checked_types(row))
         elif body["addon_to"]:
             body["addon_to"] = self.updated_references(body["addon_to"]) or ParseFailure("no_ticket_left")
 
@@ -374,7 +384,9 @@ class TicketTypesParser:
                 entries.append(self._parse_earlier_step(row, step_row, step, final_step))
             elif step is not None and not self._is_draft:  # it was on sale, and ends now
                 closes_at = step.closes_at if is_over(step.closes_at, self._now_ms) else self._now
-                entries.append(msgspec.to_builtins(step) | {"closes_at": closes_at} | _shared(final_step))
+                entries.append(
+                    msgspec.to_builtins(step) | {"closes_at": closes_at} | _shared_step_fields(final_step)
+                )
             elif step is not None and ticket is not None:
                 self.pools.pop(step_pool(step, ticket.last), None)
         for previous, entry in pairwise(entries):
@@ -395,7 +407,7 @@ class TicketTypesParser:
                 "minimum_minor": None,
             }
         )
-        body |= _shared(final_step)
+        body |= _shared_step_fields(final_step)
         if step is None or step_row.changed("title") or row.changed("title"):
             step_title = step_row.text("title")
             body["title"] = (
@@ -407,7 +419,7 @@ class TicketTypesParser:
             currency = final_step["price"]["currency"]
             body["price"] = {"amount_minor": step_row.amount("price", currency), "currency": currency}
         body |= {
-            "tax_parts": scaled_parts(final_step, body["price"]["amount_minor"]),
+            "tax_parts": scale_tax_parts(final_step, body["price"]["amount_minor"]),
             "worth_minor": final_step["worth_minor"],
         }
         if step is None or step_row.changed("until"):
@@ -415,8 +427,8 @@ class TicketTypesParser:
         self._limit_step(step_row, step, body, final_step)
         if body["closes_at"] is None and not step_row.text("sold"):
             body["closes_at"] = ParseFailure("no_end")
-        self._name_fields(body, step_row, _EARLIER_STEP_FIELDS)
-        self._name_fields(body, row, _LAST_STEP_FIELDS)
+        self._record_error_fields(body, step_row, _EARLIER_STEP_FIELDS)
+        self._record_error_fields(body, row, _LAST_STEP_FIELDS)
         return body | self._end_of_sale_fields(row, body)
 
     def _limit_step(
@@ -425,7 +437,7 @@ class TicketTypesParser:
         """Set a price step's pools: those of the last step, plus its own if it has a quantity limit."""
         if isinstance(final_step["pools"], ParseFailure):
             return
-        pool = step_pool(step, self._existing[final_step["key"]].last) if step else ""
+        pool = step_pool(step, self._existing_types[final_step["key"]].last) if step else ""
         if step_row.text("sold") and not pool and step is not None and not self._is_draft:
             body["pools"] = ParseFailure("late_limit")
             return
@@ -434,7 +446,7 @@ class TicketTypesParser:
         if pool and self._is_draft and not step_row.text("sold"):
             del self.pools[pool]
             pool = ""
-        elif pool and (step is None or step_row.changed("sold") or step_row.outermost.changed("admits")):
+        elif pool and (step is None or step_row.changed("sold") or step_row.top_level_row.changed("admits")):
             self._resize(pool, step_row, "sold")
         pools = [*final_step["pools"], *([pool] if pool else [])]
         if set(pools) != set(body["pools"]):
@@ -445,23 +457,25 @@ class TicketTypesParser:
         ends_sale = row.text("gone") or (row.text("off") and row.changed("off"))
         if not ends_sale or is_over(body["closes_at"], self._now_ms):
             return {}
-        sold = self._sales.wanted.get(body["key"], 0)
+        sold = self._sales.taken_or_waitlisted.get(body["key"], 0)
         if row.text("gone") and sold:
-            self._fields[f"{body['key']}/closes_at"] = f"{row.prefix}gone"
+            self._error_fields[f"{body['key']}/closes_at"] = f"{row.prefix}gone"
             return {"closes_at": ParseFailure("sold_already", count=sold)}
         return {"closes_at": self._now, "opens_at": None}
 
-    def _name_fields(self, entry: TicketTypeBody, row: Row, fields_by_suffix: Mapping[str, str]) -> None:
+    def _record_error_fields(
+        self, entry: TicketTypeBody, row: Row, fields_by_suffix: Mapping[str, str]
+    ) -> None:
         """Record which form field shows the errors of each part of an entry, unless one is already
         recorded.
         """
         named = {f"{entry['key']}{suffix}": row.prefix + name for suffix, name in fields_by_suffix.items()}
-        self._fields = named | self._fields
+        self._error_fields = named | self._error_fields
 
 
-def admits_of(row: Row) -> int:
+def people_per_ticket(row: Row) -> int:
     """Return how many people the row's ticket admits; 1 if the field is empty or invalid."""
-    admits = row.whole("admits")
+    admits = row.integer("admits")
     return admits if isinstance(admits, int) else 1
 
 
@@ -470,5 +484,5 @@ def is_for_people(entry: TicketTypeBody) -> bool:
     return entry["addon_to"] is None and entry.get("admits") != 0
 
 
-def _shared(final_step: TicketTypeBody) -> TicketTypeBody:
-    return {name: final_step[name] for name in (*_SHARED, "days", "admits") if name in final_step}
+def _shared_step_fields(final_step: TicketTypeBody) -> TicketTypeBody:
+    return {name: final_step[name] for name in (*_SHARED_STEP_FIELDS, "days", "admits") if name in final_step}

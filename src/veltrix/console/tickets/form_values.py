@@ -23,7 +23,7 @@ from veltrix.formatting.time_parsing import typed_instant
 from veltrix.schemas.payment_methods import TextOut
 
 
-def plain(text: TextOut | None) -> str:
+def default_text(text: TextOut | None) -> str:
     """Return a translatable text in its default language, which is the language that the form edits."""
     return "" if text is None else text.values[text.default]
 
@@ -47,7 +47,7 @@ def percent_text(percent: float | None, language: str) -> str:
     return written(round(percent * 100), language) if percent else ""
 
 
-def local(instant: str | None, zone: str) -> str:
+def format_local_time(instant: str | None, zone: str) -> str:
     """Format an instant for a `datetime-local` input in the time zone `zone`."""
     return "" if instant is None else _moment(instant, zone).strftime("%Y-%m-%dT%H:%M")
 
@@ -86,15 +86,16 @@ class Row:
             number: Row(self._fields, self._original, f"{self.prefix}{letter}{number}.") for number in numbers
         }
         return [
-            rows[number] for number in sorted(rows, key=lambda number: (rows[number].place(number), number))
+            rows[number]
+            for number in sorted(rows, key=lambda number: (rows[number].sort_position(number), number))
         ]
 
     @property
-    def outermost(self) -> Row:
+    def top_level_row(self) -> Row:
         """The top-level row that contains this row, such as `t0.` for `t0.s1.`."""
         return Row(self._fields, self._original, self.prefix.partition(".")[0] + ".")
 
-    def place(self, number: int) -> int:
+    def sort_position(self, number: int) -> int:
         """Return the row's sort position, or `number` if the form has none."""
         position = whole_number(self.text("place"))
         return number if position is None else position
@@ -103,20 +104,20 @@ class Row:
         """Return a field's submitted text, stripped."""
         return self._fields.get(self.prefix + name, "").strip()
 
-    def before(self, name: str) -> str:
+    def original_text(self, name: str) -> str:
         """Return a field's original text."""
         return self._original.get(self.prefix + name, "")
 
     def changed(self, *names: str) -> bool:
         """Return whether any of the named fields differs from its original value."""
-        return any(self.text(name) != self.before(name) for name in names)
+        return any(self.text(name) != self.original_text(name) for name in names)
 
     def amount(self, name: str, currency: str) -> int | ParseFailure:
         """Parse an amount in minor units; 0 if the field is empty."""
         text = self.text(name)
         return parse_amount(text, currency, self.language) if text else 0
 
-    def whole(self, name: str) -> int | ParseFailure | None:
+    def integer(self, name: str) -> int | ParseFailure | None:
         """Parse a whole number; None if the field is empty."""
         text = self.text(name)
         return parse_count(text) if text else None

@@ -1,6 +1,6 @@
 """Edits a seating plan (`hall`) for the console: adds generated rows and changes selected seats.
 
-Plans are stored as text, so the editing functions return the new text. `Hall.spots` holds the seats by key,
+Plans are stored as text, so the editing functions return the new text. `Hall.seats` holds the seats by key,
 and a seat's `pool` is its price area.
 """
 
@@ -42,7 +42,7 @@ NUMBERINGS: Final[dict[str, Callable[[range], Sequence[int]]]] = {
 In the `odd_` schemes, odd and even numbers rise outwards from the middle.
 """
 _NO_SELECTION: Final = FieldFault("/selection", "no_seats_selected")
-_ROWS_FAULTS: Final = {"hall_line": "row_names", "hall_row_twice": "row_exists"}
+_ROW_FORM_ERROR_CODES: Final = {"hall_line": "row_names", "hall_row_twice": "row_exists"}
 """Replacement error codes for the new-rows form, which has no line numbers to refer to."""
 _RANGE_WORD: Final = re.compile(" (?:to|bis|à) ", re.IGNORECASE)
 SeatEdit = Callable[[Seat], Seat | None]
@@ -59,7 +59,7 @@ def hall_errors_at(field: str) -> Iterator[None]:
     try:
         yield
     except HallError as error:
-        code = _ROWS_FAULTS.get(error.code, error.code) if field == "rows" else error.code
+        code = _ROW_FORM_ERROR_CODES.get(error.code, error.code) if field == "rows" else error.code
         raise invalid_body(FieldFault(f"/{field}", code, error.fault.params)) from None
 
 
@@ -68,10 +68,10 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
 
     Raises `Problem`.
     """
-    count = count_up_to("seats", fields.get("seats", ""), limits.ROW_CELLS_MAX)
+    count = parse_bounded_count("seats", fields.get("seats", ""), limits.ROW_CELLS_MAX)
     numbers = NUMBERINGS.get(fields.get("numbering", ""), NUMBERINGS["left"])(range(1, count + 1))
     typed_aisles = "" if fields.get("tables") else fields.get("aisles", "")
-    aisles = {count_up_to("aisles", text, count) for text in re.findall(r"[^\s,;]+", typed_aisles)}
+    aisles = {parse_bounded_count("aisles", text, count) for text in re.findall(r"[^\s,;]+", typed_aisles)}
     # In the plan's text, "_" is a gap, "= NAME" starts a section, and "[POOL]" sets the price area.
     seats = " ".join(
         f"{number} _" if position in aisles else str(number) for position, number in enumerate(numbers, 1)
@@ -82,7 +82,7 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
         raise invalid_body(FieldFault("/section", "too_long", {"most": limits.SECTION_NAME_MAX_CHARS}))
     if not rows:
         raise invalid_body(FieldFault("/rows", "missing"))
-    existing_seats = list(hall.spots.values()) if hall else []
+    existing_seats = list(hall.seats.values()) if hall else []
     section_seats = [seat for seat in existing_seats if seat.section == section_name]
     pools = [
         DEFAULT_POOL,
@@ -99,7 +99,7 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
         )
 
 
-def count_up_to(field: str, text: str, maximum: int) -> int:
+def parse_bounded_count(field: str, text: str, maximum: int) -> int:
     count = parse_count(text)
     if isinstance(count, ParseFailure):
         raise invalid_body(FieldFault(f"/{field}", count.code, count.params))
@@ -138,7 +138,7 @@ def _parse_rows_and_numbers(section: Section, lines: Iterable[str]) -> set[tuple
     A name that matches no row is read as a table's name.
     """
     try:
-        seats = Hall(parse_sections(lines)).spots.values()
+        seats = Hall(parse_sections(lines)).seats.values()
     except HallError:
         raise invalid_body(_NO_SELECTION) from None
     rows = {row.name.casefold() for row in section.rows}

@@ -12,7 +12,7 @@ from typing import Any, Final
 from urllib.parse import urlencode
 
 from veltrix.console.common.events import read_event
-from veltrix.console.common.forms import short_name, unique_key
+from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
 from veltrix.console.common.seats import saved_halls, taken_seat_keys
 from veltrix.console.common.ticket_types import area_names, area_of, currency_of, is_over, ticket_types
@@ -37,8 +37,8 @@ from veltrix.spreadsheets.column_mapping import column_letters
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_PLAN: Final = "/events/{event}/seating"
-_FIRST_ROWS: Final = {"rows": "A-H", "seats": "16", "aisles": "8"}
+_PLAN_PATH: Final = "/events/{event}/seating"
+_INITIAL_ROW_FIELDS: Final = {"rows": "A-H", "seats": "16", "aisles": "8"}
 """The suggested form values for an event that has no seating plan yet."""
 
 
@@ -46,11 +46,11 @@ class HallPages:
     def __init__(self, console: ConsolePages) -> None:
         self.console = console
 
-    @console_page("GET", _PLAN, "seatingPlan", Scope.READ)
+    @console_page("GET", _PLAN_PATH, "seatingPlan", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         return await _plan_page(visitor, await read_event(visitor), visitor.query)
 
-    @console_form(_PLAN, "changeSeatingPlan", Scope.WRITE)
+    @console_form(_PLAN_PATH, "changeSeatingPlan", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Edit the selected seats, or set whether buyers may choose their own seats."""
         event = await read_event(visitor)
@@ -61,7 +61,7 @@ class HallPages:
                 patch = {"choose_spots": bool(fields.get("choose_spots"))}
             return await _save(visitor, event, patch, fields)
 
-    @console_form(f"{_PLAN}/area", "setPriceArea", Scope.WRITE)
+    @console_form(f"{_PLAN_PATH}/area", "setPriceArea", Scope.WRITE)
     async def set_area(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Ask for a price area, or move the selected seats to it. A new area gets a ticket type."""
         event = await read_event(visitor)
@@ -70,21 +70,21 @@ class HallPages:
             if "area" not in fields:
                 return _area_dialog(visitor, event, fields)
             used_keys = {WHEELCHAIR_POOL, *(pool.key for pool in event.pools)}
-            area = fields["area"] or unique_key(short_name(fields.get("title", "")) or "area", used_keys)
+            area = fields["area"] or unique_key(slugify(fields.get("title", "")) or "area", used_keys)
             edited_event = with_hall(event, with_edit(hall, seats, into_area(area)))
             patch = hall_patch(event, edited_event)
             if all(pool.key != area for pool in event.pools):
                 # `with_hall` may have given the new area the key of an area that it replaces.
-                area = parse_hall(edited_event.hall or "").spots[seats[0].key].pool
+                area = parse_hall(edited_event.hall or "").seats[seats[0].key].pool
                 patch |= area_ticket_patch(edited_event, area, fields, visitor.fmt.now_ms)
             return await _save(visitor, event, patch, fields)
 
-    @console_page("GET", f"{_PLAN}/rows", "newRows", Scope.WRITE)
+    @console_page("GET", f"{_PLAN_PATH}/rows", "newRows", Scope.WRITE)
     async def new_rows(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
-        return _rows_dialog(visitor, event, visitor.query if event.hall else _FIRST_ROWS)
+        return _rows_dialog(visitor, event, visitor.query if event.hall else _INITIAL_ROW_FIELDS)
 
-    @console_form(f"{_PLAN}/rows", "addRows", Scope.WRITE)
+    @console_form(f"{_PLAN_PATH}/rows", "addRows", Scope.WRITE)
     async def add_rows(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
         if "preview" in fields:
@@ -93,7 +93,7 @@ class HallPages:
             edited_event = with_hall(event, with_rows(_hall(event), fields))
             return await _save(visitor, event, hall_patch(event, edited_event), fields)
 
-    @console_page("GET", f"{_PLAN}/text", "seatingText", Scope.WRITE)
+    @console_page("GET", f"{_PLAN_PATH}/text", "seatingText", Scope.WRITE)
     async def text(self, visitor: Visitor) -> HttpResponse:
         """Show the plan in a text editor. With `?copy=EVENT`, prefill it with that event's plan."""
         source = event = await read_event(visitor)
@@ -101,7 +101,7 @@ class HallPages:
             source = await visitor.api.read(EventOut, f"/v1/events/{source_id}")
         return _text_dialog(visitor, event, {"hall": source.hall or ""})
 
-    @console_form(f"{_PLAN}/text", "saveSeatingText", Scope.WRITE)
+    @console_form(f"{_PLAN_PATH}/text", "saveSeatingText", Scope.WRITE)
     async def save_text(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
         with on_problem(_text_dialog, visitor, event, fields), hall_errors_at("hall"):
@@ -112,11 +112,11 @@ class HallPages:
                 return _text_dialog(visitor, event, fields)
             return await _save(visitor, event, hall_patch(event, edited_event), fields)
 
-    @console_page("GET", f"{_PLAN}/import", "seatingImport", Scope.WRITE)
+    @console_page("GET", f"{_PLAN_PATH}/import", "seatingImport", Scope.WRITE)
     async def import_form(self, visitor: Visitor) -> HttpResponse:
         return await _import_dialog(visitor, await read_event(visitor))
 
-    @console_page("POST", f"{_PLAN}/import", "importSeatingPlan", Scope.WRITE)
+    @console_page("POST", f"{_PLAN_PATH}/import", "importSeatingPlan", Scope.WRITE)
     async def import_file(self, visitor: Visitor) -> HttpResponse:
         """Preview the plan in an uploaded file without saving it."""
         event = await read_event(visitor)

@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from veltrix.console.common.pages import Fields
-from veltrix.console.common.ticket_types import house_pool, price_areas, seats_pool, ticket_types
+from veltrix.console.common.ticket_types import price_areas, seats_pool, ticket_types, venue_pool
 from veltrix.console.tickets.form_fields import fields_of
 from veltrix.console.tickets.form_parsing import Sales
 from veltrix.console.tickets.form_values import Row
@@ -32,11 +32,11 @@ def with_hall(event: EventOut, text: str) -> EventOut:
     if not text.strip():
         return replace(event, hall=msgspec.UNSET, choose_spots=False)
     capacities, areas = {pool.key: pool.capacity for pool in event.pools}, parse_hall(text).capacities
-    removed = [pool for pool in price_areas(event) or [house_pool(event)] if pool and pool not in areas]
+    removed = [pool for pool in price_areas(event) or [venue_pool(event)] if pool and pool not in areas]
     added = [pool for pool in areas if pool not in capacities and pool != WHEELCHAIR_POOL]
     changed = replace(event, hall=text)
     for old_pool, new_pool in zip((pool for pool in removed if pool != WHEELCHAIR_POOL), added, strict=False):
-        changed = _with_successor(changed, old_pool, new_pool)
+        changed = _replace_area(changed, old_pool, new_pool)
     resized = {pool.key: 0 if pool.key in removed else pool.capacity for pool in changed.pools}
     resized |= price_areas(changed)
     for old_type, new_type in zip(ticket_types(event), ticket_types(changed), strict=True):
@@ -51,11 +51,11 @@ def with_hall(event: EventOut, text: str) -> EventOut:
     return replace(changed, pools=[PoolOut(key, capacity) for key, capacity in resized.items()])
 
 
-def _with_successor(event: EventOut, old: str, new: str) -> EventOut:
+def _replace_area(event: EventOut, old: str, new: str) -> EventOut:
     """Replace price area `old` with `new`. Published events and series keep the old pool key."""
     if event.status != "draft" or event.series or event.id.startswith(SERIES):
         hall = parse_hall(event.hall or "")
-        seats = (seat for seat in hall.spots.values() if seat.pool == new)
+        seats = (seat for seat in hall.seats.values() if seat.pool == new)
         return replace(event, hall=with_edit(hall, seats, into_area(old)))
     return replace(
         event,
@@ -91,4 +91,4 @@ def area_ticket_patch(event: EventOut, area: str, submitted: Fields, now_ms: int
         "open": "1",
     }
     fields |= {prefix + name: text for name, text in row_fields.items()}
-    return patch_of(fields, event, now_ms, Sales(taken={}, wanted={})).body
+    return patch_of(fields, event, now_ms, Sales(taken={}, taken_or_waitlisted={})).body

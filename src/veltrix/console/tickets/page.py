@@ -10,9 +10,13 @@ import csv
 import io
 from typing import Final
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed, count_recipients
+from veltrix.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
 from veltrix.console.common.course_prices import course_prices
-from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, conflict_messages
+from veltrix.console.common.edit_conflicts import (
+    EDIT_CONFLICT_PROBLEM,
+    VERSION_CONFLICT_CODES,
+    conflict_messages,
+)
 from veltrix.console.common.events import read_event
 from veltrix.console.common.forms import CURRENCIES
 from veltrix.console.common.invoice_details import receipts_hint
@@ -23,10 +27,10 @@ from veltrix.console.tickets.form_parsing import Sales
 from veltrix.console.tickets.form_values import Row
 from veltrix.console.tickets.patches import Patch, patch_of
 from veltrix.console.tickets.row_actions import (
-    LETTERS,
-    open_row,
+    ROW_LETTERS,
+    expand_single_type_choice,
+    find_open_row,
     with_action,
-    with_only_ticket,
     with_open_row,
     with_option,
 )
@@ -41,9 +45,9 @@ from veltrix.web.form_merging import field_hashes, merge_form
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_ATTEMPTS: Final = 5
+_MAX_SAVE_ATTEMPTS: Final = 5
 _CSV: Final = b"text/csv; charset=utf-8"
-_DIALOGS: Final = {
+_DIALOG_PREFIXES: Final = {
     "seats": ("p",),
     "limits": ("seats_each", "seats_person", "one_per_email"),
     "currency": ("currency",),
@@ -61,7 +65,7 @@ class TicketPages:
         """Show the page. `edit` opens a row or dialog, and `add` a new row, optionally for a price `area`."""
         event, query = await read_event(visitor), visitor.query
         edit, add = query.get("edit", ""), query.get("add", "")
-        if add or edit in _DIALOGS or edit.startswith("c-"):  # a code's form reveals the code
+        if add or edit in _DIALOG_PREFIXES or edit.startswith("c-"):  # a code's form reveals the code
             visitor.require(Scope.WRITE)
         fields = with_open_row(_fields(visitor, event), edit, add)
         return await _page(visitor, event, fields | {"dialog": edit, "area": query.get("area", "")})
@@ -72,24 +76,26 @@ class TicketPages:
 
         If the button `do` was pressed, add or remove an optional input and redisplay the form without saving.
         """
-        submitted = with_only_ticket(fields)
+        submitted = expand_single_type_choice(fields)
         key = submitted.get("key") or visitor.new_key()
-        for attempt in range(_ATTEMPTS):
+        for attempt in range(_MAX_SAVE_ATTEMPTS):
             event = await read_event(visitor)
             merged = merge_form(submitted, _fields(visitor, event))
             fields = merged.fields
             if not merged.is_conflict_free:
-                return await _page(visitor, event, fields, CHANGED, conflict_messages(visitor, merged))
+                return await _page(
+                    visitor, event, fields, EDIT_CONFLICT_PROBLEM, conflict_messages(visitor, merged)
+                )
             if "do" in submitted:
                 fields, added = with_option(fields, submitted["do"])
                 return await _page(visitor, event, fields, added=added)
             patch, sales = Patch({}, {}), await _sales(visitor, event)
             try:
                 if "action" in submitted:
-                    deleted = TicketsView(visitor, event, sales).deleted
+                    deleted = TicketsView(visitor, event, sales).deleted_keys
                     fields = with_action(fields, submitted["action"], submitted.get("row", ""), deleted)
                 patch = patch_of(fields, event, visitor.fmt.now_ms, sales)
-                if not confirmed(submitted) and (
+                if not has_confirmed(submitted) and (
                     confirmation := await _confirmation(visitor, event, submitted, patch, sales)
                 ):
                     return confirmation
@@ -97,7 +103,7 @@ class TicketPages:
                 # Each attempt may send a different patch, so it needs its own idempotency key.
                 await visitor.api.patch(path, patch.body, key=key + "+" * attempt, version=event.version)
             except Problem as problem:
-                if problem.code in OUTDATED and patch.body:
+                if problem.code in VERSION_CONFLICT_CODES and patch.body:
                     continue  # the event was changed concurrently
                 faults = {patch.field_at(pointer): text for pointer, text in visitor.faults(problem).items()}
                 return await _page(visitor, event, fields, problem, faults)
@@ -126,7 +132,7 @@ class TicketPages:
 
 
 async def _batch(visitor: Visitor) -> SingleUseCodes:
-    params = visitor.call.params
+    params = visitor.request.params
     path = f"/v1/events/{params['event']}/code-batches/{params['batch']}"
     return await visitor.api.read(SingleUseCodes, path)
 
@@ -147,11 +153,11 @@ async def _confirmation(
     visitor: Visitor, event: EventOut, submitted: Fields, patch: Patch, sales: Sales
 ) -> HttpResponse | None:
     """Return the confirmation for closing the sale or deleting a row, if needed and the input is valid."""
-    if not patch.is_readable:
+    if not patch.is_fully_parsed:
         return None
-    if patch.question:
+    if patch.confirmation:
         return ask_confirmation(
-            visitor, event, submitted, patch.question, await count_recipients(visitor, event)
+            visitor, event, submitted, patch.confirmation, await count_recipients(visitor, event)
         )
     if submitted.get("action") != "delete":
         return None
@@ -178,7 +184,7 @@ async def _page(
     # Hashes of the stored values, by which saving detects concurrent edits.
     hidden_inputs["seen"] = field_hashes(_fields(visitor, event), event.version)
     row, dialog = _open_row_or_dialog(fields, faults)
-    visible_prefixes = (*_DIALOGS.get(dialog, ()), *([row.prefix] if row else []))
+    visible_prefixes = (*_DIALOG_PREFIXES.get(dialog, ()), *([row.prefix] if row else []))
     # The errors whose input is not visible on the page.
     hidden_field_errors = [
         " · ".join(filter(None, (_title_of(view, fields, name), text)))
@@ -209,11 +215,13 @@ async def _page(
 
 def _open_row_or_dialog(fields: Fields, faults: dict[str, str]) -> tuple[Row | None, str]:
     """Return the open row or dialog, defaulting to the one with the first error."""
-    if (row := open_row(fields)) or fields.get("dialog") in _DIALOGS:
+    if (row := find_open_row(fields)) or fields.get("dialog") in _DIALOG_PREFIXES:
         return row, "" if row else fields["dialog"]
     first_error = "" if "action" in fields else next(iter(faults), "")
-    dialog = next((name for name, prefixes in _DIALOGS.items() if first_error.startswith(prefixes)), "")
-    is_in_row = not dialog and first_error.startswith(LETTERS) and not first_error.endswith(".gone")
+    dialog = next(
+        (name for name, prefixes in _DIALOG_PREFIXES.items() if first_error.startswith(prefixes)), ""
+    )
+    is_in_row = not dialog and first_error.startswith(ROW_LETTERS) and not first_error.endswith(".gone")
     return Row(fields, {}, first_error.partition(".")[0] + ".") if is_in_row else None, dialog
 
 

@@ -11,29 +11,29 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from veltrix.console.common.forms import short_name, unique_key
+from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.pages import Fields
 from veltrix.console.common.ticket_types import (
-    closed_to_public,
+    code_protected_keys,
     codes_of,
     currency_of,
     is_over,
     key_of,
     ticket_types,
 )
-from veltrix.console.tickets.access_codes import code_of, code_request_body
-from veltrix.console.tickets.form_fields import ROWS, fields_of
-from veltrix.console.tickets.form_parsing import Sales, TicketTypesParser, admits_of, is_for_people
-from veltrix.console.tickets.form_values import Row, plain
+from veltrix.console.tickets.access_codes import code_request_body, parse_code_row
+from veltrix.console.tickets.form_fields import IS_EXTRA_BY_LETTER, fields_of
+from veltrix.console.tickets.form_parsing import Sales, TicketTypesParser, is_for_people, people_per_ticket
+from veltrix.console.tickets.form_values import Row, default_text
 from veltrix.domain import limits
 from veltrix.domain.events.event import Text
 from veltrix.formatting.number_parsing import ParseFailure, parse_count
 from veltrix.formatting.venues import Attendance, attendance_with
 from veltrix.schemas.events import EventOut
 
-_CODES: Final = {"c": "access_codes", "b": "code_batches"}
+_CODE_FIELD_BY_LETTER: Final = {"c": "access_codes", "b": "code_batches"}
 """The API field for each prefix letter of the form's code rows."""
-_NEW_CODE: Final[Mapping[str, Any]] = {
+_NEW_CODE_DEFAULTS: Final[Mapping[str, Any]] = {
     "label": "", "categories": [], "discount": None, "locks": False, "opens_at": None, "closes_at": None
 }  # fmt: skip
 
@@ -42,57 +42,60 @@ class Patch(NamedTuple):
     """A merge patch for an event, with the details that the page needs to confirm it and to show errors."""
 
     body: dict[str, Any]
-    places: Mapping[str, str]
+    field_by_pointer: Mapping[str, str]
     """The form field for each JSON pointer into `body`."""
-    question: str = ""
+    confirmation: str = ""
     """The name of the confirmation to show if the patch ends the public sale; otherwise empty."""
     is_first_price: bool = False
     """Whether the patch adds a price to an event that was free."""
 
     @property
-    def is_readable(self) -> bool:
+    def is_fully_parsed(self) -> bool:
         """Whether all input could be parsed."""
         return not _has_failure(self.body)
 
     def field_at(self, pointer: str) -> str:
         """Return the form field for an API error's JSON pointer, by longest matching prefix."""
-        while pointer and pointer not in self.places:
+        while pointer and pointer not in self.field_by_pointer:
             pointer = pointer.rpartition("/")[0]
-        return self.places.get(pointer, "")
+        return self.field_by_pointer.get(pointer, "")
 
 
 def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patch:
     """Build the patch. `fields` must be complete, with current values for fields that were not submitted."""
     form = Row(fields, fields_of(event, fields.get("lang", "en"), now_ms))
     parser = TicketTypesParser(event, form, now_ms, sales)
-    for letter, extra in ROWS.items():
+    for letter, extra in IS_EXTRA_BY_LETTER.items():
         for row in form.rows(letter):
-            parser.read(row, extra=extra)
-    parser.limit_days(form)
-    codes = {name: [*_codes(form, letter, event, parser)] for letter, name in _CODES.items()}
-    _open_to_all(event, parser, codes)
+            parser.parse_row(row, extra=extra)
+    parser.apply_day_capacities(form)
+    codes = {
+        name: [*_parse_codes(form, letter, event, parser)] for letter, name in _CODE_FIELD_BY_LETTER.items()
+    }
+    _unlock_public_types(event, parser, codes)
     body: dict[str, Any] = {
         "pools": [*parser.pools.values()],
-        "categories": parser.in_order(),
-        "seats_per_registration": form.whole("seats_each"),
-        "seats_per_person": form.whole("seats_person"),
+        "categories": parser.ordered_steps(),
+        "seats_per_registration": form.integer("seats_each"),
+        "seats_per_person": form.integer("seats_person"),
         "one_per_email": bool(form.text("one_per_email")),
-        "quantity_discounts": [_discount(row, event, parser) for row in _discount_rows(form)],
+        "quantity_discounts": [_parse_discount(row, event, parser) for row in _discount_rows(form)],
         **codes,
         **_updated_references(event, parser),
     }
     for row in form.rows("t"):  # a group ticket must fit into an order
         if (
             row.changed("admits")
-            and event.seats_per_registration < admits_of(row) <= limits.SEATS_PER_REGISTRATION_MAX
+            and event.seats_per_registration < people_per_ticket(row) <= limits.SEATS_PER_REGISTRATION_MAX
         ):
-            body["seats_per_registration"] = admits_of(row)
-    is_first_price = parser.costs and not any(ticket.may_cost for ticket in ticket_types(event))
-    if parser.costs and (is_first_price or event.payment is None):
+            body["seats_per_registration"] = people_per_ticket(row)
+    is_first_price = parser.has_prices and not any(ticket.may_cost for ticket in ticket_types(event))
+    if parser.has_prices and (is_first_price or event.payment is None):
         body |= default_payment(event)
     stored = msgspec.to_builtins(event)
     stored |= {
-        _CODES[letter]: [*map(code_request_body, existing)] for letter, existing in codes_of(event).items()
+        _CODE_FIELD_BY_LETTER[letter]: [*map(code_request_body, existing)]
+        for letter, existing in codes_of(event).items()
     }
     changed = {name: value for name, value in body.items() if value != stored.get(name)}
     error_fields = {
@@ -136,7 +139,11 @@ def _is_on_sale(body: Mapping[str, Any], now_ms: int, *, with_code: bool = False
     Tickets that need a code count only if `with_code`.
     """
     locked = {
-        key for name in _CODES.values() for code in body[name] if code["locks"] for key in code["categories"]
+        key
+        for name in _CODE_FIELD_BY_LETTER.values()
+        for code in body[name]
+        if code["locks"]
+        for key in code["categories"]
     }
     return any(
         ticket_type["addon_to"] is None
@@ -149,7 +156,9 @@ def _is_on_sale(body: Mapping[str, Any], now_ms: int, *, with_code: bool = False
     )
 
 
-def _codes(form: Row, letter: str, event: EventOut, parser: TicketTypesParser) -> Iterator[dict[str, Any]]:
+def _parse_codes(
+    form: Row, letter: str, event: EventOut, parser: TicketTypesParser
+) -> Iterator[dict[str, Any]]:
     """Yield the request bodies of the kept and new access codes (`letter` "c") or code batches ("b")."""
     existing = {key_of(code): code_request_body(code) for code in codes_of(event)[letter]}
     used_keys = {*existing}
@@ -158,17 +167,17 @@ def _codes(form: Row, letter: str, event: EventOut, parser: TicketTypesParser) -
         if not _is_kept(row):
             continue
         if code is None and letter == "c":
-            code = {"code": row.text("code") or ParseFailure("missing"), "uses": None, **_NEW_CODE}
+            code = {"code": row.text("code") or ParseFailure("missing"), "uses": None, **_NEW_CODE_DEFAULTS}
         elif code is None:
-            key = unique_key(short_name(row.text("label")) or "codes", used_keys)
+            key = unique_key(slugify(row.text("label")) or "codes", used_keys)
             used_keys.add(key)
-            code = {"key": key, "count": ParseFailure("missing"), **_NEW_CODE}
-        code = code_of(row, code, currency_of(event), event.time_zone)
-        if parser.chosen(row) != parser.chosen(row, before=True):
-            code["categories"] = parser.price_step_keys(parser.chosen(row))
+            code = {"key": key, "count": ParseFailure("missing"), **_NEW_CODE_DEFAULTS}
+        code = parse_code_row(row, code, currency_of(event), event.time_zone)
+        if parser.checked_types(row) != parser.checked_types(row, before=True):
+            code["categories"] = parser.price_step_keys(parser.checked_types(row))
         else:
             code["categories"] = _updated_keys(
-                code["categories"], parser, code["label"] or _text_of(event, row.text("key"))
+                code["categories"], parser, code["label"] or _access_code_text(event, row.text("key"))
             )
         yield code
 
@@ -178,14 +187,14 @@ def _discount_rows(form: Row) -> list[Row]:
     return [
         row
         for row in form.rows("d")
-        if row.text("percent") or (row.text("min_tickets") and not row.before("percent"))
+        if row.text("percent") or (row.text("min_tickets") and not row.original_text("percent"))
     ]
 
 
-def _discount(row: Row, event: EventOut, parser: TicketTypesParser) -> dict[str, Any]:
+def _parse_discount(row: Row, event: EventOut, parser: TicketTypesParser) -> dict[str, Any]:
     existing = {f"d{index}.": discount.categories for index, discount in enumerate(event.quantity_discounts)}
-    percent, chosen = row.text("percent").removesuffix("%").strip(), parser.chosen(row)
-    is_changed = chosen != parser.chosen(row, before=True)
+    percent, chosen = row.text("percent").removesuffix("%").strip(), parser.checked_types(row)
+    is_changed = chosen != parser.checked_types(row, before=True)
     return {
         "min_tickets": parse_count(row.text("min_tickets")),
         "percent": parse_count(percent),
@@ -196,7 +205,7 @@ def _discount(row: Row, event: EventOut, parser: TicketTypesParser) -> dict[str,
     }
 
 
-def _text_of(event: EventOut, key: str) -> str:
+def _access_code_text(event: EventOut, key: str) -> str:
     return next((code.code for code in event.access_codes or () if code.id == key and code.code), key)
 
 
@@ -209,21 +218,21 @@ def _code_fields_by_pointer(form: Row) -> dict[str, str]:
     """Map the JSON pointers of codes and batches to their form fields."""
     by_pointer: dict[str, str] = {}
     fields = {"": "code", "/discount": "value", "/uses": "uses", "/count": "count", "/closes_at": "until"}
-    for letter, name in _CODES.items():
+    for letter, name in _CODE_FIELD_BY_LETTER.items():
         for index, row in enumerate(filter(_is_kept, form.rows(letter))):
             by_pointer |= {f"/{name}/{index}{suffix}": row.prefix + field for suffix, field in fields.items()}
             by_pointer[f"/{name}/{index}/label"] = f"{row.prefix}label"
     return by_pointer
 
 
-def _open_to_all(
+def _unlock_public_types(
     event: EventOut, parser: TicketTypesParser, codes: Mapping[str, list[dict[str, Any]]]
 ) -> None:
     """Make ticket types public where the form says so but codes currently lock them.
 
     The restriction moves from the codes to each ticket type's `needs_code`; all codes remain valid.
     """
-    locked_keys = closed_to_public(event)
+    locked_keys = code_protected_keys(event)
     is_event_locked = event.needs_access_code
     if not any(
         parser.is_public(ticket_type) and (is_event_locked or ticket_type["key"] in locked_keys)
@@ -241,12 +250,12 @@ def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str,
     """Update the ticket type keys in check-in lists, questions and time slots."""
     check_in_lists = [
         msgspec.to_builtins(entry)
-        | {"categories": _updated_keys(entry.categories, parser, plain(entry.title))}
+        | {"categories": _updated_keys(entry.categories, parser, default_text(entry.title))}
         for entry in event.check_in_lists
     ]
     questions = [
         msgspec.to_builtins(question)
-        | {"categories": _updated_keys(question.categories, parser, plain(question.label))}
+        | {"categories": _updated_keys(question.categories, parser, default_text(question.label))}
         for question in event.form.questions
     ]
     parts: dict[str, Any] = {
@@ -264,7 +273,7 @@ def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str,
                     for ticket_type in parser.categories
                     if is_for_people(ticket_type) and ticket_type["key"] not in slot_type_keys
                 ]
-            updated_keys = _updated_keys(keys, parser, plain(item.title))
+            updated_keys = _updated_keys(keys, parser, default_text(item.title))
             body["slots"]["categories"] = (
                 [*dict.fromkeys(updated_keys)] if isinstance(updated_keys, list) else updated_keys
             )
@@ -284,7 +293,9 @@ def _updated_keys(keys: list[str], parser: TicketTypesParser, name: str) -> list
 
 def _delete_fields_by_pointer(body: Mapping[str, Any], parser: TicketTypesParser) -> dict[str, str]:
     """Map the pointers of entries that still need a deleted ticket type to the field that deleted it."""
-    lists = {name: body[name] for name in (*_CODES.values(), "check_in_lists", "quantity_discounts")}
+    lists = {
+        name: body[name] for name in (*_CODE_FIELD_BY_LETTER.values(), "check_in_lists", "quantity_discounts")
+    }
     lists["form/questions"] = body.get("form", {}).get("questions", [])
     lists["programme"] = [item.get("slots", {"categories": []}) for item in body["programme"]]
     return {

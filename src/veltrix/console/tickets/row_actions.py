@@ -9,30 +9,30 @@ from veltrix.console.common.pages import Fields
 from veltrix.console.tickets.form_values import Row
 from veltrix.web.problems import Problem
 
-LETTERS: Final = ("t", "x", "c", "b")
+ROW_LETTERS: Final = ("t", "x", "c", "b")
 """The field prefixes of editable rows: ticket types, extras, access codes and code batches."""
 STEP_FIELDS: Final = ("price", "until", "sold", "title")
-_MOVES: Final = {"up": -1, "down": 1}
-_SWITCHES: Final = {"off": ("off", "1"), "on": ("off", ""), "delete": ("gone", "1")}
+_MOVE_OFFSETS: Final = {"up": -1, "down": 1}
+_FIELD_BY_ACTION: Final = {"off": ("off", "1"), "on": ("off", ""), "delete": ("gone", "1")}
 """The row field and value that each menu action sets."""
 
 
 def find_row(fields: Fields, name: str) -> Row | None:
     """Return the row with a name such as `t-regular` (prefix letter and key), or None."""
     letter, _, key = name.partition("-")
-    rows = Row(fields, {}).rows(letter) if letter in LETTERS else []
+    rows = Row(fields, {}).rows(letter) if letter in ROW_LETTERS else []
     return next((row for row in rows if row.text("key") == key), None)
 
 
-def open_row(fields: Fields) -> Row | None:
+def find_open_row(fields: Fields) -> Row | None:
     """The row that is being edited."""
-    rows = (row for letter in LETTERS for row in Row(fields, {}).rows(letter))
+    rows = (row for letter in ROW_LETTERS for row in Row(fields, {}).rows(letter))
     return next((row for row in rows if row.text("open")), None)
 
 
 def with_open_row(fields: Fields, edit: str, add: str) -> Fields:
     """Return the fields with the row named `edit` open, or with a new open row of the prefix letter `add`."""
-    if add in LETTERS:
+    if add in ROW_LETTERS:
         rows = Row(fields, {}).rows(add)
         # If all existing tickets are valid only for their time slots, the new ticket is too.
         inherited = ["slots_only"] if rows and all(row.text("slots_only") for row in rows) else []
@@ -41,7 +41,7 @@ def with_open_row(fields: Fields, edit: str, add: str) -> Fields:
     return fields if row is None else fields | {f"{row.prefix}open": "1"}
 
 
-def with_only_ticket(submitted: Fields) -> Fields:
+def expand_single_type_choice(submitted: Fields) -> Fields:
     """Convert a code's single ticket type choice (`c0.only`) into the equivalent checkbox field."""
     fields = {name: text for name, text in submitted.items() if not name.endswith(".only")}
     chosen = {name.removesuffix("only"): key for name, key in submitted.items() if name not in fields and key}
@@ -53,7 +53,7 @@ def with_option(fields: Fields, option: str) -> tuple[Fields, str]:
 
     `step` adds a price step, `remove s1` clears one, and any other name reveals that option.
     """
-    row = open_row(fields)
+    row = find_open_row(fields)
     if row is None:
         return fields, ""
     shown = row.text("options").split()
@@ -72,14 +72,14 @@ def with_action(fields: Fields, action: str, row_name: str, hidden_keys: set[str
     row = find_row(fields, row_name)
     if row is None:
         raise Problem("precondition_failed")
-    if action in _SWITCHES:
-        name, text = _SWITCHES[action]
+    if action in _FIELD_BY_ACTION:
+        name, text = _FIELD_BY_ACTION[action]
         return fields | {row.prefix + name: text}
-    if action not in _MOVES:
+    if action not in _MOVE_OFFSETS:
         raise Problem("not_found")
     rows = Row(fields, {}).rows(row_name[0])
     prefixes = [other.prefix for other in rows if other.text("key") not in hidden_keys - {row.text("key")}]
-    index = min(max(prefixes.index(row.prefix) + _MOVES[action], 0), len(prefixes) - 1)
+    index = min(max(prefixes.index(row.prefix) + _MOVE_OFFSETS[action], 0), len(prefixes) - 1)
     # Swap the sort positions (`place`) of the two rows.
     own, other = f"{row.prefix}place", f"{prefixes[index]}place"
     return fields | {own: fields.get(other, ""), other: fields.get(own, "")}

@@ -13,19 +13,19 @@ from typing import Any
 
 import msgspec
 
-from veltrix.console.common.forms import short_name, unique_key
+from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.pages import Fields
 from veltrix.console.common.slot_rows import SlotRowView
-from veltrix.console.common.ticket_types import currency_of, house_pool, ticket_types, vat_rate
-from veltrix.console.tickets.form_values import Row, edited_text, plain
+from veltrix.console.common.ticket_types import currency_of, ticket_types, vat_rate, venue_pool
+from veltrix.console.tickets.form_values import Row, default_text, edited_text
 from veltrix.console.tickets.patches import default_payment
-from veltrix.console.tickets.slot_times import RowTimes, row_times, valid_number
+from veltrix.console.tickets.slot_times import RowTimes, require_number, row_times
 from veltrix.domain import limits
 from veltrix.domain.slots.timetable import MORNING
 from veltrix.schemas.events import EventOut, SlotRowOut
 from veltrix.web.problems import FieldFault, invalid_body
 
-ENTRY, EXTRA, ONLY = "entry", "extra", "only"
+AS_ENTRY_TIME, AS_ADDON, SLOTS_ONLY = "entry", "extra", "only"
 """The ways to sell slots: as a ticket's entry time, as an add-on, or as the only thing to attend."""
 _Body = dict[str, Any]
 
@@ -34,8 +34,8 @@ def row_fields(event: EventOut, view: SlotRowView) -> Fields:
     item, row, slots = view
     day_offset = date.fromisoformat(slots[0].start_time[:10]) - date.fromisoformat(event.starts_at[:10])
     return {
-        "title": plain(item.title),
-        "place": plain(row.place),
+        "title": default_text(item.title),
+        "place": default_text(row.place),
         "day": row.day or str(item.day if row.weekdays else day_offset.days + 1),
         "time": item.time,
         "until": slots[-1].end_time[11:16],
@@ -46,7 +46,7 @@ def row_fields(event: EventOut, view: SlotRowView) -> Fields:
     }
 
 
-def named_rows(lines: str, used_keys: set[str]) -> list[tuple[str, str, str]]:
+def parse_row_titles(lines: str, used_keys: set[str]) -> list[tuple[str, str, str]]:
     """Parse lines such as `Mathematics, Room 12` into a unique key, a title and a location each.
 
     The new keys are added to `used_keys`. Raises `Problem`.
@@ -62,19 +62,17 @@ def named_rows(lines: str, used_keys: set[str]) -> list[tuple[str, str, str]]:
         title, comma, location = line.replace("\t", ",").rpartition(",")
         title, location = (title.strip(), location.strip()) if comma else (location, "")
         # Leave four characters for a numeric suffix.
-        key = unique_key(
-            short_name(short_name(title)[: limits.SLOT_ROW_KEY_MAX_CHARS - 4]) or "slots", used_keys
-        )
+        key = unique_key(slugify(slugify(title)[: limits.SLOT_ROW_KEY_MAX_CHARS - 4]) or "slots", used_keys)
         used_keys.add(key)
         rows.append((key, title, location))
     return rows
 
 
-def added_rows(event: EventOut, form: Row, addon_title: str) -> _Body:
+def add_rows_patch(event: EventOut, form: Row, addon_title: str) -> _Body:
     """Return a patch that adds a row of slots for each line of the field `titles`. Raises `Problem`."""
     used_keys = {item.slots.key for item in event.programme if item.slots}
     used_keys |= {entry.key for entry in event.check_in_lists} | {day.key for day in event.days}
-    body, rows = _editable(event), named_rows(form.text("titles"), used_keys)
+    body, rows = _editable_fields(event), parse_row_titles(form.text("titles"), used_keys)
     if not rows:
         raise invalid_body(FieldFault("/titles", "missing"))
     type_keys = _ticket_type_keys(event, body, form, addon_title)
@@ -84,23 +82,23 @@ def added_rows(event: EventOut, form: Row, addon_title: str) -> _Body:
     return _patch(event, body)
 
 
-def changed_row(event: EventOut, form: Row, row: SlotRowOut, times: RowTimes) -> _Body:
+def change_row_patch(event: EventOut, form: Row, row: SlotRowOut, times: RowTimes) -> _Body:
     """Return the patch that applies the form to an existing row. Raises `Problem`."""
-    body = _editable(event)
-    item = _fill_item(_item(body, row), times, form, form.text("title"), form.text("place"))
+    body = _editable_fields(event)
+    item = _fill_item(_programme_item(body, row), times, form, form.text("title"), form.text("place"))
     if item["slots"]["count"] < row.count and event.status != "draft":
         raise invalid_body(FieldFault("/until", "slots_missing", {"given": form.text("title")}))
     return _patch(event, body)
 
 
-def without_slots(event: EventOut, row: SlotRowOut, numbers: Collection[int]) -> _Body:
+def close_slots_patch(event: EventOut, row: SlotRowOut, numbers: Collection[int]) -> _Body:
     """Return a patch that closes unbooked slots. A draft drops a fully closed row and its unused add-ons."""
-    body = _editable(event)
-    item, closed = _item(body, row), {*row.closed, *numbers}
+    body = _editable_fields(event)
+    item, closed = _programme_item(body, row), {*row.closed, *numbers}
     item["slots"]["closed"] = sorted(closed)
     if event.status == "draft" and len(closed) == row.count:
         body["programme"].remove(item)
-        used = {key for other in _rows(body) for key in other["categories"]}
+        used = {key for other in _slot_rows(body) for key in other["categories"]}
         extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
         unused = (set(row.categories) & extras) - used
         body["categories"] = [type_body for type_body in body["categories"] if type_body["key"] not in unused]
@@ -112,33 +110,33 @@ def without_slots(event: EventOut, row: SlotRowOut, numbers: Collection[int]) ->
     return _patch(event, body)
 
 
-def _editable(event: EventOut) -> _Body:
+def _editable_fields(event: EventOut) -> _Body:
     return {name: msgspec.to_builtins(getattr(event, name)) for name in ("programme", "categories", "pools")}
 
 
-def _rows(body: _Body) -> list[_Body]:
+def _slot_rows(body: _Body) -> list[_Body]:
     return [item["slots"] for item in body["programme"] if "slots" in item]
 
 
-def _item(body: _Body, row: SlotRowOut) -> _Body:
+def _programme_item(body: _Body, row: SlotRowOut) -> _Body:
     return next(item for item in body["programme"] if item.get("slots", {}).get("key") == row.key)
 
 
 def _ticket_type_keys(event: EventOut, body: _Body, form: Row, title: str) -> list[str]:
     """Return the ticket type keys for new rows, adding an add-on to `body` if necessary."""
     tickets = [type_body for type_body in body["categories"] if type_body["addon_to"] is None]
-    if form.text("kind") == ENTRY:
+    if form.text("kind") == AS_ENTRY_TIME:
         chosen = [
             key for ticket in ticket_types(event) if form.text(f"for.{ticket.key}") for key in ticket.keys
         ]
         return chosen or [ticket["key"] for ticket in tickets]
     for ticket in tickets:
-        if form.text("kind") == ONLY:
+        if form.text("kind") == SLOTS_ONLY:
             # With an empty list of days, the ticket is valid only for its booked slots.
             ticket.setdefault("days", [])
     currency = currency_of(event)
-    price = {"amount_minor": valid_number(form.amount("price", currency), "price"), "currency": currency}
-    slot_type_keys = {key for row in _rows(body) for key in row["categories"]}
+    price = {"amount_minor": require_number(form.amount("price", currency), "price"), "currency": currency}
+    slot_type_keys = {key for row in _slot_rows(body) for key in row["categories"]}
     for type_body in body["categories"]:
         if type_body["key"] in slot_type_keys and type_body["addon_to"] == [] and type_body["price"] == price:
             return [type_body["key"]]
@@ -163,9 +161,9 @@ def _fill_item(item: _Body, times: RowTimes, form: Row, title: str, location: st
     if not title:
         raise invalid_body(FieldFault("/title", "missing"))
     item.pop("next_date", None)
-    item |= times.item | {"title": edited_text(item["title"], title, form.language)}
-    item["slots"] |= times.slots | {
-        "capacity": valid_number(form.whole("capacity"), "capacity"),
+    item |= times.item_fields | {"title": edited_text(item["title"], title, form.language)}
+    item["slots"] |= times.slot_fields | {
+        "capacity": require_number(form.integer("capacity"), "capacity"),
         "place": edited_text(item["slots"]["place"], location, form.language),
         "once": bool(form.text("once")),
         "weekdays": [number for number in range(1, 8) if form.text(f"weekday.{number}")],
@@ -178,8 +176,8 @@ def _patch(event: EventOut, body: _Body) -> _Body:
     body["programme"].sort(
         key=lambda item: (item["day"], item.get("next_date", item["time"] < MORNING), item["time"])
     )
-    before = _editable(event)
-    event_capacity = next((pool.capacity for pool in event.pools if pool.key == house_pool(event)), 0)
+    before = _editable_fields(event)
+    event_capacity = next((pool.capacity for pool in event.pools if pool.key == venue_pool(event)), 0)
     for pool in body["pools"]:
         old_capacity, new_capacity = _slot_capacity(before, pool["key"]), _slot_capacity(body, pool["key"])
         tracks_slots = pool["capacity"] == old_capacity or (
@@ -196,7 +194,7 @@ def _slot_capacity(body: _Body, pool: str) -> int:
     A type with empty `days` and no slots of its own admits only to slots booked as add-ons, so those slots
     count.
     """
-    slot_type_keys = {key for row in _rows(body) for key in row["categories"]}
+    slot_type_keys = {key for row in _slot_rows(body) for key in row["categories"]}
     addons = slot_type_keys & {
         type_body["key"] for type_body in body["categories"] if type_body["addon_to"] is not None
     }
@@ -208,7 +206,7 @@ def _slot_capacity(body: _Body, pool: str) -> int:
                 if type_body.get("days") == [] and type_body["key"] not in slot_type_keys
                 else {type_body["key"]}
             )
-    rows = [row for row in _rows(body) if pool_types.intersection(row["categories"])]
+    rows = [row for row in _slot_rows(body) if pool_types.intersection(row["categories"])]
     if not pool_types <= slot_type_keys:
         return 0
     return sum(row["count"] * row["capacity"] for row in rows)

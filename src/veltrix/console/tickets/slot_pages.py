@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from veltrix.console.common.confirmation import ask_confirmation, confirmed, count_recipients
+from veltrix.console.common.confirmation import ask_confirmation, count_recipients, has_confirmed
 from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
 from veltrix.console.common.slot_rows import SlotRowView, read_slot_rows, slot_names
@@ -18,13 +18,13 @@ from veltrix.console.common.ticket_types import currency_of, ticket_types
 from veltrix.console.setup.settings_dialogs import programme_days
 from veltrix.console.tickets.form_values import Row
 from veltrix.console.tickets.slot_forms import (
-    ENTRY,
-    EXTRA,
-    ONLY,
-    added_rows,
-    changed_row,
+    AS_ADDON,
+    AS_ENTRY_TIME,
+    SLOTS_ONLY,
+    add_rows_patch,
+    change_row_patch,
+    close_slots_patch,
     row_fields,
-    without_slots,
 )
 from veltrix.console.tickets.slot_times import RowTimes, row_times
 from veltrix.domain import limits
@@ -36,8 +36,8 @@ from veltrix.schemas.slots import SlotBooking, SlotBookingPage, SlotOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_ROW: Final = "/events/{event}/slots/rows/{row}"
-_FIELD_OF: Final = {"count": "until", "programme": "titles", "amount_minor": "price"}
+_ROW_PATH: Final = "/events/{event}/slots/rows/{row}"
+_FORM_FIELD_BY_API_FIELD: Final = {"count": "until", "programme": "titles", "amount_minor": "price"}
 """The form field that shows an API field's errors, where the names differ."""
 
 
@@ -57,7 +57,7 @@ class SlotPages:
         fields = {"time": first_day.starts_at[11:16], "until": first_day.ends_at[11:16], "once": "1"}
         if rows := await read_slot_rows(visitor, event):  # a new row usually has the same times
             *_, last_row = rows.values()
-            fields = row_fields(event, last_row) | {"kind": _kind_of(event, last_row)}
+            fields = row_fields(event, last_row) | {"kind": _sale_mode(event, last_row)}
         return await _form(
             visitor, event, None, fields | {f"for.{ticket.key}": "1" for ticket in ticket_types(event)}
         )
@@ -68,11 +68,11 @@ class SlotPages:
         if "preview" in fields:
             return await _form(visitor, event, None, fields)
         with on_problem(_form, visitor, event, None, fields):
-            patch = added_rows(event, Row(fields, {}), visitor.text["slots"]["category"])
+            patch = add_rows_patch(event, Row(fields, {}), visitor.text["slots"]["category"])
             await _save(visitor, event, patch, fields)
         return visitor.redirect(_path(event), "saved")
 
-    @console_page("GET", _ROW, "slotRow", Scope.READ)
+    @console_page("GET", _ROW_PATH, "slotRow", Scope.READ)
     async def row(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
         rows = await read_slot_rows(visitor, event)
@@ -83,20 +83,20 @@ class SlotPages:
             "slot_row.html", event=event, row=row, bookings=bookings, labels=slot_names(visitor, event, rows)
         )
 
-    @console_page("GET", f"{_ROW}/edit", "editSlots", Scope.WRITE)
+    @console_page("GET", f"{_ROW_PATH}/edit", "editSlots", Scope.WRITE)
     async def edit(self, visitor: Visitor) -> HttpResponse:
         event, row = await _event_and_row(visitor)
         return await _form(visitor, event, row, row_fields(event, row))
 
-    @console_form(f"{_ROW}/edit", "changeSlots", Scope.WRITE)
+    @console_form(f"{_ROW_PATH}/edit", "changeSlots", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event, row = await _event_and_row(visitor)
         if "preview" in fields:
             return await _form(visitor, event, row, fields)
         with on_problem(_form, visitor, event, row, fields):
             times = _submitted_times(event, row, fields)
-            patch = changed_row(event, Row(fields, {}), row.settings, times)
-            if not confirmed(fields) and (
+            patch = change_row_patch(event, Row(fields, {}), row.settings, times)
+            if not has_confirmed(fields) and (
                 people := await _count_affected_orders(visitor, event, row, times, fields)
             ):
                 return ask_confirmation(
@@ -105,15 +105,15 @@ class SlotPages:
             await _save(visitor, event, patch, fields)
         return visitor.redirect(_path(event, row), "saved")
 
-    @console_page("GET", f"{_ROW}/cancel", "cancelSlotsForm", Scope.WRITE)
+    @console_page("GET", f"{_ROW_PATH}/cancel", "cancelSlotsForm", Scope.WRITE)
     async def cancel_form(self, visitor: Visitor) -> HttpResponse:
         event, row = await _event_and_row(visitor)
         return await _cancel_dialog(visitor, event, row, visitor.query.get("slot", ""))
 
-    @console_form(f"{_ROW}/cancel", "cancelSlots", Scope.WRITE)
+    @console_form(f"{_ROW_PATH}/cancel", "cancelSlots", Scope.WRITE)
     async def cancel(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         (event, row), slot_key = await _event_and_row(visitor), fields.get("slot", "")
-        slots = _to_cancel(visitor, event, row, slot_key)
+        slots = _slots_to_cancel(visitor, event, row, slot_key)
         with on_problem(_cancel_dialog, visitor, event, row, slot_key):
             if _can_have_bookings(event):
                 body = {"slots": [slot.key for slot in slots]}
@@ -121,7 +121,7 @@ class SlotPages:
             else:
                 # A slot's key has the form ROW/NUMBER.
                 numbers = [int(slot.key.rpartition("/")[2]) for slot in slots]
-                await _save(visitor, event, without_slots(event, row.settings, numbers), fields)
+                await _save(visitor, event, close_slots_patch(event, row.settings, numbers), fields)
         return visitor.redirect(_path(event, row if slot_key and event.status != "draft" else None), "saved")
 
 
@@ -129,12 +129,12 @@ def _path(event: EventOut, row: SlotRowView | None = None) -> str:
     return f"/console/events/{event.id}/slots" + (f"/rows/{row.settings.key}" if row else "")
 
 
-def _kind_of(event: EventOut, row: SlotRowView) -> str:
+def _sale_mode(event: EventOut, row: SlotRowView) -> str:
     """Return how the row's slots are sold: as entry times, as add-ons, or as the only thing to attend."""
     tickets = [ticket_type for ticket_type in event.categories if ticket_type.addon_to is None]
     if any(ticket.key in row.settings.categories for ticket in tickets):
-        return ENTRY
-    return ONLY if any(ticket.days == [] for ticket in tickets) else EXTRA
+        return AS_ENTRY_TIME
+    return SLOTS_ONLY if any(ticket.days == [] for ticket in tickets) else AS_ADDON
 
 
 def _can_have_bookings(event: EventOut) -> bool:
@@ -143,7 +143,7 @@ def _can_have_bookings(event: EventOut) -> bool:
 
 
 def _row_in_path(visitor: Visitor, rows: Mapping[str, SlotRowView]) -> SlotRowView:
-    row = rows.get(visitor.call.params["row"])
+    row = rows.get(visitor.request.params["row"])
     if row is None:
         raise Problem("not_found")
     return row
@@ -154,7 +154,7 @@ async def _event_and_row(visitor: Visitor) -> tuple[EventOut, SlotRowView]:
     return event, _row_in_path(visitor, await read_slot_rows(visitor, event))
 
 
-def _to_cancel(visitor: Visitor, event: EventOut, row: SlotRowView, slot_key: str) -> list[SlotOut]:
+def _slots_to_cancel(visitor: Visitor, event: EventOut, row: SlotRowView, slot_key: str) -> list[SlotOut]:
     """Return the slot with this key or, without a key, the row's slots that are not over."""
     if slot_key:
         return [slot for slot in row.slots if slot.key == slot_key]
@@ -200,7 +200,7 @@ async def _count_affected_orders(
     visitor: Visitor, event: EventOut, row: SlotRowView, times: RowTimes, fields: Fields
 ) -> int:
     """Count the orders whose time or place changes. For a series, the result is an upper bound."""
-    keeps_times = times.slots["minutes"] == row.settings.minutes and all(
+    keeps_times = times.slot_fields["minutes"] == row.settings.minutes and all(
         parse_instant(slot.start_time) in times.starts_ms for slot in row.slots
     )
     if keeps_times and fields.get("place", "").strip() == row_fields(event, row)["place"]:
@@ -213,7 +213,7 @@ async def _count_affected_orders(
 def _mail_hint(visitor: Visitor, bookings: Iterable[SlotBooking]) -> str:
     """Return the sentence that says how many people will be mailed; empty if there are no bookings."""
     people = len({booking.registration for booking in bookings})
-    return visitor.promise(visitor.text["questions"]["mails"].format(count=people)) if people else ""
+    return visitor.mail_notice(visitor.text["questions"]["mails"].format(count=people)) if people else ""
 
 
 async def _form(
@@ -226,7 +226,7 @@ async def _form(
     ]
     faults, fallback = {}, "title" if row else "titles"
     for pointer, text in visitor.faults(problem).items():
-        name = _FIELD_OF.get(api_field := pointer.rpartition("/")[2], api_field)
+        name = _FORM_FIELD_BY_API_FIELD.get(api_field := pointer.rpartition("/")[2], api_field)
         faults[name if name in fields and name != "key" else fallback] = text
     times_preview = ""
     with suppress(Problem):  # invalid times are reported when the form is saved
@@ -249,7 +249,7 @@ async def _form(
 async def _cancel_dialog(
     visitor: Visitor, event: EventOut, row: SlotRowView, slot_key: str, problem: Problem | None = None
 ) -> HttpResponse:
-    slots = _to_cancel(visitor, event, row, slot_key)
+    slots = _slots_to_cancel(visitor, event, row, slot_key)
     if not slots:
         raise Problem("not_found")
     bookings = await _bookings(visitor, event, slots)

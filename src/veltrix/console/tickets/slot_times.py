@@ -26,9 +26,9 @@ class RowTimes(NamedTuple):
 
     starts_ms: range
     """The start of each slot, in Unix milliseconds."""
-    item: dict[str, Any]
+    item_fields: dict[str, Any]
     """The fields to set on the programme item."""
-    slots: dict[str, Any]
+    slot_fields: dict[str, Any]
     """The fields to set on the item's `slots` object."""
 
 
@@ -42,7 +42,7 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     day_start, day_end = map(datetime.fromisoformat, ((day or event).starts_at, (day or event).ends_at))
     first_date = date.fromisoformat(event.starts_at[:10])
     day_number = (
-        (day_start.date() - first_date).days + 1 if day else valid_number(form.whole("day") or 1, "day")
+        (day_start.date() - first_date).days + 1 if day else require_number(form.integer("day") or 1, "day")
     )
     day_number = min(max(1, day_number), limits.PROGRAMME_DAYS_MAX)
     slot_start = datetime.combine(
@@ -59,7 +59,7 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     period = resolve_period(slot_start.date() + next_date * _DAY, start_time, end_time, event.time_zone)
     if period.minutes <= 0:
         raise invalid_body(FieldFault("/time", "skipped_time"))
-    minutes = valid_number(form.whole("minutes") or period.minutes, "minutes")
+    minutes = require_number(form.integer("minutes") or period.minutes, "minutes")
     if minutes > period.minutes:
         raise invalid_body(
             FieldFault("/minutes", "outside_one_to", {"given": minutes, "most": period.minutes})
@@ -83,7 +83,7 @@ def _parse_time_field(form: Row, name: str) -> time:
     return clock
 
 
-def valid_number(number: int | ParseFailure | None, name: str) -> int:
+def require_number(number: int | ParseFailure | None, name: str) -> int:
     if isinstance(number, ParseFailure):
         raise invalid_body(FieldFault(f"/{name}", number.code, number.params))
     if number is None:

@@ -7,7 +7,7 @@ from typing import Any
 from veltrix.console.tickets.form_values import Row, edited_text
 
 
-def with_part(row: Row, ticket_type: dict[str, Any]) -> list[dict[str, Any]]:
+def parse_tax_parts(row: Row, ticket_type: dict[str, Any]) -> list[dict[str, Any]]:
     """Return the tax parts with the first taken from the form.
 
     Further parts, set through the API, are kept.
@@ -25,7 +25,7 @@ def with_part(row: Row, ticket_type: dict[str, Any]) -> list[dict[str, Any]]:
     return [part, *others]
 
 
-def scaled_parts(final_step: dict[str, Any], price_minor: Any) -> list[dict[str, Any]]:
+def scale_tax_parts(final_step: dict[str, Any], price_minor: Any) -> list[dict[str, Any]]:
     """Scale the tax parts of the last price step proportionally to an earlier price."""
     regular_minor = final_step["price"]["amount_minor"]
     numbers = [regular_minor, price_minor, *(part["amount_minor"] for part in final_step["tax_parts"])]

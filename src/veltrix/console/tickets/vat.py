@@ -17,7 +17,7 @@ from veltrix.console.common.invoice_details import (
     save_exemption_reason,
 )
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.common.ticket_types import vat_rate, with_own_vat
+from veltrix.console.common.ticket_types import types_with_other_vat, vat_rate
 from veltrix.console.tickets.form_values import Row, percent_text
 from veltrix.formatting.number_parsing import ParseFailure
 from veltrix.ports.access import Scope
@@ -60,7 +60,9 @@ class VatPages:
 
 def ticket_types_with_vat(event: EventOut, rate: float | ParseFailure) -> list[dict[str, Any]]:
     """Return the ticket types with a new VAT rate. Those with a custom rate keep it, unless `rate` is 0."""
-    custom_rate_keys = {key for ticket in with_own_vat(event) for key in ticket.keys} if rate else set()
+    custom_rate_keys = (
+        {key for ticket in types_with_other_vat(event) for key in ticket.keys} if rate else set()
+    )
     type_bodies: list[dict[str, Any]] = msgspec.to_builtins(event.categories)
     for type_body in type_bodies:
         if type_body["key"] not in custom_rate_keys:
@@ -89,7 +91,7 @@ async def _page(
         back=_return_url(visitor, event),
         fields=fields,
         faults=faults or {},
-        own_rates=[text_of(ticket.last.title, visitor) for ticket in with_own_vat(event)],
+        own_rates=[text_of(ticket.last.title, visitor) for ticket in types_with_other_vat(event)],
         asks_reason=lacks_exemption_reason(visitor, await invoice_details(visitor)),
         tax_hint=await receipts_hint(visitor),
     )

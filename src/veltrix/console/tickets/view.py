@@ -18,17 +18,17 @@ from veltrix.console.common.ticket_types import (
     SteppedTicketType,
     area_names,
     area_of,
-    closed_to_public,
+    code_protected_keys,
     codes_of,
     currency_of,
-    house_pool,
     is_over,
     key_of,
     seat_limit,
     step_pool,
     ticket_types,
+    types_with_other_vat,
     vat_rate,
-    with_own_vat,
+    venue_pool,
 )
 from veltrix.console.tickets.form_parsing import Sales
 from veltrix.console.tickets.form_values import Row, day_before, percent_text
@@ -43,7 +43,7 @@ from veltrix.schemas.events import CategoryOut, EventOut
 from veltrix.schemas.payment_methods import parse_discounts
 from veltrix.site.common.ticket_types import admits_text
 
-_OPTIONS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
+_OPTIONAL_INPUTS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "t": {
         "summary": ("summary",),
         "seats": ("seats",),
@@ -123,10 +123,10 @@ class TicketsView:
         self._event = event
         self._sales = sales
         # The optional inputs that do not apply to this event.
-        self._unavailable = {"approval"} if event.series or event.id.startswith(SERIES) else set()
+        self._unavailable_options = {"approval"} if event.series or event.id.startswith(SERIES) else set()
         if len(event.days) <= 1:
-            self._unavailable.add("days")
-        self._closed = closed_to_public(event)
+            self._unavailable_options.add("days")
+        self._locked_keys = code_protected_keys(event)
         self.days = {
             day.key: self._fmt.day(day.starts_at, event.time_zone, weekday=True, short=True)
             for day in event.days
@@ -139,11 +139,11 @@ class TicketsView:
             and not any(pool.key in self.days for pool in event.pools)
         )
         self._capacities = {pool.key: pool.capacity for pool in event.pools}
-        self._own_vat = {ticket.key for ticket in with_own_vat(event)}
+        self._custom_vat_keys = {ticket.key for ticket in types_with_other_vat(event)}
         self._codes = codes_of(event)
         types = ticket_types(event)
-        self.deleted = {ticket.key for ticket in types if self._is_deleted(ticket)}
-        self._types = [ticket for ticket in types if ticket.key not in self.deleted]
+        self.deleted_keys = {ticket.key for ticket in types if self._is_deleted(ticket)}
+        self._types = [ticket for ticket in types if ticket.key not in self.deleted_keys]
         self.names = {
             ticket.key: Text(ticket.last.title.default, ticket.last.title.values).best(visitor.language)
             for ticket in types
@@ -167,12 +167,14 @@ class TicketsView:
         used_options = {"for"} if len(checked_types) > (0 if letter == "x" else 1) else set()
         if any(row.text(f"day.{day}") for day in self.days) or f"{row.prefix}days" in faults:
             used_options.add("days")
-        has_own_vat = key in self._own_vat or "tax" in requested or f"{row.prefix}tax" in faults
-        for option, names in _OPTIONS[letter].items():
+        has_own_vat = key in self._custom_vat_keys or "tax" in requested or f"{row.prefix}tax" in faults
+        for option, names in _OPTIONAL_INPUTS[letter].items():
             if any(row.text(name) or row.prefix + name in faults for name in names):
                 used_options.add(option)
         used_options = used_options - {"tax"} | ({"tax"} if has_own_vat else set())
-        options = [option for option in _OPTIONS[letter] if option in used_options or option in requested]
+        options = [
+            option for option in _OPTIONAL_INPUTS[letter] if option in used_options or option in requested
+        ]
         steps = {
             name: name in requested or any(step.text(part) for part in STEP_FIELDS)
             for step in row.rows("s")
@@ -181,7 +183,9 @@ class TicketsView:
         siblings = (
             {} if key else {f"{other.prefix}key": other.text("key") for other in Row(fields, {}).rows(letter)}
         )
-        default_tax = "0" if key in self._own_vat else percent_text(vat_rate(self._event), row.language)
+        default_tax = (
+            "0" if key in self._custom_vat_keys else percent_text(vat_rate(self._event), row.language)
+        )
         return Editor(
             letter,
             row.prefix,
@@ -189,7 +193,11 @@ class TicketsView:
             options,
             [
                 *(["step"] if letter == "t" else []),
-                *(name for name in _OPTIONS[letter] if name not in options and name not in self._unavailable),
+                *(
+                    name
+                    for name in _OPTIONAL_INPUTS[letter]
+                    if name not in options and name not in self._unavailable_options
+                ),
             ],
             steps,
             {name: text for name, text in siblings.items() if text},
@@ -203,7 +211,7 @@ class TicketsView:
         for row in Row(fields, {}).rows("p"):
             pool = row.text("key")
             type_names = [self.names[ticket.key] for ticket in self._types if pool in ticket.last.pools]
-            is_venue_pool = pool == house_pool(self._event)
+            is_venue_pool = pool == venue_pool(self._event)
             names = self._words["all_tickets"] if is_venue_pool else ", ".join(type_names) or pool
             labels[row.prefix] = self.days.get(pool, names)
         return labels
@@ -253,7 +261,7 @@ class TicketsView:
             yield Badge(self._words["badge_approval"], "plain")
         if is_over(ticket.last.closes_at, self._fmt.now_ms):
             yield Badge(self._words["badge_off"], "plain")
-        elif ticket.last.hidden or ticket.key in self._closed:
+        elif ticket.last.hidden or ticket.key in self._locked_keys:
             codes = [code for codes in self._codes.values() for code in codes]
             has_code = any(
                 ticket.key in code.categories or (code.locks and not code.categories) for code in codes
@@ -298,13 +306,13 @@ class TicketsView:
             yield words["one_of"].format(count=alternatives)
         if names := self._names_of(last.addon_to or ()):
             yield words["goes_with"].format(tickets=names)
-        if ticket.key in self._own_vat:
+        if ticket.key in self._custom_vat_keys:
             rate = last.tax_percent
             yield words["own_vat"].format(rate=self._percent(rate)) if rate else words["no_vat"]
 
     def _code_row(self, letter: str, code: Code, number: int) -> RowView:
         text = (code.code or "") if isinstance(code, AccessCodeOut) and self._shows_codes else ""
-        details = [code.label if text else "", self._effect(code)]
+        details = [code.label if text else "", self._describe_code_effect(code)]
         if code.closes_at:
             day = self._fmt.day(day_before(code.closes_at, self._event.time_zone), self._event.time_zone)
             details.append(self._words["until_day"].format(day=day))
@@ -319,11 +327,11 @@ class TicketsView:
             link=link_with_code(self._event, text) if text else "",
         )
 
-    def _effect(self, code: Code) -> str:
+    def _describe_code_effect(self, code: Code) -> str:
         words, discount, currency = self._words, code.discount, currency_of(self._event)
         targets = self._names_of(code.categories) or words["everything"]
         if discount is None:
-            locked = self._closed | {ticket.key for ticket in self._types if ticket.last.hidden}
+            locked = self._locked_keys | {ticket.key for ticket in self._types if ticket.last.hidden}
             unlocked = targets if code.locks else self._names_of(locked & {*code.categories})
             return str(words["unlocks"].format(what=unlocked) if unlocked else words["kind_none"])
         if discount.percent is not None:
@@ -347,7 +355,7 @@ class TicketsView:
         """Whether a ticket type counts as deleted: hidden, off sale and without tickets."""
         last = ticket.last
         removed = last.hidden and last.needs_code and is_over(last.closes_at, self._fmt.now_ms)
-        return removed and not any(self._sales.wanted.get(key) for key in ticket.keys)
+        return removed and not any(self._sales.taken_or_waitlisted.get(key) for key in ticket.keys)
 
 
 def link_with_code(event: EventOut, code: str) -> str:

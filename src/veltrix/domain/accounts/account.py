@@ -199,7 +199,7 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     test_payments: tuple[str, ...] = ()
     """The ids of payments made with a provider's test key."""
 
-    def booked(self) -> Account:
+    def without_test_payments(self) -> Account:
         """Return the account for books and invoices, without test payments and the charges they cover."""
         if not (test_ids := self.test_payments):
             return self
@@ -246,7 +246,7 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
             or (funds.pot is not Pot.SENDING and funds.payment in own_payments)
         )
 
-    def undecided_of_others(self, ticket_numbers: Container[int]) -> list[Funds]:
+    def undecided_of_previous_holders(self, ticket_numbers: Container[int]) -> list[Funds]:
         """Return previous holders' undecided funds for these tickets, and those that arrived too late to
         pay for any ticket.
         """

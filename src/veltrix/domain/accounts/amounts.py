@@ -8,7 +8,9 @@ from typing import TypeVar
 _Key = TypeVar("_Key")
 
 
-def spread(amount_minor: int, weights: Mapping[_Key, int], coin_minor: int = 1) -> dict[_Key, int]:
+def split_proportionally(
+    amount_minor: int, weights: Mapping[_Key, int], coin_minor: int = 1
+) -> dict[_Key, int]:
     """Split an amount in proportion to the weights. All parts but the last are multiples of `coin_minor`."""
     total_weight, weight_so_far, minor_so_far = sum(weights.values()), 0, 0
     parts: dict[_Key, int] = {}
@@ -23,7 +25,7 @@ def spread(amount_minor: int, weights: Mapping[_Key, int], coin_minor: int = 1) 
     return parts
 
 
-def in_turn(amount_minor: int, available: Iterable[tuple[_Key, int]]) -> Iterator[tuple[_Key, int]]:
+def take_in_order(amount_minor: int, available: Iterable[tuple[_Key, int]]) -> Iterator[tuple[_Key, int]]:
     """Yield each key with the amount taken from it, exhausting the keys in order up to `amount_minor`."""
     for key, available_minor in available:
         if amount_minor <= 0:

@@ -25,7 +25,7 @@ from veltrix.domain.accounts.account import (
     Refund,
     RefundStatus,
 )
-from veltrix.domain.accounts.amounts import spread
+from veltrix.domain.accounts.amounts import split_proportionally
 
 
 class Charge(Struct, frozen=True, array_like=True, gc=False):
@@ -72,7 +72,7 @@ CASH_SIGNS: Final = {
 }
 """The kinds of entries that move real money, each with its direction."""
 CHARGEBACK_KINDS: Final = (EntryKind.CHARGEBACK, EntryKind.CHARGEBACK_REVERSED)
-BEYOND_ACCOUNT: Final = (Pot.OUTSIDE, Pot.TRANSIT, Pot.DISPUTED)
+POTS_OUTSIDE_ACCOUNT: Final = (Pot.OUTSIDE, Pot.TRANSIT, Pot.DISPUTED)
 """The pots whose money is in no registration's account."""
 
 
@@ -148,18 +148,18 @@ class _Side(NamedTuple):
 
 
 _TRANSIT = _Side(Pot.TRANSIT, kind=EntryKind.MOVE)
-_OFFSET = _Side(Pot.DISPUTED, kind=EntryKind.CHARGEBACK_OFFSET)
+_CHARGEBACK_OFFSET = _Side(Pot.DISPUTED, kind=EntryKind.CHARGEBACK_OFFSET)
 
 
 def charges_between(before: Account, after: Account, today: str) -> tuple[Charge, ...]:
     """Return a row for each charge that differs between two states of an account, split by VAT rate."""
-    before, after = before.booked(), after.booked()
+    before, after = before.without_test_payments(), after.without_test_payments()
     if before.charges == after.charges:
         return ()
     changes: dict[tuple[str, int, str, Pot, int], int] = {}
     for sign, account in ((-1, before), (1, after)):
         for charge in account.charges:
-            for tax_bp, amount_minor in spread(charge.amount_minor, dict(charge.rates)).items():
+            for tax_bp, amount_minor in split_proportionally(charge.amount_minor, dict(charge.rates)).items():
                 key = charge.order, charge.seat, charge.category, charge.pot, tax_bp
                 changes[key] = changes.get(key, 0) + sign * amount_minor
     return tuple(Charge(*key, amount_minor, today) for key, amount_minor in changes.items() if amount_minor)
@@ -171,10 +171,13 @@ def entries_between(before: Account, after: Account, today: str) -> tuple[Entry,
     A payment that was booked and is now marked as a test payment is reversed first.
     """
     if not after.test_payments:
-        return _real_entries(before.booked(), after, today)
+        return _real_entries(before.without_test_payments(), after, today)
     corrected = replace(before, test_payments=before.test_payments + after.test_payments)
-    reversals = _reversals(before.booked(), after.test_payments, today)
-    return (*reversals, *_real_entries(corrected.booked(), after.booked(), today))
+    reversals = _reversals(before.without_test_payments(), after.test_payments, today)
+    return (
+        *reversals,
+        *_real_entries(corrected.without_test_payments(), after.without_test_payments(), today),
+    )
 
 
 def _reversals(account: Account, test_ids: tuple[str, ...], today: str) -> Iterator[Entry]:
@@ -191,7 +194,7 @@ def _reversals(account: Account, test_ids: tuple[str, ...], today: str) -> Itera
         if dispute.payment in test_ids
     )
     for payment, sides in _chargebacks(account, replace(account, disputes=reversed_disputes)):
-        for origin, target, amount_minor in _matched(sides):
+        for origin, target, amount_minor in _pair_sides(sides):
             yield from _entries(payments[payment], origin, target, amount_minor, today)
 
 
@@ -203,7 +206,7 @@ def _real_entries(before: Account, after: Account, today: str) -> tuple[Entry, .
     return tuple(
         entry
         for payment, sides in (*_chargebacks(before, after), *changes.items())
-        for origin, target, amount_minor in _matched(sides)
+        for origin, target, amount_minor in _pair_sides(sides)
         for entry in _entries(payments[payment], origin, target, amount_minor, today)
     )
 
@@ -230,7 +233,7 @@ def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
         for funds in account.funds:
             changes[funds.payment][_Side(funds.pot, funds.seat, funds.order)] += sign * funds.amount_minor
         for dispute in account.disputes:
-            changes[dispute.payment][_OFFSET] += sign * dispute.offset_minor
+            changes[dispute.payment][_CHARGEBACK_OFFSET] += sign * dispute.offset_minor
         for refund in account.refunds:
             refunds[refund.id] = refund
             for part in refund.parts if refund.status is RefundStatus.SENT else ():
@@ -246,7 +249,7 @@ def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
     return changes
 
 
-def _matched(sides: Counter[_Side]) -> Iterator[tuple[_Side, _Side, int]]:
+def _pair_sides(sides: Counter[_Side]) -> Iterator[tuple[_Side, _Side, int]]:
     """Pair the sides that lost money with those that gained it, preferring the same ticket."""
     origins = [side for side, change_minor in sides.items() if change_minor < 0]
     targets = [side for side, change_minor in sides.items() if change_minor > 0]

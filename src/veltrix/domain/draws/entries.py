@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from veltrix.domain.draws import protocol
 from veltrix.domain.draws.model import DrawnPool, DrawProgress, Entry
-from veltrix.domain.waitlist import Need
+from veltrix.domain.waitlist import PoolDemand
 
 
 class Turn(NamedTuple):
@@ -23,7 +23,7 @@ class Turn(NamedTuple):
     registration: str
     arrival: int
     """The arrival number that the registration is assigned, which also orders the waitlist."""
-    place: int | None
+    rank: int | None
     """The entry's rank in the draw, from 1; None for a late entry."""
 
 
@@ -64,7 +64,7 @@ class Entries:
             if not entry.listed:
                 heappush(self._late, (entry.arrival, registration_id))
 
-    def fits(self, need: Need, pools: Sequence[DrawnPool]) -> bool:
+    def fits(self, need: PoolDemand, pools: Sequence[DrawnPool]) -> bool:
         """Return whether the seats left by the winners so far cover `need`, a seat count for each pool."""
         seats = {pool.key: pool.seats for pool in pools}
         return all(self._won[pool] + count <= seats[pool] for pool, count in need)
@@ -83,7 +83,7 @@ class Entries:
         if not self._late:
             return None
         arrival, registration_id = self._late[0]
-        return Turn(registration_id, arrival, place=None)
+        return Turn(registration_id, arrival, rank=None)
 
     def _drawn_turns(self, draw: DrawProgress) -> Iterator[Turn]:
         assert draw.secret is not None, "the order follows from the secret"

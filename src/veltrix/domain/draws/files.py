@@ -29,7 +29,7 @@ def list_header(pools: Sequence[DrawnPool], removals: Mapping[str, int] | UnsetT
     ]
 
 
-def request_of(entry: Entry, pools: Sequence[DrawnPool]) -> Seats:
+def seats_requested_by(entry: Entry, pools: Sequence[DrawnPool]) -> Seats:
     """Return the number of seats that the entry requests from each pool, in the order of `pools`."""
     need = dict(entry.need or ())
     return tuple([need.get(pool.key, 0) for pool in pools])
@@ -39,7 +39,7 @@ def list_lines(listed: Mapping[str, Entry], pools: Sequence[DrawnPool]) -> Itera
     """Yield a line for each entry in `listed`, which is keyed by registration id."""
     for registration_id, entry in listed.items():
         yield (
-            seats_line(entry_id(registration_id), request_of(entry, pools))
+            seats_line(entry_id(registration_id), seats_requested_by(entry, pools))
             if pools
             else entry_id(registration_id)
         )

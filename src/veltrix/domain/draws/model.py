@@ -24,7 +24,7 @@ from veltrix.domain.draws.protocol import (
     Removal,
     round_time_ms,
 )
-from veltrix.domain.waitlist import Need
+from veltrix.domain.waitlist import PoolDemand
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +106,7 @@ class DrawProgress:
     removals: Mapping[str, int] | UnsetType = UNSET
     """In version 3, how often each `Removal` happened before the list was fixed."""
 
-    def reserves(self, need: Need) -> bool:
+    def reserves(self, need: PoolDemand) -> bool:
         """Return whether `need` includes a pool that is reserved for the draw until it finishes."""
         if not self.pools or self.finished_ms is not None:
             return False
@@ -154,7 +154,7 @@ class Entry:
     """The entry's drawn rank, from 1. An entry that ends before its turn gets none."""
     refusal: str | UnsetType = UNSET
     """Why the confirmation was refused, which ended the entry."""
-    need: Need | UnsetType = UNSET
+    need: PoolDemand | UnsetType = UNSET
     """The seats that a listed entry needs from each pool; since version 2."""
     outcome: EntryOutcome | UnsetType = UNSET
     removal: Removal | UnsetType = UNSET

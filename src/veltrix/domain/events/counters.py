@@ -9,7 +9,7 @@ from veltrix.domain.draws.protocol import Removal
 
 
 @dataclass(frozen=True, slots=True)
-class _Number:
+class _StoredCounter:
     """An attribute that is stored under `key`, and is 0 until it is set."""
 
     key: str
@@ -28,21 +28,21 @@ class Counters:
     database backend already stores it, and earlier releases preserve keys that they do not know.
     """
 
-    last_invoice = _Number("invoices")
-    open_applications = _Number("applications")
-    listed_entries = _Number("entries")
-    last_seated_place = _Number("last_seated_place")
+    last_invoice = _StoredCounter("invoices")
+    open_applications = _StoredCounter("applications")
+    listed_entries = _StoredCounter("entries")
+    last_seated_place = _StoredCounter("last_seated_place")
     """The last rank so far that has won seats in the event's draw (ticket lottery)."""
-    restored_ms = _Number("restored_ms")
+    restored_ms = _StoredCounter("restored_ms")
     """The time of the last restore from backup, which identifies the current range of invoice numbers."""
-    seats_skipped = _Number("seats_skipped")
+    seats_skipped = _StoredCounter("seats_skipped")
     """How many ticket numbers restores have skipped."""
-    unpaid_tickets = _Number("unpaid_tickets")
+    unpaid_tickets = _StoredCounter("unpaid_tickets")
     """The number of tickets in the index `EventState.unpaid`, available without loading the index."""
-    held_mailboxes = _Number("held_mailboxes")
+    held_mailboxes = _StoredCounter("held_mailboxes")
     """The number of old mailboxes that stay reserved until a draw entry's corrected address is confirmed."""
-    _turned_away = _Number("turned_away")
-    _turned_away_ms = _Number("turned_away_ms")
+    _turned_away = _StoredCounter("turned_away")
+    _turned_away_ms = _StoredCounter("turned_away_ms")
 
     def __init__(self, stored: dict[str, int]) -> None:
         self.stored = stored

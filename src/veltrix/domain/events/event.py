@@ -239,13 +239,13 @@ class AccessCode:
     valid: Window | None = field(default=None, metadata=ADDED_LATER)
     encrypted: bytes | None = field(default=None, metadata=ADDED_LATER)
 
-    def opens(self, categories: Iterable[str]) -> bool:
+    def applies_to(self, categories: Iterable[str]) -> bool:
         """Whether the code is valid for all these ticket types. A code that names none is valid for all."""
         return not self.categories or set(categories) <= set(self.categories)
 
     def unlocks(self, categories: Iterable[str]) -> bool:
         """Whether the code unlocks all these ticket types. A general discount code unlocks none."""
-        return self.opens(categories) and (self.locks or bool(self.categories))
+        return self.applies_to(categories) and (self.locks or bool(self.categories))
 
 
 @dataclass(frozen=True, slots=True)
@@ -317,7 +317,7 @@ class SeriesAnnouncement(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class OfSeries:
+class SeriesMembership:
     """An occurrence's link to its series.
 
     `told` is what the series has already announced, so that it is not notified again. `moved_from` is the
@@ -384,7 +384,7 @@ class EventSpec:
     needs_approval: bool = setting(False, since=11)
     """Whether all ticket types need the organizer's approval, regardless of their own setting."""
     approval_days: int = setting(limits.APPROVAL_DAYS, since=11, least=1, most=limits.APPROVAL_DAYS_MAX)
-    series: OfSeries | None = field(default=None, metadata=ADDED_LATER)
+    series: SeriesMembership | None = field(default=None, metadata=ADDED_LATER)
     days: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
     """The days of a multi-day event, which lasts from the first to the last day that is not cancelled."""
     invited_only: bool = setting(False, since=11)
@@ -410,7 +410,7 @@ class EventSpec:
     """Buyers may choose and change their seats."""
 
     @property
-    def limits_people(self) -> bool:
+    def has_per_person_limit(self) -> bool:
         """Whether a person's existing registrations limit what they can get."""
         return (
             self.one_per_email
@@ -550,7 +550,7 @@ class EventSpec:
             return replace(spec, starts_local=scheduled[0].starts_local, ends_local=scheduled[-1].ends_local)
         return spec
 
-    def read_by(self, languages: Sequence[str]) -> EventSpec:
+    def localized(self, languages: Sequence[str]) -> EventSpec:
         """A copy in which each text has only the language that suits a reader of these languages best."""
         questions = tuple(
             replace(
@@ -587,13 +587,13 @@ class EventSpec:
             ),
         )
 
-    def returning_ends_ms(self) -> int | None:
+    def cancellation_deadline_ms(self) -> int | None:
         """Return the cancellation deadline in ms since the epoch, or None if there is none."""
         return None if self.returning_until is None else self.starts_ms() - self.returning_until * _HOUR_MS
 
     def may_return(self, now_ms: int) -> bool:
         """Whether attendees may give their tickets back now."""
-        ends_ms = self.returning_ends_ms()
+        ends_ms = self.cancellation_deadline_ms()
         return self.returning and (ends_ms is None or now_ms < ends_ms)
 
     def starts_ms(self) -> int:
@@ -713,7 +713,7 @@ class Event:
     """The last announced change of the time, of the place and of each day, the oldest first."""
     moves: Moves = field(default=Moves(), metadata=ADDED_LATER)
 
-    def for_strangers(self) -> Event:
+    def public_view(self) -> Event:
         """Return the event without the details reserved for invitees.
 
         `changes` is cleared too, because it would reveal earlier venues.

@@ -72,11 +72,11 @@ def row_key_of(slot: str) -> str:
     return slot.partition("/")[0]
 
 
-def seat_kind(ticket_type: str, slot: str | UnsetType | None) -> str:
+def ticket_kind_key(ticket_type: str, slot: str | UnsetType | None) -> str:
     """Return a key shared by tickets that need the same pools: their type and, if any, their slot."""
     return f"{ticket_type} {slot}" if slot else ticket_type
 
 
-def split_seat_kind(kind: str) -> tuple[str, str]:
+def split_ticket_kind_key(kind: str) -> tuple[str, str]:
     ticket_type, _, slot = kind.partition(" ")
     return ticket_type, slot

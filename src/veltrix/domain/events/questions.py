@@ -118,7 +118,7 @@ class Form:
     def file_keys(self) -> list[str]:
         return [question.key for question in self.questions if question.kind is QuestionKind.FILE]
 
-    def with_files_later(self) -> Form:
+    def with_deferrable_files(self) -> Form:
         """Return a copy in which all files can be uploaded later, for organizers and recipients of a
         transfer.
         """
@@ -128,7 +128,7 @@ class Form:
         )
         return replace(self, questions=tuple(questions))
 
-    def with_choices(self, chosen_keys: Collection[str] | None = None) -> Form:
+    def with_former_choices(self, chosen_keys: Collection[str] | None = None) -> Form:
         """Return a copy that offers former choices again, limited to `chosen_keys` if given."""
         if not any(question.former for question in self.questions):
             return self

@@ -12,9 +12,9 @@ from typing import Final
 
 from veltrix.domain import limits
 
-ENHANCED: Final = re.compile(r"(?<![\w./])[245]\.[0-7]\.\d{1,3}(?!\.?\d)")
+ENHANCED_STATUS: Final = re.compile(r"(?<![\w./])[245]\.[0-7]\.\d{1,3}(?!\.?\d)")
 """An enhanced status code (RFC 3463), but no part of an IP address."""
-_GENERIC: Final = frozenset({"5.0.0", "5.1.0", "5.5.0"})
+_GENERIC_STATUSES: Final = frozenset({"5.0.0", "5.1.0", "5.5.0"})
 """The unspecific "other or undefined" status codes: general, address and protocol."""
 # RFC 3463, 3.2: other 5.1.x are about the sender. 5.1.10: RFC 7505; 5.1.351: Microsoft's unknown recipient;
 # 5.2.1: the mailbox is disabled; 5.4.4: the domain has no host that takes mail.
@@ -59,7 +59,7 @@ def cause_of(refusal: str) -> Cause:
     """The cause that the status codes and words of a permanent refusal agree on."""
     words = refusal[: limits.REPORT_TEXT_MAX_CHARS].lower().split()
     text = " ".join(word for word in words if "@" not in word)
-    statuses = set(ENHANCED.findall(text)) - _GENERIC
+    statuses = set(ENHANCED_STATUS.findall(text)) - _GENERIC_STATUSES
     if statuses & _LIMIT_STATUSES or _LIMIT_WORDS.search(text):
         return Cause.SENDING_LIMIT
     if _OTHER_CAUSE_WORDS.search(text) or not all(map(_NO_MAILBOX_STATUS.fullmatch, statuses)):
@@ -69,8 +69,8 @@ def cause_of(refusal: str) -> Cause:
 
 def status_of(refusal: str) -> str:
     """The first specific status code in a refusal, or else a generic one; empty if it has none."""
-    statuses: list[str] = ENHANCED.findall(refusal)
-    return min(statuses, key=lambda status: status in _GENERIC, default="")
+    statuses: list[str] = ENHANCED_STATUS.findall(refusal)
+    return min(statuses, key=lambda status: status in _GENERIC_STATUSES, default="")
 
 
 def may_be_report(headers: bytes) -> bool:

@@ -18,7 +18,7 @@ Usage = Sequence[tuple[int, int]]
 """When mails were sent, in ms, and how many; the oldest first."""
 
 _PERIODS_MS: Final = tuple(ms + limits.MAIL_BUDGET_MARGIN_MS for ms in (60_000, 3_600_000, limits.DAY_MS))
-_STEPS_PER_PERIOD: Final = 100
+_BUCKETS_PER_PERIOD: Final = 100
 _RESERVE_PERCENT: Final = {Priority.NORMAL: 10, Priority.BULK: 20}
 """The share of each limit that mails of this priority must leave for more urgent mails."""
 ANNOUNCEMENTS: Final = (
@@ -58,7 +58,7 @@ class MailBudget:
         ]
         return _due_ms(period_limits, usage, now_ms, ahead)
 
-    def delays_long(self, usage: Usage, waiting: int, now_ms: int) -> bool:
+    def is_backlogged(self, usage: Usage, waiting: int, now_ms: int) -> bool:
         """Return whether normal-priority mail is blocked now, and a queue of `waiting` mails would be
         overdue.
         """
@@ -78,7 +78,7 @@ def _due_ms(period_limits: list[tuple[int, int]], usage: Usage, now_ms: int, ahe
     # period, and must also satisfy the shorter limits from the time its first mail can be sent.
     full_periods, remainder = divmod(ahead, limit)
     room_for_first_ms, room_for_last_ms = (
-        _below_ms(usage, period_ms, limit - count, now_ms) for count in (0, remainder)
+        _below_limit_ms(usage, period_ms, limit - count, now_ms) for count in (0, remainder)
     )
     due_ms = full_periods * period_ms + max(
         room_for_last_ms, _due_ms(shorter_limits, (), room_for_first_ms, remainder)
@@ -86,7 +86,7 @@ def _due_ms(period_limits: list[tuple[int, int]], usage: Usage, now_ms: int, ahe
     return max(due_ms, _due_ms(shorter_limits, usage, now_ms, ahead))
 
 
-def _below_ms(usage: Usage, period_ms: int, limit: int, now_ms: int) -> int:
+def _below_limit_ms(usage: Usage, period_ms: int, limit: int, now_ms: int) -> int:
     """Return the earliest time at which the rolling period contains fewer than `limit` mails."""
     for at_ms, count in reversed(usage):
         limit -= count
@@ -95,7 +95,7 @@ def _below_ms(usage: Usage, period_ms: int, limit: int, now_ms: int) -> int:
     return now_ms
 
 
-def compacted(usage: Usage, now_ms: int) -> Usage:
+def compact_usage(usage: Usage, now_ms: int) -> Usage:
     """Merge the usage into at most a few hundred entries, rounding times up.
 
     Times are capped at `now_ms`, so a clock that was ahead does not block sending for long.
@@ -103,12 +103,12 @@ def compacted(usage: Usage, now_ms: int) -> Usage:
     buckets: dict[tuple[int, int], tuple[int, int]] = {}
     for at_ms, count in sorted((min(at_ms, now_ms), count) for at_ms, count in usage if count):
         if period_ms := next((ms for ms in _PERIODS_MS if now_ms - at_ms < ms), 0):
-            bucket = period_ms, at_ms * _STEPS_PER_PERIOD // period_ms
+            bucket = period_ms, at_ms * _BUCKETS_PER_PERIOD // period_ms
             buckets[bucket] = at_ms, count + buckets.get(bucket, (0, 0))[1]
     return list(buckets.values())
 
 
-def released(usage: Usage, counted_ms: int) -> Usage:
+def uncount_mail(usage: Usage, counted_ms: int) -> Usage:
     """Return the usage without one mail that was counted at `counted_ms` but not sent."""
     for index, (at_ms, count) in enumerate(usage):
         if at_ms >= counted_ms and count:

@@ -27,13 +27,13 @@ from veltrix.domain.mail.spec import (
 from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.orders.registration import RegistrationStatus as Status
 
-_CODES: Final = Layout(cover=True, tickets=True, codes=True, method=REQUEST)
-_HOLD: Final = Layout(tickets=True, deadline=True)
-_TICKETS: Final = Layout(tickets=True)
-_ENDED: Final = Layout(ended=True)
-_MONEY: Final = Layout(ended=None)
+_TICKET_CODES_LAYOUT: Final = Layout(cover=True, tickets=True, codes=True, method=REQUEST)
+_HOLD_LAYOUT: Final = Layout(tickets=True, deadline=True)
+_TICKETS_LAYOUT: Final = Layout(tickets=True)
+_ENDED_LAYOUT: Final = Layout(ended=True)
+_MONEY_LAYOUT: Final = Layout(ended=None)
 
-_DEFAULT: Final = MailSpec()
+_DEFAULT_SPEC: Final = MailSpec()
 _DIRECT: Final = MailSpec(source=Source.DIRECT, priority=Priority.URGENT)
 _LETTER: Final = replace(_DIRECT, stored_as="letter")
 """The spec of the direct mails that are all stored under the generic kind "letter"."""
@@ -46,7 +46,7 @@ class NoticeKind(StrEnum):
     _value_: str
     spec: MailSpec
 
-    def __new__(cls, value: str, spec: MailSpec = _DEFAULT) -> Self:
+    def __new__(cls, value: str, spec: MailSpec = _DEFAULT_SPEC) -> Self:
         kind = str.__new__(cls, value)
         kind._value_, kind.spec = value, spec
         return kind
@@ -58,7 +58,7 @@ class NoticeKind(StrEnum):
     CONFIRMED = (
         "confirmed",
         MailSpec(
-            _CODES,
+            _TICKET_CODES_LAYOUT,
             Status.CONFIRMED,
             fact=FactKind.REGISTRATION_CONFIRMED,
             priority=Priority.TICKET,
@@ -68,22 +68,29 @@ class NoticeKind(StrEnum):
     HELD = (
         "held",
         MailSpec(
-            _HOLD, Status.HELD, fact=FactKind.REGISTRATION_HELD, priority=Priority.TICKET, asks_for_code=True
+            _HOLD_LAYOUT,
+            Status.HELD,
+            fact=FactKind.REGISTRATION_HELD,
+            priority=Priority.TICKET,
+            asks_for_code=True,
         ),
     )
-    WAITLISTED = "waitlisted", MailSpec(_TICKETS, Status.WAITLISTED, fact=FactKind.REGISTRATION_WAITLISTED)
-    APPLIED = "applied", MailSpec(_TICKETS, Status.APPLIED, fact=FactKind.REGISTRATION_APPLIED)
-    DECLINED = "declined", MailSpec(_ENDED, Status.DECLINED, fact=FactKind.REGISTRATION_DECLINED)
+    WAITLISTED = (
+        "waitlisted",
+        MailSpec(_TICKETS_LAYOUT, Status.WAITLISTED, fact=FactKind.REGISTRATION_WAITLISTED),
+    )
+    APPLIED = "applied", MailSpec(_TICKETS_LAYOUT, Status.APPLIED, fact=FactKind.REGISTRATION_APPLIED)
+    DECLINED = "declined", MailSpec(_ENDED_LAYOUT, Status.DECLINED, fact=FactKind.REGISTRATION_DECLINED)
     APPLICATION_WITHDRAWN = (
         "application_withdrawn",
-        MailSpec(_ENDED, Status.CANCELLED, reason=facts.APPLICATION_WITHDRAWN, is_receipt=True),
+        MailSpec(_ENDED_LAYOUT, Status.CANCELLED, reason=facts.APPLICATION_WITHDRAWN, is_receipt=True),
     )
     APPLICATION_LAPSED = (
         "application_lapsed",
         MailSpec(
             Layout(ended=True, link=False),
             Status.APPLIED,
-            source=Source.CURRENT,
+            source=Source.CURRENT_STATE,
             audience=frozenset({Status.APPLIED}),
             priority=Priority.BULK,
         ),
@@ -92,16 +99,19 @@ class NoticeKind(StrEnum):
     UNVERIFIED = "unverified", MailSpec(Layout(seats=False), Status.UNVERIFIED, priority=Priority.TICKET)
     ENTERED = (
         "entered",
-        MailSpec(_TICKETS, Status.ENTERED, fact=FactKind.REGISTRATION_ENTERED, for_entrants=True),
+        MailSpec(_TICKETS_LAYOUT, Status.ENTERED, fact=FactKind.REGISTRATION_ENTERED, for_entrants=True),
     )
     ENTRY_WITHDRAWN = (
         "entry_withdrawn",
-        MailSpec(_ENDED, Status.CANCELLED, reason=facts.ENTRY_WITHDRAWN, is_receipt=True),
+        MailSpec(_ENDED_LAYOUT, Status.CANCELLED, reason=facts.ENTRY_WITHDRAWN, is_receipt=True),
     )
     ENTRY_READDRESSED = (
         "entry_readdressed",
         MailSpec(
-            Layout(seats=False, sums=False, link=False), Status.ENTERED, for_entrants=True, is_last=True
+            Layout(seats=False, sums=False, link=False),
+            Status.ENTERED,
+            for_entrants=True,
+            ends_participation=True,
         ),
     )
     DRAW_MOVED = (
@@ -109,19 +119,22 @@ class NoticeKind(StrEnum):
         MailSpec(
             Layout(sums=False),
             Status.ENTERED,
-            source=Source.CURRENT,
+            source=Source.CURRENT_STATE,
             audience=frozenset({Status.ENTERED}),
-            topic=Topic.OWN,
+            topic=Topic.SAME_KIND,
             for_entrants=True,
         ),
     )
-    DRAW_WON = "draw_won", MailSpec(_CODES, Status.CONFIRMED, priority=Priority.TICKET, with_invoice=True)
-    DRAW_WON_HELD = "draw_won_held", MailSpec(_HOLD, Status.HELD, priority=Priority.TICKET)
-    DRAW_WAITLISTED = "draw_waitlisted", MailSpec(_TICKETS, Status.WAITLISTED, priority=Priority.BULK)
+    DRAW_WON = (
+        "draw_won",
+        MailSpec(_TICKET_CODES_LAYOUT, Status.CONFIRMED, priority=Priority.TICKET, with_invoice=True),
+    )
+    DRAW_WON_HELD = "draw_won_held", MailSpec(_HOLD_LAYOUT, Status.HELD, priority=Priority.TICKET)
+    DRAW_WAITLISTED = "draw_waitlisted", MailSpec(_TICKETS_LAYOUT, Status.WAITLISTED, priority=Priority.BULK)
     PROMOTED = (
         "promoted",
         MailSpec(
-            _CODES,
+            _TICKET_CODES_LAYOUT,
             Status.CONFIRMED,
             fact=FactKind.REGISTRATION_PROMOTED,
             priority=Priority.TICKET,
@@ -131,7 +144,7 @@ class NoticeKind(StrEnum):
     )
     PROMOTED_HELD = (
         "promoted_held",
-        MailSpec(_HOLD, Status.HELD, priority=Priority.TICKET, template="held", asks_for_code=True),
+        MailSpec(_HOLD_LAYOUT, Status.HELD, priority=Priority.TICKET, template="held", asks_for_code=True),
     )
     CANCELLED = (
         "cancelled",
@@ -140,24 +153,33 @@ class NoticeKind(StrEnum):
             Status.CANCELLED,
             fact=FactKind.REGISTRATION_CANCELLED,
             is_receipt=True,
-            is_last=True,
+            ends_participation=True,
         ),
     )
     SEAT_CANCELLED = (
         "seat_cancelled",
-        MailSpec(_TICKETS, fact=FactKind.REGISTRATION_SEAT_CANCELLED, is_receipt=True, about_addon=True),
+        MailSpec(
+            _TICKETS_LAYOUT, fact=FactKind.REGISTRATION_SEAT_CANCELLED, is_receipt=True, about_addon=True
+        ),
     )
-    EXPIRED = "expired", MailSpec(_ENDED, Status.EXPIRED, fact=FactKind.REGISTRATION_EXPIRED, is_last=True)
+    EXPIRED = (
+        "expired",
+        MailSpec(_ENDED_LAYOUT, Status.EXPIRED, fact=FactKind.REGISTRATION_EXPIRED, ends_participation=True),
+    )
     RELEASED = (
         "released",
         MailSpec(
-            _ENDED, Status.CANCELLED, fact=FactKind.REGISTRATION_RELEASED, is_receipt=True, is_last=True
+            _ENDED_LAYOUT,
+            Status.CANCELLED,
+            fact=FactKind.REGISTRATION_RELEASED,
+            is_receipt=True,
+            ends_participation=True,
         ),
     )
     HOLD_EXTENDED = (
         "hold_extended",
         MailSpec(
-            _HOLD,
+            _HOLD_LAYOUT,
             Status.HELD,
             fact=FactKind.REGISTRATION_HOLD_EXTENDED,
             priority=Priority.TICKET,
@@ -178,92 +200,111 @@ class NoticeKind(StrEnum):
     RECEIVED = (
         "received",
         MailSpec(
-            replace(_CODES, deadline=True),
+            replace(_TICKET_CODES_LAYOUT, deadline=True),
             fact=FactKind.REGISTRATION_RECEIVED,
             priority=Priority.TICKET,
             asks_for_code=True,
         ),
     )
-    HANDED_OVER = "handed_over", MailSpec(Layout(seats=False, link=False, method=CANCEL), is_last=True)
+    HANDED_OVER = (
+        "handed_over",
+        MailSpec(Layout(seats=False, link=False, method=CANCEL), ends_participation=True),
+    )
     SEAT_HANDED_OVER = "seat_handed_over", MailSpec(Layout(tickets=True, sums=False), is_receipt=True)
-    TICKET = "ticket", MailSpec(_CODES, Status.CONFIRMED, priority=Priority.TICKET)
+    TICKET = "ticket", MailSpec(_TICKET_CODES_LAYOUT, Status.CONFIRMED, priority=Priority.TICKET)
     TICKET_WITHDRAWN = (
         "ticket_withdrawn",
-        MailSpec(Layout(ended=True, tickets=True, link=False, method=CANCEL), is_last=True),
+        MailSpec(Layout(ended=True, tickets=True, link=False, method=CANCEL), ends_participation=True),
     )
     EVENT_CHANGED = (
         "event_changed",
         MailSpec(
-            Layout(sums=False, method=REQUEST), source=Source.CURRENT, topic=Topic.OWN, offers_refund=True
+            Layout(sums=False, method=REQUEST),
+            source=Source.CURRENT_STATE,
+            topic=Topic.SAME_KIND,
+            offers_refund=True,
         ),
     )
     # Holds may expire before the notices are planned.
     EVENT_CANCELLED = (
         "event_cancelled",
         MailSpec(
-            Layout(ended=True, method=CANCEL), source=Source.CURRENT, audience=ACTIVE | {Status.EXPIRED}
+            Layout(ended=True, method=CANCEL), source=Source.CURRENT_STATE, audience=ACTIVE | {Status.EXPIRED}
         ),
     )
     TRANSFERRED_EVENT_CANCELLED = (
         "transferred_event_cancelled",
-        MailSpec(Layout(ended=True, seats=False), source=Source.CURRENT),
+        MailSpec(Layout(ended=True, seats=False), source=Source.CURRENT_STATE),
     )
     REMINDER = (
         "reminder",
         MailSpec(
-            replace(_CODES, sums=False),
+            replace(_TICKET_CODES_LAYOUT, sums=False),
             Status.CONFIRMED,
-            source=Source.CURRENT,
+            source=Source.CURRENT_STATE,
             audience=frozenset({Status.CONFIRMED}),
             priority=Priority.BULK,
             category=REMINDERS,
-            topic=Topic.OWN,
+            topic=Topic.SAME_KIND,
         ),
     )
     DAY_MOVED = (
         "day_moved",
         MailSpec(
-            Layout(sums=False, method=REQUEST), source=Source.CURRENT, topic=Topic.PERIOD, offers_refund=True
+            Layout(sums=False, method=REQUEST),
+            source=Source.CURRENT_STATE,
+            topic=Topic.DAY_OR_SLOT,
+            offers_refund=True,
         ),
     )
     DAY_CANCELLED = (
         "day_cancelled",
-        MailSpec(Layout(sums=False, method=CANCEL), topic=Topic.PERIOD, offers_refund=True),
+        MailSpec(Layout(sums=False, method=CANCEL), topic=Topic.DAY_OR_SLOT, offers_refund=True),
     )
     SLOT_MOVED = (
         "slot_moved",
-        MailSpec(Layout(tickets=True, sums=False, method=REQUEST), source=Source.CURRENT, topic=Topic.PERIOD),
+        MailSpec(
+            Layout(tickets=True, sums=False, method=REQUEST),
+            source=Source.CURRENT_STATE,
+            topic=Topic.DAY_OR_SLOT,
+        ),
     )
     ADDON_CHOSEN = (
         "addon_chosen",
-        MailSpec(_TICKETS, fact=FactKind.ADDON_CHOSEN, is_receipt=True, about_addon=True),
+        MailSpec(_TICKETS_LAYOUT, fact=FactKind.ADDON_CHOSEN, is_receipt=True, about_addon=True),
     )
     ADDON_PROMOTED = (
         "addon_promoted",
-        MailSpec(_TICKETS, fact=FactKind.ADDON_PROMOTED, priority=Priority.TICKET, about_addon=True),
+        MailSpec(_TICKETS_LAYOUT, fact=FactKind.ADDON_PROMOTED, priority=Priority.TICKET, about_addon=True),
     )
     ADDON_EXPIRED = "addon_expired", MailSpec(Layout(ended=True, tickets=True), fact=FactKind.ADDON_EXPIRED)
     PAYMENT_RECORDED = (
         "payment_recorded",
         MailSpec(
-            _MONEY, fact=FactKind.REGISTRATION_PAYMENT_RECORDED, reason=facts.CALLED_OFF, with_invoice=True
+            _MONEY_LAYOUT,
+            fact=FactKind.REGISTRATION_PAYMENT_RECORDED,
+            reason=facts.PAID_AFTER_EVENT_CANCELLED,
+            with_invoice=True,
         ),
     )
-    PAYMENT_TAKEN_BACK = "payment_taken_back", MailSpec(_MONEY, reason=facts.MISTAKEN)
-    REFUND_OWED = "refund_owed", MailSpec(_MONEY, reason=facts.REFUND_OWED, for_payer=True)
-    REFUND_UNDECIDED = "refund_undecided", MailSpec(_MONEY)
-    REFUND_CANCELLED = "refund_cancelled", MailSpec(_MONEY)
-    REFUNDED = "refunded", MailSpec(_MONEY, reason=facts.REFUND, for_payer=True)
-    REFUND_FAILED = "refund_failed", MailSpec(_MONEY, reason=facts.REFUND_FAILED, for_payer=True)
-    MONEY_KEPT = "money_kept", MailSpec(_MONEY, reason=facts.MONEY_KEPT, for_payer=True)
-    WITHDRAWN = "withdrawn", MailSpec(Layout(ended=True, deadline=True), reason=facts.WITHDRAWN, is_last=True)
-    INVOICE = "invoice", MailSpec(_MONEY, reason=facts.INVOICE_ISSUED, topic=Topic.OWN)
-    PAYMENT_DUE = "payment_due", MailSpec(source=Source.CURRENT, with_invoice=True)
+    PAYMENT_TAKEN_BACK = "payment_taken_back", MailSpec(_MONEY_LAYOUT, reason=facts.PAYMENT_REVERSED)
+    REFUND_OWED = "refund_owed", MailSpec(_MONEY_LAYOUT, reason=facts.REFUND_OWED, for_payer=True)
+    REFUND_UNDECIDED = "refund_undecided", MailSpec(_MONEY_LAYOUT)
+    REFUND_CANCELLED = "refund_cancelled", MailSpec(_MONEY_LAYOUT)
+    REFUNDED = "refunded", MailSpec(_MONEY_LAYOUT, reason=facts.REFUND, for_payer=True)
+    REFUND_FAILED = "refund_failed", MailSpec(_MONEY_LAYOUT, reason=facts.REFUND_FAILED, for_payer=True)
+    MONEY_KEPT = "money_kept", MailSpec(_MONEY_LAYOUT, reason=facts.MONEY_KEPT, for_payer=True)
+    WITHDRAWN = (
+        "withdrawn",
+        MailSpec(Layout(ended=True, deadline=True), reason=facts.WITHDRAWN, ends_participation=True),
+    )
+    INVOICE = "invoice", MailSpec(_MONEY_LAYOUT, reason=facts.INVOICE_ISSUED, topic=Topic.SAME_KIND)
+    PAYMENT_DUE = "payment_due", MailSpec(source=Source.CURRENT_STATE, with_invoice=True)
     TICKETS = (
         "tickets",
         MailSpec(
-            replace(_CODES, deadline=True),
-            source=Source.ACTION,
+            replace(_TICKET_CODES_LAYOUT, deadline=True),
+            source=Source.ADMIN_ACTION,
             priority=Priority.TICKET,
             with_invoice=True,
             asks_for_code=True,
@@ -273,10 +314,10 @@ class NoticeKind(StrEnum):
         "message",
         MailSpec(
             Layout(ended=None, deadline=True),
-            source=Source.ACTION,
+            source=Source.ADMIN_ACTION,
             priority=Priority.BULK,
             category=MESSAGES,
-            topic=Topic.OWN,
+            topic=Topic.SAME_KIND,
             for_entrants=True,
         ),
     )
@@ -320,9 +361,9 @@ TEMPLATED: Final = tuple(
 
 def spec_of(kind: str) -> MailSpec:
     """Return the spec of a stored kind; the default for webhooks and kinds from a later release."""
-    return _SPECS.get(kind, _DEFAULT)
+    return _SPECS.get(kind, _DEFAULT_SPEC)
 
 
-def choice_in(kind: str) -> str:
+def subscription_category(kind: str) -> str:
     """Return the subscription category that a link in this kind of mail controls; empty if it has none."""
     return REMINDERS if kind == NoticeKind.TICKETS else spec_of(kind).category

@@ -28,9 +28,9 @@ class Source(Enum):
 
     FACT = auto()
     """The snapshot of the registration in the triggering fact."""
-    CURRENT = auto()
+    CURRENT_STATE = auto()
     """A fact, and the registration as it is when the mail is sent."""
-    ACTION = auto()
+    ADMIN_ACTION = auto()
     """Only the current registration: an admin action causes the mail."""
     DIRECT = auto()
     """The values that a feature passes to `DirectMailer`."""
@@ -52,9 +52,9 @@ class Topic(Enum):
 
     REGISTRATION = auto()
     """Any mail about the state of the registration."""
-    OWN = auto()
+    SAME_KIND = auto()
     """A mail of the same kind."""
-    PERIOD = auto()
+    DAY_OR_SLOT = auto()
     """No mail supersedes it, because a later mail may be about another day or time slot."""
 
 
@@ -105,7 +105,7 @@ class MailSpec:
     """A direct mail is not sent later than this; 0 is no limit."""
     is_receipt: bool = False
     """Whether the mail only confirms a change to somebody who already has their link."""
-    is_last: bool = False
+    ends_participation: bool = False
     """Whether the recipient is no longer part of the registration afterwards."""
     for_payer: bool = False
     """Whether the mail goes to the payer, who may not hold the tickets."""

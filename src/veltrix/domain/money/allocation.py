@@ -20,7 +20,7 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Account, Pot, Rates, RefundStatus
-from veltrix.domain.accounts.amounts import in_turn, spread
+from veltrix.domain.accounts.amounts import split_proportionally, take_in_order
 from veltrix.domain.events.event import Event, EventStatus, TicketType
 from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
 from veltrix.domain.money.orders import order_of
@@ -29,9 +29,9 @@ from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration
 
 _ENDED: Final = frozenset({RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED})
 _NEVER_SEATED: Final = frozenset({AddOnStatus.FULL, AddOnStatus.EXPIRED})
-_PAY_PRICES: Final = (Pot.UNASSIGNED, Pot.OWED, Pot.UNDECIDED)
+_POTS_FOR_PRICES: Final = (Pot.UNASSIGNED, Pot.OWED, Pot.UNDECIDED)
 """The pots whose money can pay a price, in order of preference."""
-_PAY_FEES: Final = (Pot.UNASSIGNED, Pot.UNDECIDED, Pot.OWED)
+_POTS_FOR_FEES: Final = (Pot.UNASSIGNED, Pot.UNDECIDED, Pot.OWED)
 
 
 def bookkeeper_of(registration: Registration) -> Bookkeeper:
@@ -131,18 +131,20 @@ def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, 
     if increase_minor > 0:
         books.raise_price(ticket.number, increase_minor)
     elif increase_minor < 0:
-        fee_weights = _lower(books, price_claims, -increase_minor)
+        fee_weights = _lower_charges(books, price_claims, -increase_minor)
     fee_claims = [claim for claim in claims if claim.pot is Pot.FEE]
     increase_minor = fee_minor - _charged_minor(books, fee_claims)
     if increase_minor > 0:
         fee_weights.update(
             {claim.order: books.charges[claim] for claim in claims if claim.pot is Pot.UNDECIDED}
         )
-        parts = spread(increase_minor, fee_weights or {books.order: 1}, coin_minor(ticket.currency))
+        parts = split_proportionally(
+            increase_minor, fee_weights or {books.order: 1}, coin_minor(ticket.currency)
+        )
         for order, part_minor in parts.items():
             books.charge(Claim(ticket.number, order, Pot.FEE), part_minor)
     elif increase_minor < 0:
-        _lower(books, fee_claims, -increase_minor)
+        _lower_charges(books, fee_claims, -increase_minor)
 
 
 def _has_lapsed(event: Event, registration: Registration, ticket: Ticket) -> bool:
@@ -158,12 +160,12 @@ def _charged_minor(books: Bookkeeper, claims: list[Claim]) -> int:
     return sum([books.charges.get(claim, 0) for claim in claims])
 
 
-def _lower(books: Bookkeeper, claims: list[Claim], amount_minor: int) -> Counter[str]:
+def _lower_charges(books: Bookkeeper, claims: list[Claim], amount_minor: int) -> Counter[str]:
     """Lower these charges, unpaid parts first and then the newest. Returns the amounts by order."""
     lowered = Counter[str]()
     unpaid = [(claim, books.charges.get(claim, 0) - books.paid_minor(claim)) for claim in reversed(claims)]
     paid = [(claim, books.charges.get(claim, 0) - max(0, minor)) for claim, minor in unpaid]
-    for claim, part_minor in in_turn(amount_minor, [*unpaid, *paid]):
+    for claim, part_minor in take_in_order(amount_minor, [*unpaid, *paid]):
         books.charge(claim, -part_minor)
         lowered[claim.order] += part_minor
     return lowered
@@ -196,13 +198,15 @@ def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
             own_positions = [
                 position for position in _free_positions(books, claim.seat) if position.order == claim.order
             ]
-            for position, part_minor in _shares(books, registration, own_positions, unpaid[claim]):
+            for position, part_minor in _proportional_shares(
+                books, registration, own_positions, unpaid[claim]
+            ):
                 books.move(
                     position, Position(position.payment, claim.pot, claim.seat, claim.order), part_minor
                 )
                 unpaid[claim] -= part_minor
     for claim in claims:
-        for position, part_minor in in_turn(unpaid[claim], _usable_funds(books, claim)):
+        for position, part_minor in take_in_order(unpaid[claim], _usable_funds(books, claim)):
             books.move(position, Position(position.payment, claim.pot, claim.seat, claim.order), part_minor)
 
 
@@ -215,22 +219,22 @@ def _free_positions(books: Bookkeeper, number: int) -> list[Position]:
     ]
 
 
-def _shares(
+def _proportional_shares(
     books: Bookkeeper, registration: Registration, positions: list[Position], amount_minor: int
 ) -> list[tuple[Position, int]]:
     """Split up to `amount_minor` among the positions, so that each bears the same percentage."""
     available = {position: books.funds[position] for position in positions}
     if amount_minor >= sum(available.values()):
         return list(available.items())
-    parts = spread(amount_minor, available, coin_minor(registration.seats[0].currency))
+    parts = split_proportionally(amount_minor, available, coin_minor(registration.seats[0].currency))
     if any(part_minor > available[position] for position, part_minor in parts.items()):
-        parts = spread(amount_minor, available)  # rounding to coins overdrew a position
+        parts = split_proportionally(amount_minor, available)  # rounding to coins overdrew a position
     return list(parts.items())
 
 
 def _usable_funds(books: Bookkeeper, claim: Claim) -> list[tuple[Position, int]]:
     """Return the positions that may pay a charge, with their amounts, in order of preference."""
-    pots = _PAY_FEES if claim.pot is Pot.FEE else _PAY_PRICES
+    pots = _POTS_FOR_FEES if claim.pot is Pot.FEE else _POTS_FOR_PRICES
 
     def may_pay(position: Position) -> bool:
         # Ticket number 0 marks money that has never paid for any ticket.
@@ -282,7 +286,9 @@ def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) ->
         if not number and event.status is EventStatus.CANCELLED:
             retainable = [position for position in retainable if position.pot is Pot.UNDECIDED]
         undecided = dict(
-            _shares(books, registration, retainable, retainable_by_ticket.get(number, spare_minor))
+            _proportional_shares(
+                books, registration, retainable, retainable_by_ticket.get(number, spare_minor)
+            )
         )
         spare_minor -= sum(undecided.values())
         for position, amount_minor in [(position, books.funds[position]) for position in positions]:
@@ -313,7 +319,7 @@ def _refund_online_first(books: Bookkeeper) -> None:
             and position.payment not in failed_payment_ids
             and books.payments[position.payment].payer == books.payments[offline_position.payment].payer
         ]
-        for online_position, part_minor in in_turn(books.funds[offline_position], online_funds):
+        for online_position, part_minor in take_in_order(books.funds[offline_position], online_funds):
             books.move(
                 online_position,
                 offline_position._replace(payment=online_position.payment, refund=""),

@@ -23,10 +23,10 @@ from veltrix.domain.accounts.account import (
     ReceivedPayment,
     TicketCharge,
 )
-from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.amounts import take_in_order
 
 # The pots from which a refund can be taken, in order of preference.
-_REFUNDED_FIRST: Final = (Pot.OWED, Pot.UNDECIDED, Pot.FEE, Pot.PRICE)
+_REFUND_POT_ORDER: Final = (Pot.OWED, Pot.UNDECIDED, Pot.FEE, Pot.PRICE)
 
 
 class Claim(NamedTuple):
@@ -119,7 +119,7 @@ class Bookkeeper:
             if claim.seat == ticket_number
         ]
         holder_share = Claim(ticket_number, self.order, Pot.PRICE), amount_minor
-        for claim, part_minor in in_turn(amount_minor, [*lapsed, holder_share]):
+        for claim, part_minor in take_in_order(amount_minor, [*lapsed, holder_share]):
             self.charge(claim, part_minor)
 
     def post(self, position: Position, amount_minor: int) -> None:
@@ -156,16 +156,18 @@ class Bookkeeper:
 
         def rank(position: Position) -> tuple[bool, int, bool, int]:
             is_automatic = position.pot is Pot.OWED and self.is_online(position) and not position.refund
-            pot = _REFUNDED_FIRST.index(position.pot)
+            pot = _REFUND_POT_ORDER.index(position.pot)
             return position.payment not in preferred, pot, is_automatic, -arrival_index[position.payment]
 
         return sorted(
-            (position for position in reversed(self.funds) if position.pot in _REFUNDED_FIRST), key=rank
+            (position for position in reversed(self.funds) if position.pot in _REFUND_POT_ORDER), key=rank
         )
 
     def withdraw(self, amount_minor: int, positions: Iterable[Position]) -> tuple[Funds, ...]:
         """Remove up to this amount from these positions in turn, and return the parts."""
-        parts = list(in_turn(amount_minor, [(position, self.funds[position]) for position in positions]))
+        parts = list(
+            take_in_order(amount_minor, [(position, self.funds[position]) for position in positions])
+        )
         for position, part_minor in parts:
             self.post(position, -part_minor)
         return tuple(Funds(*position, part_minor) for position, part_minor in parts)

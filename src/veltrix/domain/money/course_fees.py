@@ -15,7 +15,7 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.money.refunds import percent_back, refund_minor, ticket_refund_minor
+from veltrix.domain.money.refunds import cancellation_refund_percent, refund_minor, ticket_refund_minor
 from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket
 
 
@@ -28,7 +28,10 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     fees, surplus, shortfall = dict[str, int](), dict[str, int](), dict[str, int]()
     prices, refunds, per_ticket_refunds_minor = Counter[tuple[int, str]](), Counter[tuple[int, str]](), 0
     for spec, registration in occurrences:
-        percent, priced_tickets = percent_back(spec, registration, now_ms), _priced_tickets(registration)
+        percent, priced_tickets = (
+            cancellation_refund_percent(spec, registration, now_ms),
+            _priced_tickets(registration),
+        )
         if percent is None or registration.payment is UNSET or registration.checked_in():
             return {}
         price_minor = sum(ticket.price_minor for ticket in priced_tickets)
@@ -62,7 +65,7 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     return fees
 
 
-def with_fee(registration: Registration, fee_minor: int, *, decides: bool) -> tuple[Ticket, ...]:
+def with_fee(registration: Registration, fee_minor: int, *, charge_now: bool) -> tuple[Ticket, ...]:
     """Return the tickets of a cancelled occurrence with this share of the fee applied.
 
     With `charge_now`, the fee is charged as far as it is paid; otherwise the organizer may retain it later.
@@ -79,7 +82,7 @@ def with_fee(registration: Registration, fee_minor: int, *, decides: bool) -> tu
             continue
         ticket_fee_minor = min(fee_minor, ticket.price_minor)
         covered_fee_minor = min(available_minor, ticket_fee_minor)
-        charged_fee = covered_fee_minor if decides or not ticket_fee_minor else UNSET
+        charged_fee = covered_fee_minor if charge_now or not ticket_fee_minor else UNSET
         tickets.append(
             replace(ticket, kept_minor=charged_fee, promised_minor=ticket.price_minor - ticket_fee_minor)
         )
@@ -87,10 +90,10 @@ def with_fee(registration: Registration, fee_minor: int, *, decides: bool) -> tu
     return tuple(tickets)
 
 
-def with_fee_open(registration: Registration) -> tuple[Ticket, ...]:
+def reopen_unpaid_fees(registration: Registration) -> tuple[Ticket, ...]:
     """Return the tickets with their unpaid fees reset to undecided, as needed after a late payment."""
     return tuple(
-        replace(ticket, kept_minor=UNSET) if (ticket.kept_minor or 0) < _fee_of(ticket) else ticket
+        replace(ticket, kept_minor=UNSET) if (ticket.kept_minor or 0) < _max_fee_minor(ticket) else ticket
         for ticket in registration.seats
     )
 
@@ -103,11 +106,11 @@ def never_paid_minor(registration: Registration, received_minor: int) -> tuple[i
     if registration.payment is UNSET or registration.status is not RegistrationStatus.CANCELLED:
         return 0, 0
     price_minor = sum(ticket.price_minor for ticket in registration.seats if ticket.has_place)
-    fee_minor = sum(map(_fee_of, registration.seats))
+    fee_minor = sum(map(_max_fee_minor, registration.seats))
     return max(0, fee_minor - received_minor), max(0, price_minor - received_minor)
 
 
-def _fee_of(ticket: Ticket) -> int:
+def _max_fee_minor(ticket: Ticket) -> int:
     """Return the highest fee that a cancelled ticket can bear."""
     return (
         (ticket.kept_minor or 0)

@@ -27,7 +27,7 @@ def pending_reductions(spec: EventSpec, day: Day, registration: Registration) ->
     if not _is_pending(day, registration):
         return {}
     reductions = {
-        ticket.number: ticket.price_minor - price_without(spec, registration, ticket, (day,))
+        ticket.number: ticket.price_minor - price_excluding_days(spec, registration, ticket, (day,))
         for ticket in registration.tickets()
     }
     return {number: reduction_minor for number, reduction_minor in reductions.items() if reduction_minor}
@@ -37,7 +37,7 @@ def apply_missed_reductions(spec: EventSpec, after: Registration) -> None:
     """Apply pending reductions to a reactivated or draft registration, without a `RefundDay` command."""
     for day in spec.days:
         if (reductions := pending_reductions(spec, day, after)) and after.payment is not UNSET:
-            after.seats = tuple(reduced(ticket, reductions) for ticket in after.seats)
+            after.seats = tuple(apply_reduction(ticket, reductions) for ticket in after.seats)
             after.payment = replace(
                 after.payment, refunded_days=(*(after.payment.refunded_days or ()), day.key)
             )
@@ -66,17 +66,17 @@ def refunded_days(spec: EventSpec, registration: Registration) -> list[Day]:
     return [day for day in spec.days if has_day_refund(registration, day)]
 
 
-def reduced(ticket: Ticket, reductions: dict[int, int]) -> Ticket:
+def apply_reduction(ticket: Ticket, reductions: dict[int, int]) -> Ticket:
     return replace(ticket, price_minor=ticket.price_minor - reductions.get(ticket.number, 0))
 
 
 def less_refunded_days(event: Event, registration: Registration, ticket: Ticket) -> Ticket:
     """Reduce a ticket that was just given its type's full price by the days already refunded to its order."""
-    days = _finished_days(event, registration)
+    days = _settled_days(event, registration)
     if not days or ticket.addon is not UNSET:
         return ticket
     return replace(
-        ticket, price_minor=_price_without_days(ticket, bought_days(event.spec, registration, ticket), days)
+        ticket, price_minor=_deduct_day_shares(ticket, bought_days(event.spec, registration, ticket), days)
     )
 
 
@@ -87,7 +87,7 @@ def record_refunded_days(
 
     With `as_deducted`, also record that no `RefundDay` notice was sent for these days.
     """
-    keys = [day.key for day in _finished_days(event, before) if pending_reductions(event.spec, day, after)]
+    keys = [day.key for day in _settled_days(event, before) if pending_reductions(event.spec, day, after)]
     if keys and after.payment is not UNSET:
         after.payment = replace(after.payment, refunded_days=(*(after.payment.refunded_days or ()), *keys))
         if as_deducted:
@@ -104,7 +104,7 @@ def pending_days(event: Event, registration: Registration) -> list[Day]:
     return sorted(days, key=lambda day: day.refund.before_ms if day.refund else 0)
 
 
-def _finished_days(event: Event, registration: Registration) -> list[Day]:
+def _settled_days(event: Event, registration: Registration) -> list[Day]:
     """Return the refunded days that are already deducted from the order's prices, or do not affect them."""
     return [
         day
@@ -139,13 +139,15 @@ def _is_exempt_from_refund(spec: EventSpec, ticket: Ticket, day: Day) -> bool:
     return slot is not None and slot.row.day != day.key
 
 
-def price_without(spec: EventSpec, registration: Registration, ticket: Ticket, days: Iterable[Day]) -> int:
+def price_excluding_days(
+    spec: EventSpec, registration: Registration, ticket: Ticket, days: Iterable[Day]
+) -> int:
     """Return the ticket's price less the shares of any of `days` that it still includes."""
     bought = bought_days(spec, registration, ticket)
-    return _price_without_days(ticket, [day for day in bought if not has_day_refund(registration, day)], days)
+    return _deduct_day_shares(ticket, [day for day in bought if not has_day_refund(registration, day)], days)
 
 
-def _price_without_days(ticket: Ticket, priced: list[Day], days: Iterable[Day]) -> int:
+def _deduct_day_shares(ticket: Ticket, priced: list[Day], days: Iterable[Day]) -> int:
     """The price of a ticket for the `priced` days, less the shares of `days`."""
     price_minor, keys = ticket.price_minor, {day.key for day in priced}
     for day in days:

@@ -1,9 +1,9 @@
 """Sets the cancellation fees of tickets, by the refund terms or by the organizer's decision.
 
 A fee never exceeds the money paid. The functions modify `after`, the next version of a registration, whose
-account has not been settled again yet. `before` is the previous version. `Registration.seats` holds the
-tickets and add-ons, and `numbers` are the numbers of the cancelled tickets. A ticket's `kept_minor` is its
-fee; until that is set, its money is "undecided" and awaits the organizer's choice between fee and refund.
+account has not been settled again yet. `before` is the previous version. `Registration.active_items` holds
+the tickets and add-ons, and `numbers` are the numbers of the cancelled tickets. A ticket's `kept_minor` is
+its fee; until that is set, its money is "undecided" and awaits the organizer's choice between fee and refund.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ from veltrix.domain.accounts.account import Pot
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.allocation import bookkeeper_of, is_charged, is_undecided, retainable_minor, settle
 from veltrix.domain.money.bookkeeper import position_of
-from veltrix.domain.money.day_refunds import bought_days, price_without
+from veltrix.domain.money.day_refunds import bought_days, price_excluding_days
 from veltrix.domain.money.refunds import (
+    cancellation_refund_percent,
     may_return,
-    percent_back,
     refund_minor,
     ticket_refund_minor,
     used_tickets,
@@ -34,13 +34,15 @@ from veltrix.domain.slots.cancelled_days import tickets_on_refunded_days
 from veltrix.domain.slots.schedule import closed_slots, stranded_tickets, tickets_in_slots
 
 
-def is_firm(registration: Registration, ticket: Ticket) -> bool:
+def is_confirmed_ticket(registration: Registration, ticket: Ticket) -> bool:
     """Whether the ticket is confirmed. Giving up a hold or a waitlist position is free."""
     is_confirmed = registration.status is RegistrationStatus.CONFIRMED
     return is_confirmed and ticket.has_place and ticket.held_until_ms is None
 
 
-def waive_called_off(event: Event, before: Registration, after: Registration, numbers: Set[int]) -> set[int]:
+def waive_fees_for_cancelled_times(
+    event: Event, before: Registration, after: Registration, numbers: Set[int]
+) -> set[int]:
     """Refund in full the cancelled tickets whose slots or days do not take place, whatever the terms say.
     Returns the numbers of the other cancelled tickets."""
     spec = event.spec
@@ -63,14 +65,14 @@ def charge_cancellation_fees(
     """Charge the fees of the refund terms for tickets that their holder cancels. Without terms, the organizer
     decides later. The other tickets may lose a quantity discount."""
     before = reprice_after_return(event, before, after, numbers)
-    percent = percent_back(event.spec, before, now_ms)
+    percent = cancellation_refund_percent(event.spec, before, now_ms)
     if percent is None or after.payment is UNSET:
         return
     cancelled = [ticket for ticket in before.seats if ticket.number in numbers and ticket.price_minor]
     set_fees(after, {ticket.number: 0 for ticket in cancelled})
     available_minor, fees = _released_minor(event, after), {}
     for ticket in cancelled:
-        if is_firm(before, ticket):
+        if is_confirmed_ticket(before, ticket):
             fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percent)
             fees[ticket.number] = min(available_minor, fee_minor)
             available_minor -= fees[ticket.number]
@@ -84,7 +86,7 @@ def promise_refunds(
 
     The organizer decides about the rest of the price, and about used tickets.
     """
-    percent = percent_back(event.spec, before, now_ms)
+    percent = cancellation_refund_percent(event.spec, before, now_ms)
     if not percent or before.payment is UNSET:
         return
     used = {old_ticket.number for old_ticket in before.seats if old_ticket.checked_in_ms is not None}
@@ -110,9 +112,13 @@ def charge_downgrade_fee(
         next(ticket for ticket in version.seats if ticket.number == number) for version in (before, after)
     )
     difference_minor = old_ticket.price_minor - new_ticket.price_minor
-    if difference_minor <= 0 or not is_firm(before, old_ticket):
+    if difference_minor <= 0 or not is_confirmed_ticket(before, old_ticket):
         return
-    percent = percent_back(event.spec, before, now_ms) if may_return(event.spec, before, now_ms) else 0
+    percent = (
+        cancellation_refund_percent(event.spec, before, now_ms)
+        if may_return(event.spec, before, now_ms)
+        else 0
+    )
     retained_minor = difference_minor - refund_minor(difference_minor, percent or 0, old_ticket.currency)
     retained_minor = min(retained_minor, _released_minor(event, after))
     if not retained_minor:
@@ -165,14 +171,14 @@ def retain_undecided(after: Registration) -> None:
     after.seats = tuple(tickets)
 
 
-def discount(after: Registration, percent: int) -> None:
+def reduce_prices(after: Registration, percent: int) -> None:
     """Take a percentage off the price of the confirmed tickets. They stay valid."""
     after.seats = tuple(
         replace(
             ticket,
             price_minor=ticket.price_minor - refund_minor(ticket.price_minor, percent, ticket.currency),
         )
-        if is_firm(after, ticket)
+        if is_confirmed_ticket(after, ticket)
         else ticket
         for ticket in after.seats
     )
@@ -212,15 +218,17 @@ def refund_days_from(event: Event, after: Registration, key: str) -> None:
         for ticket in after.tickets()
         if any(day not in refunded_days for day in bought_days(spec, after, ticket))
     }
-    percent = percent_back(spec, after, event.changed_ms) or 0
+    percent = cancellation_refund_percent(spec, after, event.changed_ms) or 0
     for ticket in after.seats:
         if ticket.price_minor and is_charged(after, ticket):
             is_used = (
-                is_firm(after, ticket)
+                is_confirmed_ticket(after, ticket)
                 and (ticket.addon.ticket if ticket.addon else ticket.number) in used_numbers
             )
             used_minor = (
-                ticket.price_minor if ticket.addon else price_without(spec, after, ticket, refunded_days)
+                ticket.price_minor
+                if ticket.addon
+                else price_excluding_days(spec, after, ticket, refunded_days)
             )
             fees[ticket.number] = (
                 min(used_minor, ticket.price_minor - ticket_refund_minor(ticket, percent)) if is_used else 0

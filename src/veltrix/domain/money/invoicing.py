@@ -18,7 +18,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import TicketType
 from veltrix.domain.orders.registration import EncryptedPayload, Invoice, InvoiceLine, Registration
 
-_WHOLE_BP = 10_000
+_HUNDRED_PERCENT_BP = 10_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +31,7 @@ class RateSum:
     tax_minor: int
 
 
-class Charged(NamedTuple):
+class InvoiceCharges(NamedTuple):
     """Charges as lines of an invoice, and how much of them is paid."""
 
     lines: tuple[InvoiceLine, ...] = ()
@@ -40,7 +40,7 @@ class Charged(NamedTuple):
 
 def tax_in(gross_minor: int, tax_bp: int) -> int:
     """The tax that an amount contains. Halves are rounded up."""
-    gross_bp = _WHOLE_BP + tax_bp
+    gross_bp = _HUNDRED_PERCENT_BP + tax_bp
     return (2 * gross_minor * tax_bp + gross_bp) // (2 * gross_bp)
 
 
@@ -60,11 +60,13 @@ def line_nets(lines: Sequence[InvoiceLine]) -> list[int]:
     """Return each line's net amount, rounded by largest remainder so that each rate's net total is exact."""
     nets = [0] * len(lines)
     for rate_sum in rate_sums(lines):
-        gross_bp = _WHOLE_BP + rate_sum.tax_bp
+        gross_bp = _HUNDRED_PERCENT_BP + rate_sum.tax_bp
         remainders: list[tuple[int, int]] = []
         for index, line in enumerate(lines):
             if line.tax_bp == rate_sum.tax_bp:
-                nets[index], remainder = divmod(line.price_minor * len(line.seats) * _WHOLE_BP, gross_bp)
+                nets[index], remainder = divmod(
+                    line.price_minor * len(line.seats) * _HUNDRED_PERCENT_BP, gross_bp
+                )
                 remainders.append((-remainder, index))
         undistributed_minor = rate_sum.net_minor - sum(nets[index] for _, index in remainders)
         for _, index in sorted(remainders)[:undistributed_minor]:
@@ -98,7 +100,7 @@ def is_wrongly_marked_paid(invoice: Invoice, paid_minor: int) -> bool:
     return paid_minor < invoice.total_minor() <= invoice.paid_minor
 
 
-def box_of(registration: Registration, invoice: Invoice) -> EncryptedPayload:
+def invoice_payload(registration: Registration, invoice: Invoice) -> EncryptedPayload:
     """Return the encrypted payload that holds the invoice's seller, buyer and attendee names."""
     documents = registration.invoices or ()
     documents_so_far = documents[: documents.index(invoice) + 1]

@@ -14,19 +14,19 @@ from msgspec import UNSET
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.refunds import (
+    best_refund_terms,
     best_steps,
-    may_return_moved,
-    percent_back,
-    percent_of,
-    promised_now,
-    promised_to,
-    promised_until,
+    cancellation_refund_percent,
+    cap_refund_deadlines,
+    current_refund_terms,
+    has_full_refund_offer,
+    refund_percent_at,
 )
 from veltrix.domain.orders.payment import MovedTerms, PromisedRefund
 from veltrix.domain.orders.registration import Registration
 
 
-def moved_terms(event: Event, old: Registration, target: EventSpec, new: Registration) -> MovedTerms:
+def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Registration) -> MovedTerms:
     """Return the terms that carry over from registration `old` at `event` to `new` at `target`.
 
     Refund deadlines normally shift to the new date. The old deadlines are kept if a deadline has already
@@ -37,26 +37,26 @@ def moved_terms(event: Event, old: Registration, target: EventSpec, new: Registr
     spec, now_ms = event.spec, new.decided_ms
     lead_ms = (new.payment and new.payment.lead_ms) or 0
     shift_ms = 0 if lead_ms else target.starts_ms() - spec.starts_ms() + (old.payment.lead_ms or 0)
-    old_terms = promised_to(spec, old)
+    old_terms = best_refund_terms(spec, old)
     promised = [
         replace(step, until_ms=step.until_ms + shift_ms) for step in old_terms if old.payment.promised
     ]
     is_paid = old.account.rebooked.funds or old.has_paid_elsewhere()
     if is_paid and event.status is not EventStatus.CANCELLED:
-        percent = percent_back(spec, old, now_ms) or 0
+        percent = cancellation_refund_percent(spec, old, now_ms) or 0
         # Treat the new occurrence's higher refund steps as already expired for this order.
-        higher_refunds = [step for step in promised_now(target) if step.percent > percent]
+        higher_refunds = [step for step in current_refund_terms(target) if step.percent > percent]
         lead_ms = max([lead_ms, *(step.until_ms - now_ms for step in higher_refunds)])
-        if percent_of((*promised, *promised_now(target, lead_ms)), now_ms) < percent:
+        if refund_percent_at((*promised, *current_refund_terms(target, lead_ms)), now_ms) < percent:
             promised += old_terms
-            if spec.full_refund and may_return_moved(spec, old, now_ms):
+            if spec.full_refund and has_full_refund_offer(spec, old, now_ms):
                 promised.append(PromisedRefund(spec.full_refund.until_ms, percent))
     type_pairs = [
         (old_ticket.category, new_ticket.category)
         for old_ticket, new_ticket in zip(old.tickets(), new.tickets(), strict=False)
     ]
     return MovedTerms(
-        promised_until(best_steps(promised), target.starts_ms()) or UNSET,
+        cap_refund_deadlines(best_steps(promised), target.starts_ms()) or UNSET,
         lead_ms or UNSET,
         tuple(_extend_discount(discount, type_pairs) for discount in old.payment.discounts or ()) or UNSET,
     )

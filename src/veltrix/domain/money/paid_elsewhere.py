@@ -15,7 +15,7 @@ from msgspec import UNSET
 
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.day_refunds import bought_days
-from veltrix.domain.money.refunds import bought_ms, part_minor, percent_back, refund_minor
+from veltrix.domain.money.refunds import bought_ms, cancellation_refund_percent, part_minor, refund_minor
 from veltrix.domain.orders.registration import ACTIVE, Arrangement, Registration, Ticket
 
 
@@ -34,7 +34,7 @@ def mark_refunded_elsewhere(event: Event, after: Registration) -> None:
 
 def retain_fees_elsewhere(spec: EventSpec, after: Registration, numbers: Set[int], now_ms: int) -> None:
     """Apply the refund terms to tickets that their holder cancels."""
-    if (percent := percent_back(spec, after, now_ms)) is None:
+    if (percent := cancellation_refund_percent(spec, after, now_ms)) is None:
         return
     tickets = list(after.seats)
     for index, ticket in enumerate(tickets):

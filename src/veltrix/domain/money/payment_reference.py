@@ -26,19 +26,19 @@ _ALPHABET: Final = "ACDEFHJKMNPRTUWXY346789"
 _BASE: Final = len(_ALPHABET)
 _EVENT_CHARS: Final = 4
 _NUMBER_CHARS: Final = (5, 7)  # the longer one for ticket numbers from 6,436,343 on
-_SPREAD: Final = 1_618_033  # neighbouring numbers get references that look different
-_SHORT, _LONG = (_EVENT_CHARS + chars + 1 for chars in _NUMBER_CHARS)
-_LENGTHS: Final = (_SHORT, _LONG + 1, _LONG)
+_SCRAMBLE_FACTOR: Final = 1_618_033  # neighbouring numbers get references that look different
+_SHORT_LENGTH, _LONG_LENGTH = (_EVENT_CHARS + chars + 1 for chars in _NUMBER_CHARS)
+_LENGTHS: Final = (_SHORT_LENGTH, _LONG_LENGTH + 1, _LONG_LENGTH)
 """The lengths to try when parsing, in order. A later holder's reference has one extra character."""
 # the first number used for references after a transfer
-_LATER_HOLDERS: Final = _BASE ** _NUMBER_CHARS[-1]
+_LATER_HOLDER_BASE: Final = _BASE ** _NUMBER_CHARS[-1]
 _HOLDERS_PER_TICKET: Final = 64
 _LOOKALIKES: Final = str.maketrans({"B": "8", "G": "6", "V": "U"})
 _SEPARATORS: Final = re.compile(r"[^0-9A-Za-z]+")
 _TEXT_MAX_CHARS: Final = 1_000
 # The limits on the amount and the name in a bank transfer's QR code.
-_CODE_MAX_MINOR: Final = 10**11
-_CODE_NAME_CHARS: Final = 70
+_QR_MAX_MINOR: Final = 10**11
+_QR_NAME_CHARS: Final = 70
 
 
 def payment_reference(registration: Registration, order: str | None = None) -> str:
@@ -112,7 +112,7 @@ def find_payment_references(text: str, event: str) -> list[int]:
 def named_event(text: str, events: Mapping[str, str]) -> str:
     """Return the event that a reference in the text belongs to, or "". `events` is keyed by `event_key`."""
     normalized = _normalize(text[:_TEXT_MAX_CHARS])
-    for position in range(len(normalized) - _SHORT + 1):
+    for position in range(len(normalized) - _SHORT_LENGTH + 1):
         event = events.get(normalized[position : position + _EVENT_CHARS])
         if event is not None and any(
             _decode(normalized[position : position + length], event) is not None for length in _LENGTHS
@@ -129,10 +129,10 @@ def event_key(event: str) -> str:
 def transfer_code(account: BankTransfer, due_minor: int, reference: str) -> str:
     """The text of a QR code that fills in a transfer in euros (EPC069-12, "GiroCode"). Empty if the amount is
     too high for one."""
-    if not 0 < due_minor < _CODE_MAX_MINOR:
+    if not 0 < due_minor < _QR_MAX_MINOR:
         return ""
     amount = f"EUR{due_minor // 100}.{due_minor % 100:02d}"
-    name = " ".join(account.account_holder.split())[:_CODE_NAME_CHARS]
+    name = " ".join(account.account_holder.split())[:_QR_NAME_CHARS]
     return "\n".join(("BCD", "002", "1", "SCT", account.bic, name, account.iban, amount, "", "", reference))
 
 
@@ -148,7 +148,7 @@ def _reference_number(registration: Registration, holder_index: int) -> int:
     ticket = registration.seats[0].number  # tickets come before add-ons
     if not holder_index:
         return ticket
-    number: int = _LATER_HOLDERS + (ticket * _HOLDERS_PER_TICKET + holder_index) % _LATER_HOLDERS
+    number: int = _LATER_HOLDER_BASE + (ticket * _HOLDERS_PER_TICKET + holder_index) % _LATER_HOLDER_BASE
     return number
 
 
@@ -159,9 +159,9 @@ def _encode(event: str, number: int) -> str:
     that it cannot be mistaken for one.
     """
     chars = next((chars for chars in _NUMBER_CHARS if number < _BASE**chars), _NUMBER_CHARS[-1])
-    body = _event_part(event) + _digits(number * _SPREAD % _BASE**chars, chars)
-    if number >= _LATER_HOLDERS:
-        start, rest = body[: _SHORT - 1], body[_SHORT - 1 :]
+    body = _event_part(event) + _digits(number * _SCRAMBLE_FACTOR % _BASE**chars, chars)
+    if number >= _LATER_HOLDER_BASE:
+        start, rest = body[: _SHORT_LENGTH - 1], body[_SHORT_LENGTH - 1 :]
         body = start + _ALPHABET[_ALPHABET.index(_check_character(start)) - 1] + rest
     return body + _check_character(body)
 
@@ -176,18 +176,18 @@ def _decode(normalized: str, event: str) -> int | None:
         return None
     if not body.startswith(_event_part(event)):
         return None
-    is_later_holder = len(normalized) > _LONG
+    is_later_holder = len(normalized) > _LONG_LENGTH
     if is_later_holder:
-        body = body[: _SHORT - 1] + body[_SHORT:]
+        body = body[: _SHORT_LENGTH - 1] + body[_SHORT_LENGTH:]
     scrambled = 0
     for char in body[_EVENT_CHARS:]:
         scrambled = scrambled * _BASE + _ALPHABET.index(char)
     modulus = _BASE ** (len(body) - _EVENT_CHARS)
     # Undo the multiplication by the scramble factor with its modular inverse.
-    number: int = scrambled * pow(_SPREAD, -1, modulus) % modulus
+    number: int = scrambled * pow(_SCRAMBLE_FACTOR, -1, modulus) % modulus
     if not is_later_holder:
         return number
-    number += _LATER_HOLDERS
+    number += _LATER_HOLDER_BASE
     return number if _encode(event, number) == normalized else None
 
 

@@ -18,7 +18,7 @@ from veltrix.domain.commands import Register
 from veltrix.domain.events.event import AccessCode, EventSpec, TicketType
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.refunds import part_minor, refund_minor
-from veltrix.domain.orders.groups import first_seats
+from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.orders.payment import GroupPrice
 
 
@@ -116,7 +116,7 @@ def price_lines(
     discount and a quantity discount.
     """
     covered = () if applied is None else _covered_tickets(spec, tickets, applied)
-    lines, group_starts = [], first_seats(spec, (ticket.category for ticket in tickets))
+    lines, group_starts = [], group_start_indexes(spec, (ticket.category for ticket in tickets))
     for index, ticket in enumerate(tickets):
         code = applied.code if applied is not None and group_starts[index] in covered else None
         for key in (ticket.category, *ticket.addons):
@@ -131,7 +131,7 @@ def price_lines(
                 ticket_type = prorated(spec, ticket_type, now_ms)
                 full_minor = price_with(None, ticket_type, ticket.chosen_minor)
                 price_minor = price_with(code, ticket_type, ticket.chosen_minor)
-                uses_code = code is not None and (key == ticket.category or code.opens((key,)))
+                uses_code = code is not None and (key == ticket.category or code.applies_to((key,)))
                 lines.append(QuoteLine(index, ticket_type, full_minor, price_minor, uses_code))
     if spec.quantity_discounts:
         group = {
@@ -220,7 +220,7 @@ def code_uses(spec: EventSpec, tickets: Sequence[TicketChoice]) -> dict[int, set
     """
     uses: dict[int, set[str]] = {}
     for first, ticket in zip(
-        first_seats(spec, (ticket.category for ticket in tickets)), tickets, strict=True
+        group_start_indexes(spec, (ticket.category for ticket in tickets)), tickets, strict=True
     ):
         uses.setdefault(first, set()).update((ticket.category, *ticket.addons))
     return uses
@@ -246,7 +246,7 @@ def _covered_tickets(
 
 def is_code_used_for(spec: EventSpec, code: AccessCode, key: str) -> bool:
     """Whether a ticket of this type counts as a use of the code. A general discount code skips donations."""
-    return code.unlocks((key,)) if spec.is_donation(key) else code.opens((key,))
+    return code.unlocks((key,)) if spec.is_donation(key) else code.applies_to((key,))
 
 
 def price_with(code: AccessCode | None, ticket_type: TicketType, chosen_minor: int | None = None) -> int:
@@ -257,7 +257,7 @@ def price_with(code: AccessCode | None, ticket_type: TicketType, chosen_minor: i
     full_minor = (
         ticket_type.price_minor if chosen_minor is None or ticket_type.minimum_minor is None else chosen_minor
     )
-    if code is None or code.discount is None or not code.opens((ticket_type.key,)):
+    if code is None or code.discount is None or not code.applies_to((ticket_type.key,)):
         return full_minor
     return code.discount.applied(full_minor) if ticket_type.admits or code.categories else full_minor
 
@@ -281,7 +281,7 @@ def choices_of(body: Register) -> list[TicketChoice]:
     ]
 
 
-def ordered_minor(spec: EventSpec, body: Register, now_ms: int) -> list[int]:
+def ordered_prices_minor(spec: EventSpec, body: Register, now_ms: int) -> list[int]:
     """The price of each ticket and add-on that is ordered, if its code has enough uses left."""
     code = None if body.access_code is None else find_code(spec, body.access_code)
     applied = None if code is None else AppliedCode(code, left=None)
@@ -325,7 +325,7 @@ def _first_steps_with_room(
 
     `steps_of` lists a ticket type's steps, each with the pools that limit it.
     """
-    remaining, group_starts, chosen = Counter(free), first_seats(spec, tickets), list(tickets)
+    remaining, group_starts, chosen = Counter(free), group_start_indexes(spec, tickets), list(tickets)
     for group_start in dict.fromkeys(group_starts):
         for step, limiting_pools in steps_of(tickets[group_start]):
             if all(remaining[pool] >= step.admits for pool in limiting_pools):
@@ -389,7 +389,7 @@ def price_steps(spec: EventSpec, key: str, code: AccessCode | None = None) -> li
     while step is not None and step not in steps:
         steps.append(step)
         followers = (other for other in spec.categories if other.after == steps[-1].key)
-        step = next((other for other in followers if _is_step_for(spec, steps[-1], other, code)), None)
+        step = next((other for other in followers if _may_substitute(spec, steps[-1], other, code)), None)
     return steps
 
 
@@ -400,14 +400,14 @@ def first_step(spec: EventSpec, key: str, code: AccessCode | None = None) -> str
     seen = {key}
     while (step := spec.ticket_type(key)) is not None and step.after is not None and step.after not in seen:
         earlier = price_steps(spec, step.after, code)
-        if earlier[1:2] != [step] or not _is_step_for(spec, step, earlier[0], code):
+        if earlier[1:2] != [step] or not _may_substitute(spec, step, earlier[0], code):
             break
         key = step.after
         seen.add(key)
     return key
 
 
-def _is_step_for(spec: EventSpec, step: TicketType, other: TicketType, code: AccessCode | None) -> bool:
+def _may_substitute(spec: EventSpec, step: TicketType, other: TicketType, code: AccessCode | None) -> bool:
     """Whether the buyer of `step` may get `other` instead."""
     if other.addon_to is not None or step.addon_to is not None:
         return False

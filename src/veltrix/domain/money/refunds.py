@@ -41,13 +41,13 @@ class Course(NamedTuple):
         return cls(first.starts_ms(), course_returns_ms(first))
 
 
-def promised_now(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRefund, ...]:
+def current_refund_terms(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRefund, ...]:
     """Return the refund terms for a purchase made now, earliest first, with deadlines moved up by
     `lead_ms`.
     """
     if not spec.returning or not spec.refund_steps:
         return ()
-    starts_ms, ends_ms = spec.starts_ms(), spec.returning_ends_ms()
+    starts_ms, ends_ms = spec.starts_ms(), spec.cancellation_deadline_ms()
     promised: list[PromisedRefund] = []
     for step in spec.refund_steps:
         until_ms = starts_ms - step.hours * _HOUR_MS
@@ -58,21 +58,23 @@ def promised_now(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRefund, ...
     return tuple(PromisedRefund(step.until_ms - lead_ms, step.percent) for step in promised)
 
 
-def _promised_now_to(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
-    return promised_now(spec, 0 if registration.payment is UNSET else registration.payment.lead_ms or 0)
+def _current_terms_for(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
+    return current_refund_terms(
+        spec, 0 if registration.payment is UNSET else registration.payment.lead_ms or 0
+    )
 
 
 def course_returns_ms(first: EventSpec) -> int:
     """Return the cancellation deadline of a course with this first occurrence, or 0 if it cannot be
     cancelled.
     """
-    ends_ms = first.returning_ends_ms()
+    ends_ms = first.cancellation_deadline_ms()
     if not first.returning:
         return 0
     return first.starts_ms() if ends_ms is None else min(ends_ms, first.starts_ms())
 
 
-def promised_until(promised: Sequence[PromisedRefund], last_ms: int) -> tuple[PromisedRefund, ...]:
+def cap_refund_deadlines(promised: Sequence[PromisedRefund], last_ms: int) -> tuple[PromisedRefund, ...]:
     """Return the refund steps with their deadlines capped at `last_ms`."""
     steps: list[PromisedRefund] = []
     for step in promised:
@@ -82,17 +84,17 @@ def promised_until(promised: Sequence[PromisedRefund], last_ms: int) -> tuple[Pr
     return tuple(steps)
 
 
-def promised_to(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
+def best_refund_terms(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
     """Return the best combination of the terms at purchase and the current terms, earliest deadline first."""
     purchase_terms = UNSET if registration.payment is UNSET else registration.payment.promised
     if purchase_terms is UNSET:  # the organizer decides, unless the current terms give a full refund
-        return tuple(step for step in _promised_now_to(spec, registration) if step.percent == _FULL_PERCENT)
-    return best_steps((*purchase_terms, *_promised_now_to(spec, registration)))
+        return tuple(step for step in _current_terms_for(spec, registration) if step.percent == _FULL_PERCENT)
+    return best_steps((*purchase_terms, *_current_terms_for(spec, registration)))
 
 
 def usable_terms(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
     """The promised terms up to the event's end, when cancelling ends. The event may have moved earlier."""
-    return promised_until(promised_to(spec, registration), spec.ends_ms())
+    return cap_refund_deadlines(best_refund_terms(spec, registration), spec.ends_ms())
 
 
 def best_steps(steps: Sequence[PromisedRefund]) -> tuple[PromisedRefund, ...]:
@@ -104,25 +106,25 @@ def best_steps(steps: Sequence[PromisedRefund]) -> tuple[PromisedRefund, ...]:
     return tuple(reversed(best))
 
 
-def percent_of(promised: tuple[PromisedRefund, ...], now_ms: int) -> int:
+def refund_percent_at(promised: tuple[PromisedRefund, ...], now_ms: int) -> int:
     """The percentage that these terms refund now."""
     return max((step.percent for step in promised if now_ms < step.until_ms), default=0)
 
 
-def percent_back(spec: EventSpec, registration: Registration, now_ms: int) -> int | None:
+def cancellation_refund_percent(spec: EventSpec, registration: Registration, now_ms: int) -> int | None:
     """Return the percentage refunded for a cancellation now, or None if the organizer decides.
 
     The organizer decides if there were no terms at the purchase and the current terms give no full refund.
     """
-    if may_return_moved(spec, registration, now_ms):
+    if has_full_refund_offer(spec, registration, now_ms):
         return _FULL_PERCENT
-    current_percent = percent_of(_promised_now_to(spec, registration), now_ms)
+    current_percent = refund_percent_at(_current_terms_for(spec, registration), now_ms)
     if registration.payment is UNSET or registration.payment.promised is UNSET:
         return _FULL_PERCENT if current_percent == _FULL_PERCENT else None
-    return max(current_percent, percent_of(registration.payment.promised, now_ms))
+    return max(current_percent, refund_percent_at(registration.payment.promised, now_ms))
 
 
-def may_return_moved(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
+def has_full_refund_offer(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
     """Whether the purchase preceded a move of the event, and the offer of a full refund still stands."""
     offer = spec.full_refund
     return offer is not None and now_ms < offer.until_ms and bought_ms(registration) <= offer.before_ms
@@ -139,7 +141,7 @@ def full_refund_for(spec: EventSpec, registration: Registration, now_ms: int) ->
     ticket.
     """
     has_unused = len(used_tickets(registration)) < len(registration.tickets())
-    return spec.full_refund if has_unused and may_return_moved(spec, registration, now_ms) else None
+    return spec.full_refund if has_unused and has_full_refund_offer(spec, registration, now_ms) else None
 
 
 def bought_ms(registration: Registration) -> int:
@@ -150,7 +152,7 @@ def bought_ms(registration: Registration) -> int:
 
 def may_return(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
     """Whether the holder may cancel confirmed tickets: the event allows it, or a refund was promised."""
-    return spec.may_return(now_ms) or bool(percent_back(spec, registration, now_ms))
+    return spec.may_return(now_ms) or bool(cancellation_refund_percent(spec, registration, now_ms))
 
 
 def refund_minor(price_minor: int, percent: int, currency: str) -> int:

@@ -6,7 +6,8 @@ from the returned ticket's value before the refund terms apply. So the total nev
 matter which of two equal tickets is returned.
 
 `before` and `after` are a registration's old and new version; `after` is modified in place.
-`Registration.seats` holds the tickets, and `group_price` a ticket's prices with and without the discount.
+`Registration.active_items` holds the tickets, and `group_price` a ticket's prices with and without the
+discount.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.codes import find_code
 from veltrix.domain.events.event import AccessCode, Event, EventSpec, TicketType
 from veltrix.domain.money.day_refunds import less_refunded_days
@@ -26,7 +27,7 @@ from veltrix.domain.orders.payment import GroupPrice, LateJoin
 from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 
 
-def repriced(
+def reprice_ticket(
     event: Event, registration: Registration, ticket: Ticket, target: TicketType, code: AccessCode | None
 ) -> Ticket:
     """Return the ticket changed to the `target` type, at that type's price for this order."""
@@ -70,7 +71,7 @@ def add_priced_ticket(
     """Add a priced ticket to an order; for a group ticket, add every member.
 
     With `as_checkout`, the ticket is priced as in a new order: it is prorated as of now, and may earn the
-    order's other tickets a quantity discount. Rules versions without `Fix.ONE_ADMISSION` do neither.
+    order's other tickets a quantity discount. Rules versions without `Fix.UNIFORM_SALE_CHECKS` do neither.
     """
     ticket.donation = not ticket_type.admits or UNSET
     other_members = [
@@ -79,7 +80,9 @@ def add_priced_ticket(
     ]
     if as_checkout and event.spec.prorated:
         ticket.list_minor, ticket.late_join = ticket_type.price_minor, _late_join(event.spec, now_ms)
-    after.set_tickets((*after.seats, repriced(event, after, ticket, ticket_type, code=None), *other_members))
+    after.set_tickets(
+        (*after.seats, reprice_ticket(event, after, ticket, ticket_type, code=None), *other_members)
+    )
     if as_checkout:
         share_quantity_discount(event, after)
 
@@ -124,7 +127,7 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
         if ticket.list_minor is not UNSET:
             ticket_type = replace(ticket_type, price_minor=ticket.list_minor)
         code = find_code(spec, ticket.code) if ticket.code else None
-        return repriced(event, draft, replace(ticket, late_join=late_join), ticket_type, code)
+        return reprice_ticket(event, draft, replace(ticket, late_join=late_join), ticket_type, code)
 
     for _ in range(2):  # quantity discounts rank the tickets by the prices of the first pass
         draft.seats = tuple(map(priced_now, draft.seats))
@@ -146,7 +149,7 @@ def share_quantity_discount(event: Event, after: Registration) -> None:
             continue
         if (change_minor := prices[ticket.number].charged_minor - old_price.charged_minor) < 0:
             price_minor = max(
-                0, ticket.price_minor + _present_value(event, after, ticket, old_price, change_minor)
+                0, ticket.price_minor + _scale_discount_change(event, after, ticket, old_price, change_minor)
             )
             tickets[index] = replace(ticket, price_minor=price_minor, group_price=prices[ticket.number])
     after.seats = tuple(tickets)
@@ -207,7 +210,7 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
         if not (ticket.active and (old_price := ticket.group_price)):
             continue
         lost_minor = prices[ticket.number].charged_minor - old_price.charged_minor
-        increase_minor = _present_value(event, after, ticket, old_price, lost_minor)
+        increase_minor = _scale_discount_change(event, after, ticket, old_price, lost_minor)
         if (part_minor := min(remaining_minor, increase_minor)) > 0:
             new_price = replace(
                 old_price, charged_minor=old_price.charged_minor + lost_minor * part_minor // increase_minor
@@ -217,10 +220,10 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
             )
             remaining_minor -= part_minor
     after.seats = tuple(tickets)
-    return dict(in_turn(total_minor - remaining_minor, returned.items()))
+    return dict(take_in_order(total_minor - remaining_minor, returned.items()))
 
 
-def _present_value(
+def _scale_discount_change(
     event: Event, order: Registration, ticket: Ticket, price: GroupPrice, change_minor: int
 ) -> int:
     """Scale a lost or gained discount by how much the ticket's price has fallen, such as by refunded days."""

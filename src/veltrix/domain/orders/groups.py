@@ -18,7 +18,7 @@ def seat_count(spec: EventSpec, key: str) -> int:
     return ticket_type.seat_count if ticket_type else 1
 
 
-def first_seats(spec: EventSpec, categories: Iterable[str]) -> list[int]:
+def group_start_indexes(spec: EventSpec, categories: Iterable[str]) -> list[int]:
     """For each seat, the index of the first seat of its group. A single ticket has its own index."""
     start_indexes, open_groups = [], dict[str, list[int]]()
     for index, key in enumerate(categories):

@@ -24,7 +24,7 @@ from veltrix.domain.accounts.account import Account, Pot
 from veltrix.domain.accounts.account import MoneySource as MoneySource
 from veltrix.domain.draws.model import Entry as Entry
 from veltrix.domain.events.event import Day
-from veltrix.domain.events.programme import seat_kind
+from veltrix.domain.events.programme import ticket_kind_key
 from veltrix.domain.orders.holder_versions import HolderSkips, version_before
 from veltrix.domain.orders.payment import Arranged as Arranged
 from veltrix.domain.orders.payment import Arrangement as Arrangement
@@ -68,7 +68,7 @@ class RegistrationStatus(StrEnum):
 
 
 SEATED = frozenset({RegistrationStatus.HELD, RegistrationStatus.CONFIRMED})
-SHOWN = tuple(status for status in RegistrationStatus if status is not RegistrationStatus.DELETED)
+VISIBLE_STATUSES = tuple(status for status in RegistrationStatus if status is not RegistrationStatus.DELETED)
 UNDECIDED = frozenset({RegistrationStatus.APPLIED, RegistrationStatus.ENTERED})
 """Active, but without seats, charges or a position on the waitlist."""
 ACTIVE = SEATED | UNDECIDED | {RegistrationStatus.WAITLISTED}
@@ -222,7 +222,7 @@ class Ticket:
     @property
     def kind(self) -> str:
         """The ticket type's key, combined with the time slot's key if the ticket has a slot."""
-        return self.category if self.slot is UNSET else seat_kind(self.category, self.slot)
+        return self.category if self.slot is UNSET else ticket_kind_key(self.category, self.slot)
 
     @property
     def covered_minor(self) -> int:
@@ -283,13 +283,13 @@ class Ticket:
         return self.addon.missed_ms or None if self.addon and self.held_until_ms else None
 
 
-OTHER_DATES: Final = 2**32
+INVOICE_DATE_OFFSET: Final = 2**32
 """The offset added to ticket numbers for each further date on an invoice for several dates.
 
 Real ticket numbers are smaller, because ticket codes store them in four bytes.
 """
 
-OTHER_DATES_BEFORE_9: Final = 1_000
+LEGACY_INVOICE_DATE_OFFSET: Final = 1_000
 """The offset before rules version 9. It overlaps with real ticket numbers of large events."""
 
 
@@ -725,7 +725,9 @@ class Registration:
             return 0 if self.payment is UNSET else self.payment.paid_minor
         spendable_minor = self.account.spendable_minor()
         if self.status is RegistrationStatus.EXPIRED:
-            parts = self.account.undecided_of_others({ticket.number for ticket in self.active_tickets()})
+            parts = self.account.undecided_of_previous_holders(
+                {ticket.number for ticket in self.active_tickets()}
+            )
             spendable_minor += sum(part.amount_minor for part in parts)
         return spendable_minor
 
@@ -787,6 +789,6 @@ class Registration:
         )
 
 
-def listed_among(registrations: Iterable[Registration]) -> dict[str, Entry]:
+def listed_draw_entries(registrations: Iterable[Registration]) -> dict[str, Entry]:
     """The entries that are on the list of a draw, by registration."""
     return {order.id: order.entry for order in registrations if order.entry and order.entry.listed}

@@ -1,8 +1,8 @@
 """Rules for add-ons, such as a workshop or a dinner: which a ticket can have, and whether they get a seat.
 
-Add-ons are stored as `Ticket` objects in `Registration.seats`, with their ticket type in `category`. A `kind`
-combines a ticket type and a time slot, and a `need` is the number of seats required from each capacity pool.
-Lookup helpers return a `Decided` when the command must be refused.
+Add-ons are stored as `Ticket` objects in `Registration.active_items`, with their ticket type in `category`. A
+`kind` combines a ticket type and a time slot, and a `need` is the number of seats required from each capacity
+pool. Lookup helpers return a `StepResult` when the command must be refused.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.commands import ChooseAddOn, Register
 from veltrix.domain.events.event import AccessCode
-from veltrix.domain.events.programme import seat_kind, split_seat_kind
+from veltrix.domain.events.programme import split_ticket_kind_key, ticket_kind_key
 from veltrix.domain.facts import FactKind
 from veltrix.domain.money.pricing import price_with
 from veltrix.domain.orders.registration import (
@@ -26,7 +26,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.admission import closed_refusal, has_lapsed, ticket_code, ticket_type_refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import (
@@ -38,16 +38,16 @@ from veltrix.domain.rules.lookup import (
 )
 from veltrix.domain.rules.slots.choosing import chosen_slot, ordered_slot, slot_conflict, ticket_kinds
 from veltrix.domain.slots.timetable import find_slot, is_on_days_of
-from veltrix.domain.waitlist import Need
+from veltrix.domain.waitlist import PoolDemand
 from veltrix.domain.waitlist_promotion import could_ever_fit, has_room, must_queue, seated_addon, take_seats
 
 
-def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
+def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
     """Add an add-on to an existing ticket. It gets a seat or joins the waitlist."""
     if context.by_registrant and (refusal := closed_refusal(context)):
         return refusal
     registration = find_active_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     # `envelope.seat` is set if the request came through a single ticket's link.
     if context.envelope.seat is not None:
@@ -59,9 +59,9 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
     if refusal := ticket_type_refusal(context, body.category, code):
         return refusal
     slot = chosen_slot(context, body.category, body.slot)
-    if isinstance(slot, Decided):
+    if isinstance(slot, StepResult):
         return slot
-    kind = seat_kind(body.category, slot)
+    kind = ticket_kind_key(body.category, slot)
     other_addons = [ticket.kind for ticket in active_addons(registration, ticket.number)]
     if conflict := addon_conflict(context, ticket.category, other_addons, kind):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
@@ -101,7 +101,7 @@ def _new_addon(
         price_with(code, ticket_type),
         ticket_type.currency,
     )
-    if code is not None and code.opens((key,)):
+    if code is not None and code.applies_to((key,)):
         addon.code = code.hash
     return addon
 
@@ -149,7 +149,7 @@ def _decide_addon(
     addon.active, addon.addon = status is not AddOnStatus.FULL, AddOn(ticket_number, context.arrival, status)
 
 
-def _addon_status(context: Context, need: Need, free_seats: dict[str, int] | None) -> AddOnStatus:
+def _addon_status(context: Context, need: PoolDemand, free_seats: dict[str, int] | None) -> AddOnStatus:
     """Return whether an add-on gets a seat, is waitlisted or is full.
 
     `free_seats` is None if its ticket has no seat.
@@ -165,7 +165,7 @@ def _addon_status(context: Context, need: Need, free_seats: dict[str, int] | Non
     return AddOnStatus.WAITING if event.waiting.addons_for(need) < waitlist.size else AddOnStatus.FULL
 
 
-def combination_refusal(context: Context, body: Register) -> Decided | None:
+def combination_refusal(context: Context, body: Register) -> StepResult | None:
     """Return a refusal if the tickets and add-ons of a new registration cannot be combined."""
     # Fast path for an order of plain tickets.
     if body.addons is UNSET and context.event_state.always_offers(body.categories):
@@ -175,7 +175,7 @@ def combination_refusal(context: Context, body: Register) -> Decided | None:
             return refused(Refusal.ADDON_NOT_ALLOWED, f"{key!r} is an add-on; choose it with a ticket")
     addons_by_ticket: dict[int, list[str]] = {}
     for index, addon in enumerate(body.addons or (), len(body.categories)):
-        kind = seat_kind(addon.category, ordered_slot(body, index))
+        kind = ticket_kind_key(addon.category, ordered_slot(body, index))
         if not 0 <= addon.seat < len(body.categories):
             return refused(Refusal.ADDON_NOT_ALLOWED, f"there is no ticket {addon.seat} for an add-on")
         other_addons = addons_by_ticket.setdefault(addon.seat, [])
@@ -187,8 +187,8 @@ def combination_refusal(context: Context, body: Register) -> Decided | None:
 
 def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str], kind: str) -> str | None:
     """Return why a ticket with the add-ons `other_kinds` cannot also have the add-on `kind`, or None."""
-    spec, (key, slot_key) = context.event.spec, split_seat_kind(kind)
-    types_and_slots = [split_seat_kind(other) for other in other_kinds]
+    spec, (key, slot_key) = context.event.spec, split_ticket_kind_key(kind)
+    types_and_slots = [split_ticket_kind_key(other) for other in other_kinds]
     other_addons, other_slots = (
         [other for other, _ in types_and_slots],
         [slot for _, slot in types_and_slots if slot],
@@ -214,7 +214,7 @@ def move_conflict(
     context: Context, registration: Registration, ticket: Ticket, item: Ticket, kind: str
 ) -> str | None:
     """Return why `item`, which is `ticket` or one of its add-ons, cannot change to this kind, or None."""
-    spec, (key, _) = context.event.spec, split_seat_kind(kind)
+    spec, (key, _) = context.event.spec, split_ticket_kind_key(kind)
     addons = active_addons(registration, ticket.number)
     if item.addon is not UNSET:
         other_addons = [addon.kind for addon in addons if addon is not item]

@@ -16,12 +16,12 @@ from veltrix.domain import limits
 from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.events.event import AccessCode, EventSpec, EventStatus, TicketType
-from veltrix.domain.money.pricing import choices_of, code_uses, ordered_minor
+from veltrix.domain.money.pricing import choices_of, code_uses, ordered_prices_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance, network_share
 from veltrix.domain.orders.groups import missing_seats
 from veltrix.domain.orders.registration import Arrangement, Origin, PaymentMethod, Registration, Ticket
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import Policy, SalesChannel, is_in_window
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.events import finished_refusal
@@ -30,7 +30,7 @@ from veltrix.domain.slots.schedule import has_no_day_left
 from veltrix.domain.waitlist_promotion import could_ever_fit
 
 
-def closed_refusal(context: Context) -> Decided | None:
+def closed_refusal(context: Context) -> StepResult | None:
     """Refuse if the event accepts no registrations now."""
     event = context.event
     if event.status is not EventStatus.OPEN:
@@ -45,7 +45,7 @@ def closed_refusal(context: Context) -> Decided | None:
     return refused(Refusal.WINDOW_OVER, "registration is over")
 
 
-def code_refusal(context: Context, body: Register) -> Decided | None:
+def code_refusal(context: Context, body: Register) -> StepResult | None:
     """Refuse if the access code is invalid or missing."""
     spec = context.event.spec
     if not (spec.access_codes or spec.code_batches or context.event_state.locked):
@@ -55,7 +55,7 @@ def code_refusal(context: Context, body: Register) -> Decided | None:
     return _event_code_refusal(context, body)
 
 
-def _event_code_refusal(context: Context, body: Register) -> Decided | None:
+def _event_code_refusal(context: Context, body: Register) -> StepResult | None:
     """Check the access code where codes lock the whole event. A registration is one use."""
     spec = context.event.spec
     if not spec.access_codes or not context.enforces(Policy.ACCESS_CODE):
@@ -65,14 +65,14 @@ def _event_code_refusal(context: Context, body: Register) -> Decided | None:
     code = spec.access_code(body.access_code)
     if code is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
-    if not code.opens(body.categories):
+    if not code.applies_to(body.categories):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
     if code.uses is not None and context.event_state.code_uses.get(code.hash, 0) >= code.uses:
         return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code was used {code.uses} times")
     return None
 
 
-def _ticket_type_code_refusal(context: Context, body: Register) -> Decided | None:
+def _ticket_type_code_refusal(context: Context, body: Register) -> StepResult | None:
     """Check the access code where codes lock only their ticket types.
 
     A ticket with its add-ons is one use.
@@ -97,7 +97,7 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> Decided | Non
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
     if not all(code.unlocks(keys) for keys in locked_tickets):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
-    if code.uses is None or not any(code.opens((key,)) for keys in tickets for key in keys):
+    if code.uses is None or not any(code.applies_to((key,)) for keys in tickets for key in keys):
         return None
     uses_left = max(0, code.uses - times_used(event.code_uses, code.hash))
     if uses_left < max(1, len(locked_tickets)):
@@ -105,7 +105,7 @@ def _ticket_type_code_refusal(context: Context, body: Register) -> Decided | Non
     return None
 
 
-def invitation_refusal(context: Context, body: Register) -> Decided | None:
+def invitation_refusal(context: Context, body: Register) -> StepResult | None:
     """Refuse if a required invitation is missing or already used."""
     if body.invitation is UNSET:
         if context.event.spec.invited_only and context.enforces(Policy.INVITATION):
@@ -127,7 +127,7 @@ def ticket_code_at(spec: EventSpec, ticket: Ticket, now_ms: int) -> AccessCode |
     return code
 
 
-def waitlist_refusal(context: Context, tickets: tuple[str, ...]) -> Decided | None:
+def waitlist_refusal(context: Context, tickets: tuple[str, ...]) -> StepResult | None:
     """Refuse if a party that gets no seats cannot join the waitlist."""
     event, waitlist = context.event_state, context.event.spec.waitlist
     if waitlist is None or not could_ever_fit(event, event.need_of(tickets)):
@@ -138,13 +138,13 @@ def waitlist_refusal(context: Context, tickets: tuple[str, ...]) -> Decided | No
     return None
 
 
-def entries_refusal(context: Context) -> Decided | None:
+def entries_refusal(context: Context) -> StepResult | None:
     if len(context.event_state.entries.undecided) < limits.DRAW_ENTRIES_MAX:
         return None
     return refused(Refusal.FULL, f"the draw has {limits.DRAW_ENTRIES_MAX} entries already")
 
 
-def form_refusal(context: Context, version: int) -> Decided | None:
+def form_refusal(context: Context, version: int) -> StepResult | None:
     form = context.event.spec.form
     if not form.min_version <= version <= form.version:
         return refused(
@@ -154,7 +154,7 @@ def form_refusal(context: Context, version: int) -> Decided | None:
     return None
 
 
-def party_refusal(context: Context, body: Register) -> Decided | None:
+def party_refusal(context: Context, body: Register) -> StepResult | None:
     """Refuse if a ticket type is not on sale or the number of tickets is not allowed."""
     if (
         body.addons is UNSET
@@ -188,12 +188,12 @@ def party_refusal(context: Context, body: Register) -> Decided | None:
     return None
 
 
-def ticket_type_refusal(context: Context, key: str, code: AccessCode | None) -> Decided | None:
+def ticket_type_refusal(context: Context, key: str, code: AccessCode | None) -> StepResult | None:
     """Refuse if an existing order with this access code cannot get the ticket type."""
     ticket_type = context.event.spec.ticket_type(key)
     if ticket_type is None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-    has_ended = context.has(Fix.ONE_ADMISSION) and context.event.spec.ends_ms() <= context.now_ms
+    has_ended = context.has(Fix.UNIFORM_SALE_CHECKS) and context.event.spec.ends_ms() <= context.now_ms
     if (has_ended and context.enforces(Policy.PAST_PERIOD)) or not is_on_sale(
         context, ticket_type, context.channel
     ):
@@ -210,7 +210,7 @@ def is_on_sale(
 ) -> bool:
     """Whether the channel sells the ticket type now, under the partition's rules version."""
     event, now_ms = context.event_state, context.now_ms
-    if context.has(Fix.ONE_ADMISSION):
+    if context.has(Fix.UNIFORM_SALE_CHECKS):
         is_over = event.lapses.offered_until_ms(ticket_type.key, channel) <= now_ms
     else:
         checks_days = channel is SalesChannel.CHECKOUT and context.has(Fix.DAY_TICKETS)
@@ -221,20 +221,22 @@ def is_on_sale(
 def has_lapsed(context: Context, order: Registration, ticket: Ticket, channel: SalesChannel) -> bool:
     """Whether the ticket can no longer get a seat because its days or slot are over or cancelled."""
     until_ms = context.event_state.lapses.ticket_until_ms(order, ticket, channel)
-    return until_ms <= context.now_ms and context.has(Fix.ONE_ADMISSION)
+    return until_ms <= context.now_ms and context.has(Fix.UNIFORM_SALE_CHECKS)
 
 
 def is_paid_to_organizer(context: Context, body: Register) -> bool:
     return body.paid is True and not context.enforces(Policy.LIST_PRICE)
 
 
-def states_prices(context: Context, body: Register) -> bool:
+def prices_are_already_paid(context: Context, body: Register) -> bool:
     """Whether `Register.prices` holds amounts already paid, rather than prices that a buyer chose."""
-    is_paid_elsewhere = body.arrangement is Arrangement.PAID_ELSEWHERE and context.has(Fix.ONE_ADMISSION)
+    is_paid_elsewhere = body.arrangement is Arrangement.PAID_ELSEWHERE and context.has(
+        Fix.UNIFORM_SALE_CHECKS
+    )
     return is_paid_elsewhere or is_paid_to_organizer(context, body)
 
 
-def price_refusal(context: Context, body: Register) -> Decided | None:
+def price_refusal(context: Context, body: Register) -> StepResult | None:
     """Refuse if a price that the buyer chose is not allowed. The minimum does not apply to organizers."""
     if body.arrangement is not UNSET and context.enforces(Policy.LIST_PRICE):
         return refused(Refusal.PRICE_REFUSED, "only the organizer makes an arrangement")
@@ -244,7 +246,7 @@ def price_refusal(context: Context, body: Register) -> Decided | None:
         ticket_type = context.event.spec.ticket_type(key)
         if price_minor is None or ticket_type is None:
             continue
-        if ticket_type.minimum_minor is None and not states_prices(context, body):
+        if ticket_type.minimum_minor is None and not prices_are_already_paid(context, body):
             return refused(Refusal.PRICE_REFUSED, f"category {key!r} has a fixed price")
         minimum_minor = (ticket_type.minimum_minor or 0) if context.enforces(Policy.LIST_PRICE) else 0
         if not minimum_minor <= price_minor <= limits.PRICE_MAX_MINOR:
@@ -252,7 +254,7 @@ def price_refusal(context: Context, body: Register) -> Decided | None:
     return None
 
 
-def payment_method_refusal(context: Context, body: Register) -> Decided | None:
+def payment_method_refusal(context: Context, body: Register) -> StepResult | None:
     if body.payment is not UNSET:
         if body.payment not in offered_methods(context) and not _may_transfer_late(context, body):
             return refused(Refusal.PAYMENT_REFUSED, f"{body.payment} is not offered")
@@ -260,7 +262,7 @@ def payment_method_refusal(context: Context, body: Register) -> Decided | None:
         body.visit is UNSET
         and bank_transfers_ended(context)
         and context.enforces(Policy.TRANSFER_CALENDAR)
-        and any(ordered_minor(context.event.spec, body, context.now_ms))
+        and any(ordered_prices_minor(context.event.spec, body, context.now_ms))
     ):
         return refused(Refusal.PAYMENT_REFUSED, "it is too late for a transfer")
     return None
@@ -292,7 +294,7 @@ def offered_methods(context: Context) -> list[PaymentMethod]:
     return methods
 
 
-def applicants_method(context: Context) -> PaymentMethod | None:
+def default_method_for_applicants(context: Context) -> PaymentMethod | None:
     """Return the payment method for applicants, who do not choose one.
 
     Bank transfer is preferred, because they can then still pay online.
@@ -311,10 +313,10 @@ def bank_transfers_ended(context: Context) -> bool:
 
 def person_limit_refusal(
     context: Context, person: str, tickets: int, replaced: Sequence[Registration] = ()
-) -> Decided | None:
+) -> StepResult | None:
     """Refuse if the added tickets exceed the person's limits, not counting `replaced` registrations."""
     spec = context.event.spec
-    if not (spec.limits_people and context.enforces(Policy.TICKET_LIMITS)):
+    if not (spec.has_per_person_limit and context.enforces(Policy.TICKET_LIMITS)):
         return None
     holdings = context.event_state.person(person)
     if spec.one_per_email and holdings.registrations > len(replaced):
@@ -326,14 +328,14 @@ def person_limit_refusal(
     return None
 
 
-def second_application_refusal(context: Context, person: str) -> Decided | None:
+def second_application_refusal(context: Context, person: str) -> StepResult | None:
     spec = context.event.spec
     if spec.one_application and spec.takes_applications and context.event_state.person(person).registrations:
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has applied or registered")
     return None
 
 
-def mailbox_refusal(context: Context, mailbox: str, added_tickets: int) -> Decided | None:
+def mailbox_refusal(context: Context, mailbox: str, added_tickets: int) -> StepResult | None:
     """Refuse if the added tickets exceed the mailbox's allowance of unpaid tickets (`money/unpaid.py`)."""
     spec, unpaid = context.event.spec, context.event_state.unpaid[mailbox]
     if spec.unpaid_limit is None or added_tickets <= 0:
@@ -344,7 +346,7 @@ def mailbox_refusal(context: Context, mailbox: str, added_tickets: int) -> Decid
     return refused(Refusal.MAILBOX_UNPAID, f"this mailbox has {unpaid} unpaid seats; {allowance} are allowed")
 
 
-def allowance_in(detail: str) -> int:
+def parse_mailbox_allowance(detail: str) -> int:
     """Parse the allowance from the detail of a `mailbox_refusal`.
 
     The event's setting may have changed since.
@@ -354,7 +356,7 @@ def allowance_in(detail: str) -> int:
 
 def network_refusal(
     context: Context, origin: Origin, added_tickets: int, *, provisional: bool = False
-) -> Decided | None:
+) -> StepResult | None:
     """Refuse if the added tickets exceed the network's allowance of unpaid tickets."""
     spec, unpaid = context.event.spec, context.event_state.unpaid[origin.network]
     if (

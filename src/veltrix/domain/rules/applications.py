@@ -14,10 +14,10 @@ from msgspec import UNSET
 from veltrix.domain.commands import Approve, Decline
 from veltrix.domain.facts import APPROVED, FactKind
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import SalesChannel
 from veltrix.domain.rules.admission import (
-    applicants_method,
+    default_method_for_applicants,
     offered_methods,
     second_application_refusal,
 )
@@ -27,10 +27,10 @@ from veltrix.domain.rules.granting import readmit, seat_or_waitlist
 from veltrix.domain.rules.lookup import find_any_registration, next_version
 
 
-def approve(context: Context, body: Approve) -> Decided:
+def approve(context: Context, body: Approve) -> StepResult:
     """Give an application seats or a waitlist position, at its original prices. A refusal changes nothing."""
     application = _find_application(context, body.registration, body.declined_person or "")
-    if isinstance(application, Decided):
+    if isinstance(application, StepResult):
         return application
     after = next_version(context, application, approved=True, status=RegistrationStatus.APPLIED)
     was_declined = application.status is RegistrationStatus.DECLINED
@@ -38,15 +38,15 @@ def approve(context: Context, body: Approve) -> Decided:
     # Availability and limits may have changed since the person applied, so check them again.
     if refusal := readmit(context, after, SalesChannel.RESERVATION, duplicate):
         return refusal
-    method = applicants_method(context)
+    method = default_method_for_applicants(context)
     if after.payment is not UNSET and method and after.payment.method not in offered_methods(context):
         after.payment = replace(after.payment, method=method)
     return seat_or_waitlist(context, after, APPROVED)
 
 
-def decline(context: Context, body: Decline) -> Decided:
+def decline(context: Context, body: Decline) -> StepResult:
     application = _find_application(context, body.registration)
-    if isinstance(application, Decided):
+    if isinstance(application, StepResult):
         return application
     after = next_version(context, application, status=RegistrationStatus.DECLINED)
     # The command may carry a replacement for the encrypted personal data.
@@ -56,7 +56,7 @@ def decline(context: Context, body: Decline) -> Decided:
 
 def _find_application(
     context: Context, registration_id: str, declined_person: str = ""
-) -> Registration | Decided:
+) -> Registration | StepResult:
     """Return the open application, or a refusal. A declined application of `declined_person` also counts."""
     event = context.event
     if refusal := finished_refusal(event):
@@ -64,7 +64,7 @@ def _find_application(
     if context.now_ms >= event.spec.ends_ms():
         return refused(Refusal.EVENT_ENDED, "the event has ended")
     registration = find_any_registration(context, registration_id)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     is_revived = registration.status is RegistrationStatus.DECLINED and registration.person == declined_person
     if registration.status is not RegistrationStatus.APPLIED and not is_revived:

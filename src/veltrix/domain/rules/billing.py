@@ -14,10 +14,10 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Account, Pot, RefundStatus, TicketCharge
-from veltrix.domain.accounts.amounts import spread
+from veltrix.domain.accounts.amounts import split_proportionally
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.allocation import is_charged, settle
-from veltrix.domain.money.invoicing import Charged, part_prices
+from veltrix.domain.money.invoicing import InvoiceCharges, part_prices
 from veltrix.domain.money.orders import order_of_holder
 from veltrix.domain.orders.registration import Invoice, InvoiceLine, Registration
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, order_of_invoice
@@ -54,14 +54,14 @@ def is_invoiced(registration: Registration, order: str) -> bool:
 
 def charged_to(
     order: str, event: Event, registration: Registration, language: str, *, as_sample: bool = False
-) -> Charged:
+) -> InvoiceCharges:
     """Return what an order is charged in one registration.
 
     The holder's free tickets are listed too, unless an arrangement replaced their price. Charges paid with
     test money appear only if `as_sample` is true.
     """
     account, is_cancelled = _settled_account(event, registration), event.status is EventStatus.CANCELLED
-    account = account if as_sample else account.booked()
+    account = account if as_sample else account.without_test_payments()
     charges = [charge for charge in account.charges if charge.order == order]
     # Free tickets have no stored charge. Add a charge of zero at a VAT rate of zero for each.
     if order == account.order and not is_cancelled:
@@ -94,14 +94,14 @@ def charged_to(
                 numbers_by_line.setdefault(invoiced, []).append(charge.seat)
             else:
                 is_downgrade = charge.pot is Pot.FEE and charge.seat in downgraded
-                retained = replace(_retained(line, charge.pot), downgrade=is_downgrade or UNSET)
+                retained = replace(_as_retained_line(line, charge.pot), downgrade=is_downgrade or UNSET)
                 numbers_by_line.setdefault(retained, []).append(charge.seat)
     lines = tuple(replace(line, seats=tuple(numbers)) for line, numbers in numbers_by_line.items())
     charged_items = {(charge.seat, charge.pot) for charge in charges}
     allocated_funds = [
         funds for funds in account.funds if funds.order == order and (funds.seat, funds.pot) in charged_items
     ]
-    return Charged(lines, sum(funds.amount_minor for funds in allocated_funds))
+    return InvoiceCharges(lines, sum(funds.amount_minor for funds in allocated_funds))
 
 
 def refunded_charges_minor(order: str, registration: Registration) -> int:
@@ -131,7 +131,7 @@ def _settled_account(event: Event, registration: Registration) -> Account:
     return account_of(event.spec, draft)
 
 
-def _retained(line: InvoiceLine, pot: Pot) -> InvoiceLine:
+def _as_retained_line(line: InvoiceLine, pot: Pot) -> InvoiceLine:
     """Mark a line as a retained amount, such as a cancellation fee, for which the buyer receives no value."""
     worth_minor = 0 if line.worth_minor else line.worth_minor
     return replace(line, worth_minor=worth_minor, kept=True, undecided=pot is not Pot.FEE or UNSET)
@@ -144,7 +144,7 @@ def _lines_of(spec: EventSpec, charge: TicketCharge, language: str) -> list[Invo
     """
     key, price_minor, ticket_type = charge.category, charge.amount_minor, spec.ticket_type(charge.category)
     if ticket_type is None:
-        parts = spread(price_minor, dict(charge.rates))
+        parts = split_proportionally(price_minor, dict(charge.rates))
         return [InvoiceLine(key, key, (), part_minor, tax_bp) for tax_bp, part_minor in parts.items()]
     title = ticket_type.title.best(language)
     worth_minor = UNSET if ticket_type.worth_minor is None else min(ticket_type.worth_minor, price_minor)

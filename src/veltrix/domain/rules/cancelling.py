@@ -1,8 +1,8 @@
 """The rule that cancels a registration, a ticket or an add-on, and applies the cancellation fee.
 
-`Registration.seats` holds the tickets, and `body.seat` is a ticket's number. `envelope.seat` is set if the
-request came through a single ticket's link. Helpers return a `Decided` to refuse the command, and modify
-`after`, the registration's next version, in place.
+`Registration.active_items` holds the tickets, and `body.seat` is a ticket's number. `envelope.seat` is set if
+the request came through a single ticket's link. Helpers return a `StepResult` to refuse the command, and
+modify `after`, the registration's next version, in place.
 """
 
 from __future__ import annotations
@@ -22,12 +22,16 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.course_fees import with_fee
-from veltrix.domain.money.fees import charge_cancellation_fees, promise_refunds, waive_called_off
+from veltrix.domain.money.fees import (
+    charge_cancellation_fees,
+    promise_refunds,
+    waive_fees_for_cancelled_times,
+)
 from veltrix.domain.money.paid_elsewhere import retain_fees_elsewhere
 from veltrix.domain.money.refunds import may_return
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus, Ticket
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.passes import is_late, pass_terms_of
+from veltrix.domain.outcomes import Refusal, StepResult
+from veltrix.domain.passes import is_late_cancellation, pass_terms_of
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.holds import ask_to_confirm
 from veltrix.domain.rules.lookup import (
@@ -43,13 +47,13 @@ from veltrix.domain.slots.cancelled_days import called_off_reason
 from veltrix.domain.slots.schedule import has_begun_slot
 
 
-def cancel(context: Context, body: Cancel) -> Decided:
+def cancel(context: Context, body: Cancel) -> StepResult:
     """Cancel the registration, a ticket with its add-ons, or one add-on.
 
     Cancelling the last ticket cancels the registration. If tickets remain, what was paid may now cover them.
     """
     registration = find_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if registration.status is RegistrationStatus.CANCELLED and body.seat is None:
         return accepted()
@@ -59,9 +63,9 @@ def cancel(context: Context, body: Cancel) -> Decided:
     if body.unless_confirmed:
         return ask_to_confirm(context, registration)
     tickets = _requested_tickets(context, registration, body.seat)
-    if context.by_registrant and not isinstance(tickets, Decided):
+    if context.by_registrant and not isinstance(tickets, StepResult):
         tickets = _cancellable_by_registrant(context, registration, tickets, body.seat)
-    if isinstance(tickets, Decided):
+    if isinstance(tickets, StepResult):
         return tickets
     if not tickets:
         return accepted()
@@ -108,7 +112,7 @@ def _mark_suspicious(after: Registration) -> None:
 
 def _requested_tickets(
     context: Context, registration: Registration, number: int | None
-) -> list[Ticket] | Decided:
+) -> list[Ticket] | StepResult:
     """Return the ticket with this number, its group and their add-ons, or all active tickets for None."""
     if number is None:
         if context.envelope.seat is not None:
@@ -124,7 +128,7 @@ def _requested_tickets(
 
 def _cancellable_by_registrant(
     context: Context, registration: Registration, tickets: list[Ticket], number: int | None
-) -> list[Ticket] | Decided:
+) -> list[Ticket] | StepResult:
     """Return the requested tickets that a registrant may cancel, or a refusal.
 
     Anybody may leave a waitlist or give up a hold. The contact cannot cancel transferred tickets. A pass can
@@ -170,13 +174,13 @@ def _apply_refund_terms(
     cancels, the promised refund is due and the organizer decides about the rest; a pass has no such promise.
     """
     spec, now_ms = context.event.spec, context.now_ms
-    numbers = waive_called_off(context.event, before, after, numbers)
+    numbers = waive_fees_for_cancelled_times(context.event, before, after, numbers)
     if by_buyer:
         charge_cancellation_fees(context.event, before, after, numbers, now_ms)
         was_confirmed = before.status is RegistrationStatus.CONFIRMED
         if was_confirmed and context.has(Fix.FEES_ELSEWHERE):
             retain_fees_elsewhere(spec, after, numbers, now_ms)
-        if before.visit is not UNSET and was_confirmed and is_late(spec, before, now_ms):
+        if before.visit is not UNSET and was_confirmed and is_late_cancellation(spec, before, now_ms):
             after.visit = replace(before.visit, spent=True)
     elif not pass_terms_of(spec, before):
         promise_refunds(context.event, before, after, numbers, now_ms)
@@ -184,7 +188,7 @@ def _apply_refund_terms(
 
 def _apply_course_fee(context: Context, before: Registration, after: Registration, fee_minor: int) -> None:
     """Replace the fees of the confirmed tickets with this occurrence's share of the course's fee."""
-    charged = with_fee(before, fee_minor, decides=context.by_registrant)
+    charged = with_fee(before, fee_minor, charge_now=context.by_registrant)
     after.seats = tuple(
         ticket if charged_ticket is original else charged_ticket
         for original, charged_ticket, ticket in zip(before.seats, charged, after.seats, strict=True)

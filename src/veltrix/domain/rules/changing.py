@@ -2,7 +2,7 @@
 
 In stored fields, `seats` holds tickets and add-ons, `seat` a ticket number and `category` a ticket type. A
 `kind` combines a type and a slot. `envelope.seat` is set if the request came through a single ticket's link.
-Helpers return a `Decided` to refuse the command.
+Helpers return a `StepResult` to refuse the command.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
 from veltrix.domain.events.event import AccessCode, Event, TicketType
-from veltrix.domain.events.programme import seat_kind, split_seat_kind
+from veltrix.domain.events.programme import split_ticket_kind_key, ticket_kind_key
 from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
 from veltrix.domain.money.allocation import rates_of, settle
 from veltrix.domain.money.day_refunds import record_refunded_days
@@ -23,13 +23,13 @@ from veltrix.domain.money.fees import charge_downgrade_fee
 from veltrix.domain.money.repricing import (
     add_priced_ticket,
     reprice_after_change,
-    repriced,
+    reprice_ticket,
     share_quantity_discount,
 )
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.orders.groups import seat_count
 from veltrix.domain.orders.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Ticket
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.passes import pass_terms_of
 from veltrix.domain.rules.addons import move_conflict
 from veltrix.domain.rules.admission import (
@@ -51,14 +51,14 @@ from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.waitlist_promotion import can_seat, hold_s, seated_addon
 
 
-def move(context: Context, body: Move) -> Decided:
+def move(context: Context, body: Move) -> StepResult:
     """Move a ticket or an add-on to another slot, or to another ticket type at that type's price.
 
     It needs a free seat that nobody waits for. A ticket keeps its add-ons, so they must fit the new type.
     A group ticket moves as a whole.
     """
     registration = find_active_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
@@ -70,7 +70,7 @@ def move(context: Context, body: Move) -> Decided:
         numbers + [number for number, leader in group_leaders.items() if leader in numbers]
     ):
         moved = _move_ticket(context, after, number, body, needed_seats)
-        if isinstance(moved, Decided):
+        if isinstance(moved, StepResult):
             return moved
         after.seats = tickets_with(after, moved)
     if after.seats == registration.seats:
@@ -83,7 +83,7 @@ def move(context: Context, body: Move) -> Decided:
         old_ticket
         and new_ticket
         and old_ticket.category != new_ticket.category
-        and context.has(Fix.ONE_ADMISSION)
+        and context.has(Fix.UNIFORM_SALE_CHECKS)
     ):
         share_quantity_discount(context.event, after)
     record_refunded_days(context.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
@@ -105,7 +105,7 @@ def move(context: Context, body: Move) -> Decided:
 
 def _move_ticket(
     context: Context, registration: Registration, number: int, body: Move, needed_seats: Counter[str]
-) -> Ticket | Decided:
+) -> Ticket | StepResult:
     """Validate the move of one ticket or add-on and return it moved, or a refusal.
 
     `needed_seats` accumulates the additional seats that the command needs in each pool.
@@ -123,7 +123,7 @@ def _move_ticket(
     if not changes_only_slot and (refusal := ticket_type_refusal(context, key, code)):
         return refusal
     kind = _kind_after_move(context, item, key, body.slot)
-    if isinstance(kind, Decided):
+    if isinstance(kind, StepResult):
         return kind
     if kind == item.kind:
         return item
@@ -135,14 +135,14 @@ def _move_ticket(
         is_buyer_type_change
         and "" in context.event_state.locked
         and code is not None
-        and not code.opens((key,))
+        and not code.applies_to((key,))
     ):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for this category")
     moved = _apply_move(context, registration, item, kind, code, needed_seats)
     if (
         is_buyer_type_change
         and isinstance(moved, Ticket)
-        and (reason := _why_organizer_moves(context, registration, key))
+        and (reason := _organizer_only_reason(context, registration, key))
     ):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, reason)
     return moved
@@ -150,7 +150,7 @@ def _move_ticket(
 
 def _kind_after_move(
     context: Context, ticket: Ticket, key: str, requested_slot: str | UnsetType
-) -> str | Decided:
+) -> str | StepResult:
     """Return the `Ticket.kind` after the move, keeping the slot if possible, or a refusal.
 
     Only the organizer can move a ticket out of a slot that has begun.
@@ -159,7 +159,7 @@ def _kind_after_move(
     if requested_slot in (UNSET, ticket.slot) and (
         key == ticket.category or (current_slot and key in current_slot.row.categories)
     ):
-        return seat_kind(key, ticket.slot)
+        return ticket_kind_key(key, ticket.slot)
     if (
         context.by_registrant
         and current_slot
@@ -168,7 +168,7 @@ def _kind_after_move(
     ):
         return refused(Refusal.SLOT_NOT_OFFERED, f"slot {current_slot.key!r} has begun")
     slot = chosen_slot(context, key, requested_slot)
-    return slot if isinstance(slot, Decided) else seat_kind(key, slot)
+    return slot if isinstance(slot, StepResult) else ticket_kind_key(key, slot)
 
 
 def _is_even_swap(ticket: Ticket, moved: Ticket, source: TicketType, target: TicketType) -> bool:
@@ -189,7 +189,7 @@ def _is_exempt_from_unpaid_limit(registration: Registration) -> bool:
     return registration.status in UNDECIDED and (entry is UNSET or entry.listed)
 
 
-def _why_organizer_moves(context: Context, registration: Registration, key: str) -> str | None:
+def _organizer_only_reason(context: Context, registration: Registration, key: str) -> str | None:
     """Return why only the organizer may make this move, or None.
 
     An approval covers all ticket types except those that need their own approval.
@@ -210,19 +210,19 @@ def _apply_move(
     kind: str,
     code: AccessCode | None,
     needed_seats: Counter[str],
-) -> Ticket | Decided:
+) -> Ticket | StepResult:
     """Return the ticket with its new type or slot and its new price, or a refusal."""
-    event, spec, (key, slot) = context.event_state, context.event.spec, split_seat_kind(kind)
+    event, spec, (key, slot) = context.event_state, context.event.spec, split_ticket_kind_key(kind)
     source, target = spec.ticket_type(ticket.category), spec.ticket_type(key)
     assert source is not None, "a published event keeps its categories"
     assert target is not None, "an unknown category is refused"
     moved = replace(ticket, slot=slot or UNSET)
     if target is not source:
-        moved = repriced(event.event, registration, moved, target, code)
+        moved = reprice_ticket(event.event, registration, moved, target, code)
         keeps_invoice = context.has(Fix.SWAP_KEEPS_INVOICE) and _is_even_swap(ticket, moved, source, target)
         moved.invoiced_as = (ticket.invoiced_as or ticket.category) if keeps_invoice else UNSET
     if target is not source and ticket.addon is not UNSET:
-        moved.code = code.hash if code is not None and code.opens((key,)) else UNSET
+        moved.code = code.hash if code is not None and code.applies_to((key,)) else UNSET
     if not ticket.has_place or registration.status not in SEATED:
         if ticket.addon is not UNSET:  # it joins another waitlist, at the end
             moved.addon = replace(ticket.addon, arrival=context.arrival)
@@ -247,13 +247,13 @@ def _apply_move(
     return seated_addon(event, registration, moved, extra_minor, context.now_ms)
 
 
-def add_ticket(context: Context, body: AddTicket) -> Decided:
+def add_ticket(context: Context, body: AddTicket) -> StepResult:
     """Add a ticket at its price, without an access code.
 
     If the registration already has seats, the ticket needs a free seat that nobody is waiting for.
     """
     registration = find_active_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if context.by_registrant and (refusal := _companion_refusal(context, registration, body)):
         return refusal
@@ -268,18 +268,18 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
     slot = chosen_slot(
         context,
         body.category,
-        body.slot or _slot_of_party(event.event, registration, ticket_type),
+        body.slot or _slot_of_other_tickets(event.event, registration, ticket_type),
         ticket_type.seat_count,
     )
-    if isinstance(slot, Decided):
+    if isinstance(slot, StepResult):
         return slot
-    need = event.need_of((seat_kind(body.category, slot),) * ticket_type.seat_count)
+    need = event.need_of((ticket_kind_key(body.category, slot),) * ticket_type.seat_count)
     if registration.status in SEATED and not can_seat(event, need):
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
     ticket = Ticket(event.next_seat, body.category, ticket_type.price_minor, ticket_type.currency)
     ticket.slot = slot or UNSET
     after = next_version(context, registration)
-    as_checkout = context.has(Fix.ONE_ADMISSION)
+    as_checkout = context.has(Fix.UNIFORM_SALE_CHECKS)
     add_priced_ticket(event.event, after, ticket, ticket_type, context.now_ms, as_checkout=as_checkout)
     record_refunded_days(event.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=TICKET_ADDED)
@@ -298,7 +298,7 @@ def party_size(registration: Registration) -> int:
     )
 
 
-def _companion_refusal(context: Context, registration: Registration, body: AddTicket) -> Decided | None:
+def _companion_refusal(context: Context, registration: Registration, body: AddTicket) -> StepResult | None:
     """Refuse unless the contact's invitation and the sale allow them to add a ticket for a companion."""
     allowance = body.allowance
     if allowance is UNSET or allowance.person != registration.person or context.envelope.seat is not None:
@@ -313,19 +313,19 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
     )
 
 
-def _slot_of_party(event: Event, registration: Registration, ticket_type: TicketType) -> str | None:
+def _slot_of_other_tickets(event: Event, registration: Registration, ticket_type: TicketType) -> str | None:
     slots = (find_slot(event.spec, ticket.slot) for ticket in registration.tickets())
     return next((slot.key for slot in slots if slot and ticket_type.key in slot.row.categories), None)
 
 
-def change_answers(context: Context, body: ChangeAnswers) -> Decided:
+def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     """Replace names and answers. A ticket's link changes only those of its attendee.
 
     The first person to enter data for a ticket claims it, as if they had been registered with their address.
     An attendee who changes their address gets a new link and code, because a stranger may have the old ones.
     """
     registration = find_active_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if refusal := form_refusal(context, body.form_version):
         return refusal

@@ -15,15 +15,15 @@ from veltrix.domain.commands import CheckIn
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket, Visits
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.rules.events import spanned
+from veltrix.domain.rules.events import spec_covering_slots
 from veltrix.domain.rules.lookup import next_version, tickets_with
 from veltrix.domain.rules_versions import Fix
-from veltrix.domain.slots.schedule import admissions, ticket_schedule
+from veltrix.domain.slots.schedule import allowed_check_ins, ticket_schedule
 
 
-def check_in(context: Context, body: CheckIn) -> Decided:
+def check_in(context: Context, body: CheckIn) -> StepResult:
     """Check in a ticket, or undo a check-in.
 
     A ticket is admitted as often as its list allows, or else once.
@@ -31,7 +31,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
     If the event has days, a scan that names no list uses the list of the current or next day.
     """
     scanned = _scanned_ticket(context, body)
-    if isinstance(scanned, Decided):
+    if isinstance(scanned, StepResult):
         return scanned
     registration, ticket = scanned
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
@@ -44,7 +44,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
         return _record_scan(context, kind, registration, ticket, body)
     spec = context.event.spec
     # Extend the event to the end of its last time slot before looking up the current day.
-    spec = spanned(context, spec) if spec.days else spec
+    spec = spec_covering_slots(context, spec) if spec.days else spec
     day = spec.current_day(at_ms) if body.list_key is UNSET else None
     if day is not None:
         body = replace(body, list_key=day.key)
@@ -54,7 +54,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
         if check_in_list is None:
             return refused(Refusal.NOT_ON_LIST, f"there is no check-in list {list_key!r}")
         # The number of check-ins allowed: 0 for unlimited, None if the list does not admit the ticket.
-        times = admissions(spec, check_in_list, registration, ticket)
+        times = allowed_check_ins(spec, check_in_list, registration, ticket)
         if times is None:
             return refused(Refusal.NOT_ON_LIST, _why_not_on_list(context, registration, ticket, list_key))
         window = None if body.undo else check_in_list.window
@@ -81,7 +81,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
 
 def _record_scan(
     context: Context, kind: FactKind, registration: Registration, ticket: Ticket, body: CheckIn
-) -> Decided:
+) -> StepResult:
     after = next_version(context, registration, seats=tickets_with(registration, ticket))
     fact = context.fact(kind, after, seat=ticket.number)
     fact.scan_id = body.scan_id
@@ -98,7 +98,7 @@ def _why_not_on_list(context: Context, registration: Registration, ticket: Ticke
     return f"{explanation}; its days are {days}" if days and list_key not in days else explanation
 
 
-def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | Decided:
+def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | StepResult:
     """The confirmed ticket that was scanned, with its registration; or why it is not valid."""
     event = context.event_state
     if event.event.status is EventStatus.CANCELLED:

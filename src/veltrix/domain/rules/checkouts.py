@@ -17,7 +17,7 @@ from veltrix.domain.facts import PAYMENT_OPENED, FactKind
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.invoicing import transferred_ticket_numbers
 from veltrix.domain.orders.registration import OpenedPayment, Registration
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.deadlines import set_next_deadline
@@ -26,7 +26,7 @@ from veltrix.domain.rules.test_mode import payment_mode_refusal
 from veltrix.domain.waitlist_promotion import hold_end_ms
 
 
-def open_payment(context: Context, body: OpenPayment) -> Decided:
+def open_payment(context: Context, body: OpenPayment) -> StepResult:
     """Begin a checkout for the amount due. A registration has one at a time.
 
     The system repeats the command if the payer had to wait for the provider. They then get some time to pay,
@@ -37,7 +37,7 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
     if body.longer and stored is not None and _find_open_checkout(stored, body.payment) is None:
         return refused(Refusal.PAYMENT_REFUSED, f"{body.payment} cannot be paid any more")
     registration = find_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     terms, payment = context.event.spec.payment, payment_of(registration)
     # An unfinished booking of several dates must be paid as a whole.
@@ -67,11 +67,11 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=PAYMENT_OPENED))
 
 
-def close_payment(context: Context, body: ClosePayment) -> Decided:
+def close_payment(context: Context, body: ClosePayment) -> StepResult:
     """Remove an unpaid checkout. A hold that was extended only for this checkout can expire at once."""
     detail = "only the payment provider closes payments"
     registration = find_for_bookkeeping(context, body.registration, detail)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     checkout = _find_open_checkout(registration, body.payment)
     if checkout is None:
@@ -84,7 +84,7 @@ def close_payment(context: Context, body: ClosePayment) -> Decided:
 
 def hold_until_closed(
     context: Context, registration: Registration, checkout: OpenedPayment, until_ms: int
-) -> Decided:
+) -> StepResult:
     """Extend a hold that is due while the provider closes its checkout.
 
     This is repeated for a limited time only, because the checkout's record may have been lost.
@@ -95,7 +95,7 @@ def hold_until_closed(
     return _extend_hold(context, registration, checkout, until_ms)
 
 
-def _give_time_to_pay(context: Context, registration: Registration, checkout: OpenedPayment) -> Decided:
+def _give_time_to_pay(context: Context, registration: Registration, checkout: OpenedPayment) -> StepResult:
     until_ms = hold_end_ms(context.event_state, context.now_ms + limits.PAYMENT_LEAST_S * 1000)
     if registration.hold_deadline_ms is None or registration.hold_deadline_ms >= until_ms:
         return accepted()
@@ -104,7 +104,7 @@ def _give_time_to_pay(context: Context, registration: Registration, checkout: Op
 
 def _extend_hold(
     context: Context, registration: Registration, checkout: OpenedPayment, until_ms: int
-) -> Decided:
+) -> StepResult:
     after = _with_checkout(context, registration, checkout)
     set_next_deadline(after, until_ms)
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=PAYMENT_OPENED))

@@ -13,7 +13,7 @@ from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState, PartitionState
@@ -54,7 +54,7 @@ class Context:
                 return SalesChannel.REBOOKING
         if self.by_registrant:
             return SalesChannel.CHECKOUT
-        if isinstance(body, Register) and body.device is not UNSET and self.has(Fix.ONE_ADMISSION):
+        if isinstance(body, Register) and body.device is not UNSET and self.has(Fix.UNIFORM_SALE_CHECKS):
             return SalesChannel.BOX_OFFICE
         return SalesChannel.ORGANIZER
 
@@ -80,7 +80,7 @@ class Context:
         return Fact(kind, after.id, after.organizer, None, after, reason=reason)
 
 
-def by_device(device: str | UnsetType, decided: Decided) -> Decided:
+def tag_with_device(device: str | UnsetType, decided: StepResult) -> StepResult:
     """Name the door device that handled the money in the decision's facts."""
     if device is not UNSET:
         for fact in decided.facts:
@@ -88,11 +88,11 @@ def by_device(device: str | UnsetType, decided: Decided) -> Decided:
     return decided
 
 
-def refused(refusal: Refusal, detail: str) -> Decided:
+def refused(refusal: Refusal, detail: str) -> StepResult:
     """A refusal with a detail for engineers. People see the text for the refusal's kind instead."""
-    return Decided([], refusal, detail)
+    return StepResult([], refusal, detail)
 
 
-def accepted(*facts: Fact) -> Decided:
+def accepted(*facts: Fact) -> StepResult:
     """An accepted command with its facts; none if there was nothing to change."""
-    return Decided(list(facts))
+    return StepResult(list(facts))

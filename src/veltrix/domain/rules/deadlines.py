@@ -22,7 +22,7 @@ from veltrix.domain.orders.registration import PaymentMethod, Registration, Regi
 from veltrix.domain.policies import SalesChannel
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.lookup import payment_of, tickets_with
-from veltrix.domain.rules.settlement import firm_total_minor
+from veltrix.domain.rules.settlement import total_without_held_addons_minor
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 from veltrix.domain.waitlist_promotion import hold_end_ms
@@ -97,7 +97,7 @@ def grant_grace(context: Context, after: Registration) -> bool:
     if not (spec.transfer_grace_days and due_ms and payment and payment.method is PaymentMethod.TRANSFER):
         return False
     until_ms = grace_end_ms(spec, due_ms)
-    if context.has(Fix.ONE_ADMISSION):
+    if context.has(Fix.UNIFORM_SALE_CHECKS):
         due_addons = [ticket for ticket in after.seats if ticket.held_until_ms == due_ms]
         held = after.tickets() if after.status is RegistrationStatus.HELD else due_addons
         until_ms = min(until_ms, _usable_until_ms(context.event_state, after, held))
@@ -136,7 +136,9 @@ def overdue_until_ms(spec: EventSpec, registration: Registration, addon: Ticket 
     if payment.questions:
         return spec.ends_ms()
     if registration.status is RegistrationStatus.HELD:
-        nearly_paid = _is_nearly_paid(registration.spendable_minor(), firm_total_minor(registration))
+        nearly_paid = _is_nearly_paid(
+            registration.spendable_minor(), total_without_held_addons_minor(registration)
+        )
     else:
         numbers = _nearly_paid_addons(registration)
         nearly_paid = bool(numbers) if addon is None else addon.number in numbers
@@ -150,7 +152,7 @@ def _is_nearly_paid(paid_minor: int, price_minor: int) -> bool:
 def _nearly_paid_addons(registration: Registration) -> set[int]:
     """The numbers of the held add-ons that are nearly paid."""
     # The money left for held add-ons after everything else is paid.
-    spare_minor = registration.spendable_minor() - firm_total_minor(registration)
+    spare_minor = registration.spendable_minor() - total_without_held_addons_minor(registration)
     numbers: set[int] = set()
     for ticket in registration.seats:
         if ticket.held_until_ms is not None and _is_nearly_paid(spare_minor, ticket.price_minor):

@@ -16,13 +16,13 @@ from veltrix.domain.commands import AttributeKey, Cancel, ErasePerson, RemoveAtt
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import ERASURE, Fact, FactKind
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.cancelling import cancel
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_registration, next_version
 
 
-def erase_person(context: Context, body: ErasePerson) -> Decided:
+def erase_person(context: Context, body: ErasePerson) -> StepResult:
     """Record a person's erasure, and cancel their open applications and lottery entries without seats."""
     event = context.event
     facts = [Fact(FactKind.PERSON_ERASED, event.id, event.organizer, person=body.person)]
@@ -52,12 +52,12 @@ def _entries_without_seats(context: Context, person: str) -> list[str]:
     )
 
 
-def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
+def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
     """Replace the encrypted data of the contact, a ticket's holder or a former holder, in any order
     status.
     """
     registration = find_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     after, ticket_number = next_version(context, registration), None if body.seat is UNSET else body.seat
     # `body.order` selects a former holder, and `body.seat` a ticket. Otherwise the contact is meant.
@@ -80,7 +80,7 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=ticket_number, reason=ERASURE))
 
 
-def attribute_key(context: Context, body: AttributeKey) -> Decided:
+def attribute_key(context: Context, body: AttributeKey) -> StepResult:
     """Accept that a key belongs to a person, unless a registration still uses it for other people's data.
 
     No fact is needed: the stored decision itself links the person to the key.

@@ -29,11 +29,17 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.draws.model import Draw, DrawPhase
 from veltrix.domain.events.event import Day, DayRefund, Event, EventSpec, EventStatus, FullRefund, TicketType
-from veltrix.domain.facts import DRAW_TIME, MOVED_ROW, OPEN_APPLICATIONS, SILENT_CHANGE, FactKind
+from veltrix.domain.facts import (
+    DRAW_TIME_CHANGED,
+    MOVED_SLOT_ROW_PREFIX,
+    OPEN_APPLICATIONS,
+    SILENT_CHANGE,
+    FactKind,
+)
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.mail.announcements import announced_changes, previous_times
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.rescheduling import has_just_ended, with_following_slots
+from veltrix.domain.outcomes import Refusal, StepResult
+from veltrix.domain.rescheduling import has_just_ended, with_slots_shifted
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.validation import check_taken_seats
@@ -54,7 +60,7 @@ from veltrix.domain.validation.recorded_faults import recorded
 _DELETABLE: Final = frozenset({EventStatus.DRAFT, EventStatus.CANCELLED})
 
 
-def create_event(context: Context, body: CreateEvent) -> Decided:
+def create_event(context: Context, body: CreateEvent) -> StepResult:
     """Create a draft, unless the organizer already has an event with that slug."""
     slug_owner = context.state.slugs.get((context.envelope.organizer, body.spec.slug))
     if slug_owner is not None:
@@ -64,7 +70,7 @@ def create_event(context: Context, body: CreateEvent) -> Decided:
     event = Event(
         id=entity_id(EVENT, context.now_ms, context.state.partition, context.envelope.id),
         organizer=context.envelope.organizer,
-        spec=_with_draw_protocol(context, spanned(context, body.spec), None),
+        spec=_with_draw_protocol(context, spec_covering_slots(context, body.spec), None),
         hash_key=body.hash_key,
         created_ms=context.now_ms,
         changed_ms=context.now_ms,
@@ -72,7 +78,7 @@ def create_event(context: Context, body: CreateEvent) -> Decided:
     return accepted(context.event_fact(FactKind.EVENT_CREATED, event))
 
 
-def change_event(context: Context, body: ChangeEvent) -> Decided:
+def change_event(context: Context, body: ChangeEvent) -> StepResult:
     """Replace the specification. A finished event can only be archived, or rescheduled soon after its end.
 
     A new offer of full refunds applies to everybody who has registered by now.
@@ -113,7 +119,7 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
         if body.rescheduling:
             after = _rescheduled(after, body.rescheduling, context.now_ms)
         # The fact's reason also lists the rows of time slots that have moved.
-        changed_fields += "".join(f",{MOVED_ROW}{key}" for key in moved_rows(event.spec, spec))
+        changed_fields += "".join(f",{MOVED_SLOT_ROW_PREFIX}{key}" for key in moved_rows(event.spec, spec))
         if changed_fields and body.silent:
             changed_fields += f",{SILENT_CHANGE}"
     return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed_fields))
@@ -140,7 +146,7 @@ def _rescheduled(event: Event, options: Rescheduling, now_ms: int) -> Event:
     return replace(event, moves=moves)
 
 
-def spanned(context: Context, spec: EventSpec) -> EventSpec:
+def spec_covering_slots(context: Context, spec: EventSpec) -> EventSpec:
     """Return the specification extended to the end of its last slot, if the rules version does that."""
     return extended_to_last_slot(spec) if context.has(Fix.RESCHEDULING) else spec
 
@@ -210,7 +216,7 @@ def change_faults(context: Context, spec: EventSpec) -> list[Fault]:
         event.spec,
         spec,
         published=event.status is not EventStatus.DRAFT,
-        pools_most=_max_pools_per_ticket_type(context),
+        max_pools=_max_pools_per_ticket_type(context),
     )
     taken = {key: pool.taken for key, pool in context.event_state.pools.items()}
     if not faults and context.envelope.actor is not Actor.SYSTEM:
@@ -227,17 +233,17 @@ def _max_pools_per_ticket_type(context: Context) -> int:
     )
 
 
-def open_event(context: Context, body: OpenEvent) -> Decided:
+def open_event(context: Context, body: OpenEvent) -> StepResult:
     return _change_status(context, EventStatus.OPEN, FactKind.EVENT_OPENED)
 
 
-def close_event(context: Context, body: CloseEvent) -> Decided:
+def close_event(context: Context, body: CloseEvent) -> StepResult:
     if context.event.status is EventStatus.DRAFT:
         return refused(Refusal.NOT_OPEN, "a draft cannot be closed; open it first")
     return _change_status(context, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
 
 
-def cancel_event(context: Context, body: CancelEvent) -> Decided:
+def cancel_event(context: Context, body: CancelEvent) -> StepResult:
     """Cancel the event with a single fact. The notices to all attendees follow from it."""
     if context.event.status is EventStatus.CANCELLED:
         return accepted()
@@ -247,7 +253,7 @@ def cancel_event(context: Context, body: CancelEvent) -> Decided:
     return _change_status(context, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
 
 
-def end_event(context: Context, body: EndEvent) -> Decided:
+def end_event(context: Context, body: EndEvent) -> StepResult:
     """Mark the event as ended once its end time has passed.
 
     Older rules allowed time slots after the end; such an event is extended to its last slot instead.
@@ -262,7 +268,7 @@ def end_event(context: Context, body: EndEvent) -> Decided:
     if context.now_ms < event.spec.ends_ms():
         detail = f"the event ends at {event.spec.ends_local} {event.spec.time_zone}"
         return refused(Refusal.NOT_ENDED_YET, detail)
-    if context.now_ms < (spec := spanned(context, event.spec)).ends_ms():
+    if context.now_ms < (spec := spec_covering_slots(context, event.spec)).ends_ms():
         changed = f"{_changed_fields(event.spec, spec)},{SILENT_CHANGE}"
         moves = replace(event.moves, extended_from_ms=event.spec.ends_ms())
         after = next_event_version(context, spec=spec, moves=moves)
@@ -272,7 +278,7 @@ def end_event(context: Context, body: EndEvent) -> Decided:
     return accepted(context.event_fact(FactKind.EVENT_ENDED, after, reason=reason))
 
 
-def delete_event(context: Context, body: DeleteEvent) -> Decided:
+def delete_event(context: Context, body: DeleteEvent) -> StepResult:
     """Delete a draft or a cancelled event that nobody registered for.
 
     Its slug is replaced by one that nobody can choose, so that another event can use it.
@@ -288,7 +294,7 @@ def delete_event(context: Context, body: DeleteEvent) -> Decided:
     return accepted(context.event_fact(FactKind.EVENT_DELETED, after))
 
 
-def remind(context: Context, body: Remind) -> Decided:
+def remind(context: Context, body: Remind) -> StepResult:
     """Send all due reminders as one, unless the event has begun.
 
     If the event has days, the reminder is for the next day. If the due reminders are all for days that have
@@ -305,17 +311,17 @@ def remind(context: Context, body: Remind) -> Decided:
     return accepted(context.event_fact(FactKind.EVENT_REMINDED, after, reason=reason))
 
 
-def move_day(context: Context, body: MoveDay) -> Decided:
+def move_day(context: Context, body: MoveDay) -> StepResult:
     """Reschedule a day that is not over. The order of days may change, but days must not overlap."""
     return _change_day(context, body, FactKind.EVENT_DAY_MOVED)
 
 
-def cancel_day(context: Context, body: CancelDay) -> Decided:
+def cancel_day(context: Context, body: CancelDay) -> StepResult:
     """Cancel a day, even a past one, unless it is the only one left. `RefundDay` lowers the prices."""
     return _change_day(context, body, FactKind.EVENT_DAY_CANCELLED)
 
 
-def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> Decided:
+def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> StepResult:
     event = context.event
     spec = with_changed_day(
         event.spec, body, context.now_ms, follows_slots=context.has(Fix.DAY_REFUND_FOLLOWS_SLOTS)
@@ -328,9 +334,7 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
         return refused(Refusal.INVALID_CHANGE, recorded(spec))
     if spec.payment is not None and spec.starts_ms() != event.spec.starts_ms() and has_registrations(context):
         spec = with_full_refund(spec, context.now_ms)
-    if context.has(Fix.RESCHEDULING) and not check_spec(
-        shifted_spec := with_following_slots(event.spec, spec)
-    ):
+    if context.has(Fix.RESCHEDULING) and not check_spec(shifted_spec := with_slots_shifted(event.spec, spec)):
         spec = shifted_spec
     spec = _with_day_limits(context, spec)
     after = _with_announced_spec(
@@ -405,7 +409,7 @@ def has_passed(event: Event, now_ms: int) -> bool:
     return event.status is EventStatus.CANCELLED or event.spec.ends_ms() <= now_ms
 
 
-def finished_refusal(event: Event) -> Decided | None:
+def finished_refusal(event: Event) -> StepResult | None:
     if event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
     if event.status is EventStatus.ENDED:
@@ -424,11 +428,11 @@ def _changed_fields(before: EventSpec, after: EventSpec) -> str:
         if repr(getattr(before, field.name)) != repr(getattr(after, field.name))
     ]
     if before.draw and after.draw and before.draw.closes_ms != after.draw.closes_ms:
-        changed.append(DRAW_TIME)
+        changed.append(DRAW_TIME_CHANGED)
     return ",".join(changed)
 
 
-def _change_status(context: Context, status: EventStatus, kind: FactKind) -> Decided:
+def _change_status(context: Context, status: EventStatus, kind: FactKind) -> StepResult:
     if refusal := finished_refusal(context.event):
         return refusal
     if context.event.status is status:

@@ -22,7 +22,7 @@ from veltrix.domain.money.fees import set_fees
 from veltrix.domain.money.pricing import ticket_types_across_steps
 from veltrix.domain.money.repricing import prorate_waiting_tickets
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus, Ticket
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
 from veltrix.domain.rules.addons import redecide_addons
 from veltrix.domain.rules.admission import person_limit_refusal, waitlist_refusal
@@ -35,8 +35,8 @@ from veltrix.domain.waitlist_promotion import can_seat, give_seats, take_seats
 
 
 def readmit(
-    context: Context, after: Registration, channel: SalesChannel, duplicate: Decided | None = None
-) -> Decided | None:
+    context: Context, after: Registration, channel: SalesChannel, duplicate: StepResult | None = None
+) -> StepResult | None:
     """Drop the order's lapsed tickets and reprice the rest. Return a refusal, or None on success.
 
     `after` must have an active status. If the order was inactive, its access codes, invitation and per-person
@@ -46,7 +46,7 @@ def readmit(
     event, spec = context.event_state, context.event.spec
     before = event.registrations[after.id]
     assert before is not None, "the order is stored"
-    if context.has(Fix.ONE_ADMISSION):
+    if context.has(Fix.UNIFORM_SALE_CHECKS):
         if before.status not in ACTIVE:
             apply_missed_reductions(spec, after)
         if not _keep_usable_tickets(event, after, context.now_ms, channel):
@@ -149,12 +149,12 @@ def seat_winner(context: Context, after: Registration, reason: str) -> Fact:
     return _seat_party(context, after, reason)
 
 
-def seat_or_waitlist(context: Context, after: Registration, reason: str) -> Decided:
+def seat_or_waitlist(context: Context, after: Registration, reason: str) -> StepResult:
     """Treat a readmitted order like a newcomer: it gets free seats that nobody waits for, or joins the end of
     the waitlist."""
     event = context.event_state
     if not can_seat(event, event.need_of(after.ticket_kinds())):
-        after.seats = _in_later_steps(context, after)
+        after.seats = _with_next_price_steps(context, after)
     if can_seat(event, event.need_of(after.ticket_kinds())):
         return accepted(_seat_party(context, after, reason))
     return waitlist_refusal(context, after.ticket_kinds()) or accepted(join_waitlist(context, after, reason))
@@ -178,7 +178,7 @@ def join_waitlist(context: Context, after: Registration, reason: str) -> Fact:
     return context.fact(FactKind.REGISTRATION_WAITLISTED, after, reason=reason)
 
 
-def _in_later_steps(context: Context, registration: Registration) -> tuple[Ticket, ...]:
+def _with_next_price_steps(context: Context, registration: Registration) -> tuple[Ticket, ...]:
     """Return the tickets, moving those of a sold-out price step (such as early bird) to the next step.
 
     Their prices do not change.

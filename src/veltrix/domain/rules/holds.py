@@ -2,8 +2,8 @@
 
 A held registration has one deadline for all its tickets (`seats`). A confirmed registration has a deadline
 only while add-ons are held: the earliest of their deadlines. No hold outlasts its event. A provisional order
-is held briefly until its contact confirms it by mail (`money/unpaid.py`). Lookup helpers return a `Decided`
-to refuse the command.
+is held briefly until its contact confirms it by mail (`money/unpaid.py`). Lookup helpers return a
+`StepResult` to refuse the command.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import ConfirmHold, CorrectHold, ExpireHold, ExtendHold, ReleaseHold
 from veltrix.domain.facts import (
     AFTER_RESTORE,
-    CLOCK,
+    CLOCK_CORRECTED,
     MAILBOX_VERIFIED,
     NEARLY_PAID,
     PAYMENT_QUESTION,
@@ -27,7 +27,7 @@ from veltrix.domain.facts import (
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.unpaid import can_be_asked_to_confirm, needs_mail_code, unpaid_tickets
 from veltrix.domain.orders.registration import SEATED, Origin, PaymentMethod, Registration, RegistrationStatus
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.admission import mailbox_refusal
 from veltrix.domain.rules.checkouts import hold_until_closed
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -44,7 +44,7 @@ from veltrix.domain.rules.settlement import expired_addon, granted_addon
 from veltrix.domain.waitlist_promotion import hold_end_ms, hold_s, new_deadline_ms
 
 
-def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
+def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
     """Confirm a held registration, or the held add-ons of a confirmed one."""
     stored = context.event_state.registrations.get(body.registration)
     # A buyer cannot confirm a single date of an unfinished booking of several dates.
@@ -52,7 +52,7 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
         detail = "it is confirmed with the dates that it was booked with"
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, detail)
     registration = find_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if body.mailbox is not UNSET:
         return _verify_mailbox(context, registration, body.mailbox)
@@ -71,7 +71,7 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
 
 
-def ask_to_confirm(context: Context, registration: Registration) -> Decided:
+def ask_to_confirm(context: Context, registration: Registration) -> StepResult:
     """Make an unpaid order provisional, if its contact can be asked to confirm it by mail.
 
     The hold is shortened to a day, or to the time that a bank transfer takes.
@@ -88,7 +88,7 @@ def ask_to_confirm(context: Context, registration: Registration) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=SUSPICIOUS))
 
 
-def _verify_mailbox(context: Context, registration: Registration, mailbox: str) -> Decided:
+def _verify_mailbox(context: Context, registration: Registration, mailbox: str) -> StepResult:
     """Give a provisional order the usual payment terms after its contact has confirmed it by mail.
 
     The order then counts towards the confirming mailbox's limit of unpaid tickets. Otherwise one mailbox
@@ -124,10 +124,10 @@ def _organizer_must_confirm(context: Context, registration: Registration) -> boo
     )
 
 
-def extend_hold(context: Context, body: ExtendHold) -> Decided:
+def extend_hold(context: Context, body: ExtendHold) -> StepResult:
     """Extend the hold of a registration and its add-ons, at most until the event's end."""
     registration = find_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if registration.hold_deadline_ms is None:
         return _not_held(registration)
@@ -139,12 +139,12 @@ def extend_hold(context: Context, body: ExtendHold) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=reason))
 
 
-def release_hold(context: Context, body: ReleaseHold) -> Decided:
+def release_hold(context: Context, body: ReleaseHold) -> StepResult:
     """Release a hold. If the organizer releases an overdue hold, it is marked as expired instead of
     cancelled, so that a late payment can still reinstate it.
     """
     registration = find_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if registration.overdue_since_ms and not context.by_registrant:
         return _end_grace(context, registration)
@@ -156,7 +156,7 @@ def release_hold(context: Context, body: ReleaseHold) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_RELEASED, after))
 
 
-def _end_grace(context: Context, registration: Registration) -> Decided:
+def _end_grace(context: Context, registration: Registration) -> StepResult:
     after = next_version(context, registration)
     if after.status is RegistrationStatus.HELD:
         after.status, after.hold_deadline_ms = RegistrationStatus.EXPIRED, None
@@ -167,11 +167,11 @@ def _end_grace(context: Context, registration: Registration) -> Decided:
     return accepted(context.fact(FactKind.ADDON_EXPIRED, after))
 
 
-def _not_held(registration: Registration) -> Decided:
+def _not_held(registration: Registration) -> StepResult:
     return refused(Refusal.NOT_HELD, f"the registration is {registration.status}")
 
 
-def expire_hold(context: Context, body: ExpireHold) -> Decided:
+def expire_hold(context: Context, body: ExpireHold) -> StepResult:
     """End a hold whose time is up, unless it continues as overdue or a checkout is still open.
 
     Does nothing if that hold is no longer the current one.
@@ -237,7 +237,7 @@ def _expire_addons(context: Context, registration: Registration) -> Registration
     return after
 
 
-def correct_hold(context: Context, body: CorrectHold) -> Decided:
+def correct_hold(context: Context, body: CorrectHold) -> StepResult:
     """Move a hold's deadlines earlier if they were set while the log's clock was wrongly ahead."""
     registration = context.event_state.registrations.get(body.registration)
     if (
@@ -257,4 +257,4 @@ def correct_hold(context: Context, body: CorrectHold) -> Decided:
 
     after = next_version(context, registration)
     move_deadlines(after, corrected_ms)
-    return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=CLOCK))
+    return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=CLOCK_CORRECTED))

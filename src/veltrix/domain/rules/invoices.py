@@ -22,13 +22,13 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, IssueInvoice
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.facts import INVOICE_ISSUED, MISTAKEN, Fact, FactKind
+from veltrix.domain.facts import INVOICE_ISSUED, PAYMENT_REVERSED, Fact, FactKind
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.day_refunds import refunded_days
 from veltrix.domain.money.invoicing import (
-    Charged,
+    InvoiceCharges,
     amounts_of,
-    box_of,
+    invoice_payload,
     is_rebooked,
     is_wrongly_marked_paid,
     spans_other_registrations,
@@ -48,7 +48,7 @@ from veltrix.domain.orders.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.passes import service_time
 from veltrix.domain.rules.billing import (
     charged_to,
@@ -71,30 +71,30 @@ class _Draft:
     order: str
     prefix: str
     language: str
-    box: EncryptedPayload | UnsetType = UNSET
+    recipient: EncryptedPayload | UnsetType = UNSET
     """The encrypted invoice recipient. If unset, the recipient of the previous document is used."""
-    others: Charged = Charged()  # noqa: RUF009 - it is immutable
+    other_charges: InvoiceCharges = InvoiceCharges()  # noqa: RUF009 - it is immutable
     """The lines and the paid amount from the order's other registrations."""
     others_due_ms: int | None = None
-    elsewhere: Sequence[int] = ()
+    omitted_tickets: Sequence[int] = ()
     """Ticket numbers to omit from the credit note, because another registration corrects them."""
 
 
-def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
+def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
     """Issue an invoice, even for a cancelled event. If the order has an open invoice, credit it first."""
     registration = _find_for_buyer(context, body)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not show what others pay")
     if registration.has_sample_invoice:
         return _request_sample_invoice(context, registration, body)
     is_correction = context.envelope.actor is Actor.SYSTEM
-    if not is_correction and len(registration.invoices or ()) >= limits.INVOICES_ASKED_MAX:
-        return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.INVOICES_ASKED_MAX} invoices already")
+    if not is_correction and len(registration.invoices or ()) >= limits.REQUESTED_INVOICES_MAX:
+        return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.REQUESTED_INVOICES_MAX} invoices already")
     if body.order is UNSET:
         body = _with_order(body, registration, is_correction=is_correction)
-    other_charges = Charged(body.others or (), body.others_paid_minor or 0)
+    other_charges = InvoiceCharges(body.others or (), body.others_paid_minor or 0)
     due_ms, omitted_tickets = body.others_due_ms or None, body.elsewhere or ()
     after = next_version(context, registration)
     settle(context.event, after)
@@ -113,7 +113,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=INVOICE_ISSUED))
 
 
-def _request_sample_invoice(context: Context, registration: Registration, body: IssueInvoice) -> Decided:
+def _request_sample_invoice(context: Context, registration: Registration, body: IssueInvoice) -> StepResult:
     """Store only the invoice's recipient, because test mode must not use up invoice numbers."""
     is_first_order = body.order == order_of_holder(registration, 1)
     if registration.invoice_wish is not UNSET or not is_first_order:
@@ -123,7 +123,7 @@ def _request_sample_invoice(context: Context, registration: Registration, body: 
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=INVOICE_ISSUED))
 
 
-def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | Decided:
+def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | StepResult:
     """Return the billing registration, or a refusal.
 
     A registrant must use the link of the order's buyer, who may have transferred the tickets since.
@@ -135,7 +135,7 @@ def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | Deci
             verified = replace(context, envelope=replace(envelope, holder=None), by_registrant=False)
             return find_any_registration(verified, body.registration)
     registration = find_any_registration(context, body.registration)
-    if isinstance(registration, Decided) or not context.by_registrant:
+    if isinstance(registration, StepResult) or not context.by_registrant:
         return registration
     if body.order not in (UNSET, order_of(registration)):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "the order is somebody else's")
@@ -169,19 +169,19 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
         if spans_other_registrations(last_document, after):
             continue
         lines, paid_minor = charged_to(order, event.event, after, last_document.language)
-        # `cancels` marks a credit note, and `MISTAKEN` the reversal of a wrongly recorded payment.
+        # `cancels` marks a credit note, and `PAYMENT_REVERSED` the reversal of a wrongly recorded payment.
         is_outdated = amounts_of(() if last_document.cancels else last_document.lines) != amounts_of(lines)
         is_reversed = (
-            fact.reason == MISTAKEN
+            fact.reason == PAYMENT_REVERSED
             and not last_document.cancels
             and is_wrongly_marked_paid(last_document, paid_minor)
         )
         draft = _Draft(order, last_document.prefix, last_document.language)
-        is_undone = (fact.reason == MISTAKEN or last_document.cancels or after.is_test) and not total_of(
-            lines
-        )
+        is_undone = (
+            fact.reason == PAYMENT_REVERSED or last_document.cancels or after.is_test
+        ) and not total_of(lines)
         if is_undone and version >= Fix.REVERSAL_ONLY_CREDITS.since:
-            _credit(event, after, draft, _local_date(event.event.spec, now_ms))
+            _add_credit_note(event, after, draft, _local_date(event.event.spec, now_ms))
         elif is_outdated or is_reversed:
             _issue(event, after, now_ms, draft)
     _issue_requested(event, after, now_ms)
@@ -212,16 +212,16 @@ def _issue_requested(event: EventState, after: Registration, now_ms: int) -> Non
 def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
     """Add a credit note for the order's open invoice, and a new invoice if anything is charged."""
     spec, order, date = event.event.spec, draft.order, _local_date(event.event.spec, now_ms)
-    _credit(event, after, draft, date)
+    _add_credit_note(event, after, draft, date)
     earlier_documents = invoices_of(after, order)
     charged = charged_to(order, event.event, after, draft.language)
     lines, starts, ends = _with_service_days(
-        charged.lines, draft.others.lines, service_time(spec, after), earlier_documents
+        charged.lines, draft.other_charges.lines, service_time(spec, after), earlier_documents
     )
     if not lines or len(earlier_documents) >= limits.INVOICES_MAX:
         return
     credited = earlier_documents[-1] if earlier_documents and earlier_documents[-1].cancels else None
-    paid_minor = charged.paid_minor + draft.others.paid_minor
+    paid_minor = charged.paid_minor + draft.other_charges.paid_minor
     due_ms = None
     if paid_minor < total_of(lines):
         due_ms = after.pay_by_ms or draft.others_due_ms or _due_ms(spec, after, now_ms)
@@ -239,12 +239,12 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
         paid_minor=paid_minor,
         due=UNSET if due_ms is None else _local_date(spec, due_ms),
         about=UNSET if credited is None else credited.about,
-        box=draft.box or _inherited_box(after, earlier_documents[-1]),
+        box=draft.recipient or _inherited_box(after, earlier_documents[-1]),
         version=after.version,
-        others_paid_minor=draft.others.paid_minor or UNSET,
+        others_paid_minor=draft.other_charges.paid_minor or UNSET,
         partly=UNSET if credited is None else credited.partly,
         order=order,
-        range=_range(event),
+        range=_number_range(event),
         refunded_dates=tuple(day.starts_local[:10] for day in refunded_days(spec, after)) or UNSET,
     )
     after.invoices = (*(after.invoices or ()), invoice)
@@ -252,10 +252,10 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
         after.invoice_wish = UNSET
 
 
-def _credit(event: EventState, after: Registration, draft: _Draft, date: str) -> None:
+def _add_credit_note(event: EventState, after: Registration, draft: _Draft, date: str) -> None:
     """Add a credit note for the order's open invoice, without `draft.omitted_tickets`."""
     invoice = open_invoice(after, draft.order)
-    if invoice is None or not (lines := without_tickets(invoice.lines, draft.elsewhere)):
+    if invoice is None or not (lines := without_tickets(invoice.lines, draft.omitted_tickets)):
         return
     credit_note = replace(
         invoice,
@@ -270,7 +270,7 @@ def _credit(event: EventState, after: Registration, draft: _Draft, date: str) ->
         version=after.version,
         partly=invoice.received is True or lines != invoice.lines or UNSET,
         order=draft.order,
-        range=_range(event),
+        range=_number_range(event),
     )
     after.invoices = (*(after.invoices or ()), credit_note)
 
@@ -279,7 +279,7 @@ def _next_number(event: EventState, after: Registration) -> int:
     return max(event.counters.last_invoice, after.invoices[-1].number if after.invoices else 0) + 1
 
 
-def _range(event: EventState) -> str | UnsetType:
+def _number_range(event: EventState) -> str | UnsetType:
     """Return the invoice number range that began with the last restore from a backup, if any."""
     return invoice_range(event.counters.restored_ms) if event.counters.restored_ms else UNSET
 
@@ -289,7 +289,7 @@ def _inherited_box(after: Registration, previous: Invoice) -> EncryptedPayload |
 
     Return `UNSET` if `previous` is the registration's latest document, whose recipient applies implicitly.
     """
-    return UNSET if previous is (after.invoices or ())[-1] else box_of(after, previous)
+    return UNSET if previous is (after.invoices or ())[-1] else invoice_payload(after, previous)
 
 
 def _holder_of(registration: Registration, order: str) -> int:

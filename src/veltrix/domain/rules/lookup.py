@@ -1,8 +1,9 @@
 """Helpers with which rules look up a command's registration and tickets, and check the sender's access.
 
-The `find_*` functions return either the registration or a refusal (a `Decided`). Registrants authenticate
+The `find_*` functions return either the registration or a refusal (a `StepResult`). Registrants authenticate
 with a link that contains a holder version, a counter that each ticket transfer increments.
-`Registration.seats` holds the tickets, and `envelope.seat` is the ticket number of a single-ticket link.
+`Registration.active_items` holds the tickets, and `envelope.seat` is the ticket number of a single-ticket
+link.
 """
 
 from __future__ import annotations
@@ -19,12 +20,12 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.bridge.accounts import open_account
 from veltrix.domain.rules.context import Context, refused
 
 
-def find_any_registration(context: Context, registration_id: str) -> Registration | Decided:
+def find_any_registration(context: Context, registration_id: str) -> Registration | StepResult:
     """Return the registration even if its event is cancelled. Refuse an outdated link or version."""
     registration = context.event_state.registrations.get(registration_id)
     if (
@@ -45,22 +46,22 @@ def find_any_registration(context: Context, registration_id: str) -> Registratio
     return registration
 
 
-def find_registration(context: Context, registration_id: str) -> Registration | Decided:
+def find_registration(context: Context, registration_id: str) -> Registration | StepResult:
     """Return the registration, but refuse all senders except the system if the event is cancelled."""
     if context.envelope.actor is not Actor.SYSTEM and context.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
     return find_any_registration(context, registration_id)
 
 
-def find_active_registration(context: Context, registration_id: str) -> Registration | Decided:
+def find_active_registration(context: Context, registration_id: str) -> Registration | StepResult:
     """Return the registration as `find_registration` does, but refuse it unless it is active."""
     registration = find_registration(context, registration_id)
-    if isinstance(registration, Decided) or registration.status in ACTIVE:
+    if isinstance(registration, StepResult) or registration.status in ACTIVE:
         return registration
     return not_active(registration)
 
 
-def find_for_bookkeeping(context: Context, registration_id: str, detail: str) -> Registration | Decided:
+def find_for_bookkeeping(context: Context, registration_id: str, detail: str) -> Registration | StepResult:
     """Return the registration whatever its status or its event's. Refuse registrants with `detail`."""
     registration = context.event_state.registrations.get(registration_id)
     if registration is None or registration.event != context.event.id:
@@ -68,7 +69,7 @@ def find_for_bookkeeping(context: Context, registration_id: str, detail: str) ->
     return refused(Refusal.ORGANIZER_MUST_CONFIRM, detail) if context.by_registrant else registration
 
 
-def find_for_payment(context: Context, registration_id: str) -> Registration | Decided:
+def find_for_payment(context: Context, registration_id: str) -> Registration | StepResult:
     """Like `find_for_bookkeeping`, but treat a deleted registration as unknown."""
     registration = context.event_state.registrations.get(registration_id)
     if registration is not None and registration.status is RegistrationStatus.DELETED:
@@ -76,11 +77,11 @@ def find_for_payment(context: Context, registration_id: str) -> Registration | D
     return find_for_bookkeeping(context, registration_id, "only the organizer records payments")
 
 
-def unknown_registration(registration_id: str) -> Decided:
+def unknown_registration(registration_id: str) -> StepResult:
     return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {registration_id}")
 
 
-def not_active(registration: Registration) -> Decided:
+def not_active(registration: Registration) -> StepResult:
     return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
 
 

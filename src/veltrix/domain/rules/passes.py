@@ -13,7 +13,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import CorrectPass, ReturnVisit, UsePass, Withdraw
-from veltrix.domain.facts import CARD_CORRECTED, CARD_USED, WITHDRAWN, FactKind
+from veltrix.domain.facts import VISIT_USED, VISITS_CORRECTED, WITHDRAWN, FactKind
 from veltrix.domain.orders.registration import (
     ACTIVE,
     Pass,
@@ -22,12 +22,12 @@ from veltrix.domain.orders.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.passes import (
+    apply_withdrawal,
     may_withdraw,
+    pass_state,
     pass_terms_of,
-    set_withdrawn,
-    state_of,
     valid_until_ms,
     visits_left,
     with_used_visits_charged,
@@ -42,14 +42,14 @@ from veltrix.domain.rules.lookup import (
 )
 
 
-def use_visit(context: Context, body: UsePass) -> Decided:
+def use_visit(context: Context, body: UsePass) -> StepResult:
     """Take a visit from a pass, if one is left and the pass is still valid when the occurrence starts."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit is used by booking a date")
     registration = find_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
-    spec, state = context.event.spec, state_of(registration)
+    spec, state = context.event.spec, pass_state(registration)
     if any(use.id == body.visit for use in state.uses):
         return accepted()
     if registration.status not in ACTIVE:
@@ -66,43 +66,43 @@ def use_visit(context: Context, body: UsePass) -> Decided:
     if max(context.now_ms, body.starts_ms) >= until_ms:
         return refused(Refusal.CARD_USED_UP, f"the card is valid until {until_ms}")
     uses = (*state.uses, PassUse(body.visit, body.date, body.starts_ms))
-    return _change_pass(context, registration, replace(state, uses=uses), CARD_USED)
+    return _change_pass(context, registration, replace(state, uses=uses), VISIT_USED)
 
 
-def return_visit(context: Context, body: ReturnVisit) -> Decided:
+def return_visit(context: Context, body: ReturnVisit) -> StepResult:
     """Return a visit to its pass. If the buyer has withdrawn meanwhile, its price is refunded."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit comes back with the ticket of its date")
     registration = find_any_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
-    state = state_of(registration)
+    state = pass_state(registration)
     uses = tuple(use for use in state.uses if use.id != body.visit)
     if len(uses) == len(state.uses):
         return accepted()
-    return _change_pass(context, registration, replace(state, uses=uses), CARD_USED)
+    return _change_pass(context, registration, replace(state, uses=uses), VISIT_USED)
 
 
-def correct_pass(context: Context, body: CorrectPass) -> Decided:
+def correct_pass(context: Context, body: CorrectPass) -> StepResult:
     """Set the organizer's adjustment to the number of visits (`body.more`) and the pass's expiry time."""
     registration = find_active_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer corrects cards")
     if not pass_terms_of(context.event.spec, registration) or abs(body.more) > limits.CARD_VISITS_MAX:
         return refused(Refusal.UNKNOWN_CATEGORY, "it has no card, or not so many visits")
-    state = state_of(registration)
+    state = pass_state(registration)
     corrected = replace(state, more=body.more, until_ms=UNSET if body.until_ms is None else body.until_ms)
     return (
-        accepted() if corrected == state else _change_pass(context, registration, corrected, CARD_CORRECTED)
+        accepted() if corrected == state else _change_pass(context, registration, corrected, VISITS_CORRECTED)
     )
 
 
-def withdraw(context: Context, body: Withdraw) -> Decided:
+def withdraw(context: Context, body: Withdraw) -> StepResult:
     """Cancel a pass within the legal withdrawal period. Only visits that have begun are charged."""
     registration = find_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if registration.status is RegistrationStatus.CANCELLED:
         return accepted()
@@ -112,11 +112,11 @@ def withdraw(context: Context, body: Withdraw) -> Decided:
     if context.envelope.seat is not None or not may_withdraw(spec, registration, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "the time to withdraw from the contract is over")
     after = next_version(context, registration, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
-    set_withdrawn(spec, after, context.now_ms, body.admitted or ())
+    apply_withdrawal(spec, after, context.now_ms, body.admitted or ())
     return accepted(context.fact(FactKind.REGISTRATION_CANCELLED, after, reason=WITHDRAWN))
 
 
-def _change_pass(context: Context, registration: Registration, state: Pass, reason: str) -> Decided:
+def _change_pass(context: Context, registration: Registration, state: Pass, reason: str) -> StepResult:
     after = next_version(context, registration, card=state)
     # The fee (`kept_minor`) of a withdrawn pass is the price of its used visits, so recompute it.
     if after.status is RegistrationStatus.CANCELLED and any(ticket.kept_minor for ticket in after.seats):

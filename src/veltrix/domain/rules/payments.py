@@ -22,21 +22,21 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
     DATE_CHANGED,
-    MISTAKEN,
-    PASSED_ON,
+    PAID_AFTER_TRANSFER,
     PAYMENT_QUESTION,
+    PAYMENT_REVERSED,
     TEST_PAYMENT,
     FactKind,
 )
 from veltrix.domain.identifiers import PAYMENT, is_id
 from veltrix.domain.money.allocation import bookkeeper_of, settle
 from veltrix.domain.money.bookkeeper import Bookkeeper
-from veltrix.domain.money.course_fees import with_fee_open
+from veltrix.domain.money.course_fees import reopen_unpaid_fees
 from veltrix.domain.money.orders import payment_id
 from veltrix.domain.money.payment_reference import payer_named_in
 from veltrix.domain.orders.registration import Payment, Registration, RegistrationStatus
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.rules.context import Context, accepted, by_device, refused
+from veltrix.domain.outcomes import Refusal, StepResult
+from veltrix.domain.rules.context import Context, accepted, refused, tag_with_device
 from veltrix.domain.rules.deadlines import review_overdue_hold
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import Settlement, settle_payment, waive_shortfall
@@ -44,14 +44,14 @@ from veltrix.domain.rules.test_mode import drop_test_mode_money, payment_mode_re
 from veltrix.domain.rules.transferred_payments import excluded_tickets, forwardable_minor, unpaid_recipients
 
 
-def record_payment(context: Context, body: RecordPayment) -> Decided:
+def record_payment(context: Context, body: RecordPayment) -> StepResult:
     """Record an incoming payment, and confirm the tickets that it pays for.
 
     Any excess over the amount due first pays for tickets that were transferred from this registration. The
     remainder is owed back to the payer. A real payment turns a test-mode registration into a real one.
     """
     registration = find_for_payment(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     after = next_version(context, registration, payment=payment_of(registration))
     if after.is_test_mode and body.amount_minor and not body.practice:
@@ -70,13 +70,15 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     if kind is FactKind.REGISTRATION_PAYMENT_RECORDED and (
         body.moved or forwarded_minor == body.amount_minor > 0
     ):
-        reason = DATE_CHANGED if body.moved else PASSED_ON
+        reason = DATE_CHANGED if body.moved else PAID_AFTER_TRANSFER
     remainder = replace_fields(payment, arrived_minor=forwarded_minor)
     next_step = partial(_forward, context, body, remainder, excluded) if forwarded_minor else None
-    return by_device(body.device, Decided([context.fact(kind, after, reason=reason)], then=next_step))
+    return tag_with_device(
+        body.device, StepResult([context.fact(kind, after, reason=reason)], then=next_step)
+    )
 
 
-def _limit_refusal(registration: Registration, body: RecordPayment) -> Decided | None:
+def _limit_refusal(registration: Registration, body: RecordPayment) -> StepResult | None:
     paid_minor = payment_of(registration).paid_minor
     if paid_minor + body.amount_minor > limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX:
         return refused(Refusal.PAYMENT_REFUSED, f"{paid_minor} is paid; {body.amount_minor} is not")
@@ -140,7 +142,7 @@ def _credit(
     # cancelled, so the cancellation fee must be decided again.
     is_offline = share.arrived_minor and share.source is not MoneySource.PROVIDER
     if is_offline and after.status is RegistrationStatus.CANCELLED and after.booking is not UNSET:
-        after.seats = with_fee_open(after)
+        after.seats = reopen_unpaid_fees(after)
     settle(context.event, after)
     review_overdue_hold(context, after)
     return settlement
@@ -148,7 +150,7 @@ def _credit(
 
 def _forward(
     context: Context, body: RecordPayment, remainder: ReceivedPayment, excluded: Container[int]
-) -> Decided:
+) -> StepResult:
     """Pay for the first unpaid transferred ticket, and continue until the money is used up.
 
     Any remainder is credited to the registration for which the payment was recorded.
@@ -163,17 +165,19 @@ def _forward(
     after = next_version(context, recipient, payment=payment_of(recipient))
     kind, reason = _credit(context, body, after, share, recipient.person)
     next_step = partial(_forward, context, body, remainder, excluded) if remainder.arrived_minor else None
-    return by_device(body.device, Decided([context.fact(kind, after, reason=reason)], then=next_step))
+    return tag_with_device(
+        body.device, StepResult([context.fact(kind, after, reason=reason)], then=next_step)
+    )
 
 
-def reverse_payment(context: Context, body: ReversePayment) -> Decided:
+def reverse_payment(context: Context, body: ReversePayment) -> StepResult:
     """Reverse money that was recorded by mistake.
 
     Unless the command names a payment, the payment with the same reference is reversed first, and then the
     newest.
     """
     registration = find_for_payment(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     after = next_version(context, registration)
     books = bookkeeper_of(after)
@@ -200,9 +204,9 @@ def reverse_payment(context: Context, body: ReversePayment) -> Decided:
         waive_shortfall(after)
     settle(context.event, after, books)
     review_overdue_hold(context, after)
-    reason = DATE_CHANGED if body.announced else MISTAKEN
+    reason = DATE_CHANGED if body.announced else PAYMENT_REVERSED
     fact = context.fact(FactKind.REGISTRATION_PAYMENT_RECORDED, after, reason=reason)
-    return by_device(body.device, accepted(fact))
+    return tag_with_device(body.device, accepted(fact))
 
 
 def _forget_unused_payments(books: Bookkeeper) -> None:
@@ -213,10 +217,10 @@ def _forget_unused_payments(books: Bookkeeper) -> None:
     }
 
 
-def settle_account(context: Context, body: SettleAccount) -> Decided:
+def settle_account(context: Context, body: SettleAccount) -> StepResult:
     """Remove the unpaid charges of a registration whose event was cancelled, or mark test money."""
     registration = find_for_payment(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     after = next_version(context, registration)
     before = after.account
@@ -231,14 +235,14 @@ def settle_account(context: Context, body: SettleAccount) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=reason))
 
 
-def question_payment(context: Context, body: QuestionPayment) -> Decided:
+def flag_unmatched_payment(context: Context, body: QuestionPayment) -> StepResult:
     """Flag that an unmatched payment may belong to this registration, or clear the flag once resolved.
 
     A repeated command has no effect. Only registrations with a hold deadline are flagged.
     """
     detail = "only the organizer decides about payments"
     registration = find_for_bookkeeping(context, body.registration, detail)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     payment = payment_of(registration)
     questions = payment.questions or ()

@@ -15,7 +15,7 @@ from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Account
 from veltrix.domain.accounts.journal import charges_between, entries_between
-from veltrix.domain.facts import SPOTS_CHANGED, Fact
+from veltrix.domain.facts import SEATS_CHANGED, Fact
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import account_of, open_account
@@ -38,12 +38,12 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     if after is None:
         return
     # A hold must not outlast the days or time slots of its tickets.
-    if event.lapses.are_possible and after.hold_deadline_ms and version >= Fix.ONE_ADMISSION.since:
+    if event.lapses.are_possible and after.hold_deadline_ms and version >= Fix.UNIFORM_SALE_CHECKS.since:
         limit_holds(event, after, now_ms)
     spec, before = event.event.spec, event.registrations.get(after.id)
     # `occupancy` exists only for an event with a seating plan.
     if event.occupancy is not None:
-        if fact.reason != SPOTS_CHANGED:
+        if fact.reason != SEATS_CHANGED:
             assign_seats(event, before, after)
     elif before is not None and before.status is RegistrationStatus.EXPIRED:
         assign_seats(event, before, after)  # it may name seats of a plan that was removed

@@ -16,14 +16,14 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Buyer, Handover, Pot, RefundStatus
-from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.commands import JoinOccurrence, LeaveOccurrence
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import DATE_CHANGED, FactKind
 from veltrix.domain.money.allocation import bookkeeper_of, rates_of, settle
 from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_active_registration, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import granted_addon, settle_payment
@@ -31,13 +31,13 @@ from veltrix.domain.rules_versions import Fix
 from veltrix.domain.waitlist_promotion import hold_s
 
 
-def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
+def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
     """Cancel the registration without a fee, and hand over the money of its tickets.
 
     The registration of a cancelled event keeps its status.
     """
     registration = find_active_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if context.by_registrant or (registration.account is not UNSET and registration.account.rebooked):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a registration is rebooked once, by its series")
@@ -49,7 +49,7 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
     if context.has(Fix.REFUND_RELEASES_BUYER):
         _release_refunded_buyers(after)
     hand_over_tickets(event, after, body.to, body.seats)
-    if context.has(Fix.TICKETS_MOVE_WHOLE):
+    if context.has(Fix.REBOOKING_KEEPS_TERMS):
         after.seats = tuple(
             replace(ticket, rebooked=True) if ticket.active and not ticket.addon else ticket
             for ticket in after.seats
@@ -76,7 +76,7 @@ def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Seque
     settle(event, after)
     books, tickets = bookkeeper_of(after), {ticket.number: ticket for ticket in after.seats}
     if event.status is EventStatus.CANCELLED:
-        _revive_prices(event, after, books, numbers)
+        _recharge_tickets(event, after, books, numbers)
     else:
         after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
     prices_minor = {number: tickets[number].price_minor for number in numbers}
@@ -89,7 +89,7 @@ def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Seque
     return books.rebooked
 
 
-def _revive_prices(event: Event, after: Registration, books: Bookkeeper, numbers: Collection[int]) -> None:
+def _recharge_tickets(event: Event, after: Registration, books: Bookkeeper, numbers: Collection[int]) -> None:
     """Charge the tickets of a cancelled occurrence again and reapply their money, unless it is being
     refunded.
     """
@@ -110,7 +110,7 @@ def _revive_prices(event: Event, after: Registration, books: Bookkeeper, numbers
                 if (position.seat, position.pot) == (0, Pot.OWED)
                 and books.payments[position.payment].payer in (books.order, claim.order)
             ]
-            for position, part_minor in in_turn(
+            for position, part_minor in take_in_order(
                 books.charges[claim] - books.paid_minor(claim), late_payments
             ):
                 books.move(
@@ -136,14 +136,14 @@ def _undo_refund_decision(books: Bookkeeper, ticket: Ticket) -> None:
             books.charge(Claim(ticket.number, position.order, Pot.PRICE), part_minor)
 
 
-def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
+def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
     """Apply the old tickets' prices, terms and payments to the new registration, whatever its status.
 
     This ends the rebooking job's temporary hold: the registration is confirmed, or gets a normal payment
     hold.
     """
     registration = find_for_payment(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     handover = body.handover
     if not _is_consistent(body, registration):

@@ -20,7 +20,7 @@ from msgspec.structs import replace as replace_fields
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Dispute, Funds, MoneySource, Pot, Refund, RefundStatus
-from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.commands import (
     BeginRefund,
     Command,
@@ -36,10 +36,10 @@ from veltrix.domain.facts import (
     CHARGEBACK,
     DATE_CHANGED,
     DAY_REFUND,
-    KEPT_TOGETHER,
     MONEY_KEPT,
-    MONEY_RETURNS,
+    MONEY_KEPT_FOR_SEVERAL_DATES,
     REFUND,
+    REFUND_DECIDED,
     REFUND_FAILED,
     REFUND_OWED,
     REFUND_PROGRESS,
@@ -48,9 +48,14 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.allocation import bookkeeper_of, is_charged, settle, with_lower_fee
 from veltrix.domain.money.bookkeeper import Bookkeeper, Position, position_of
-from veltrix.domain.money.day_refunds import is_cancelled_midway, pending_days, pending_reductions, reduced
+from veltrix.domain.money.day_refunds import (
+    apply_reduction,
+    is_cancelled_midway,
+    pending_days,
+    pending_reductions,
+)
 from veltrix.domain.money.fees import (
-    discount,
+    reduce_prices,
     refund_days_from,
     refund_part,
     refund_unused,
@@ -60,10 +65,10 @@ from veltrix.domain.money.fees import (
 )
 from veltrix.domain.money.orders import refund_id
 from veltrix.domain.money.paid_elsewhere import mark_refunded_elsewhere
-from veltrix.domain.money.refunds import percent_back, refund_minor
+from veltrix.domain.money.refunds import cancellation_refund_percent, refund_minor
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.rules.context import Context, accepted, by_device, refused
+from veltrix.domain.outcomes import Refusal, StepResult
+from veltrix.domain.rules.context import Context, accepted, refused, tag_with_device
 from veltrix.domain.rules.deadlines import review_overdue_hold
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_for_payment, next_version
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons, waive_shortfall
@@ -71,7 +76,7 @@ from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 
 
-def decide_refund(context: Context, body: ReturnMoney) -> Decided:
+def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
     """Decide what is refunded, without moving money.
 
     By default, waive the undecided fees of cancelled or expired tickets, or of all tickets if the event is
@@ -80,7 +85,7 @@ def decide_refund(context: Context, body: ReturnMoney) -> Decided:
     """
     detail = "only the organizer decides what goes back"
     registration = find_for_bookkeeping(context, body.registration, detail)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if registration.payment is UNSET and not body.elsewhere:
         return accepted()
@@ -100,7 +105,9 @@ def decide_refund(context: Context, body: ReturnMoney) -> Decided:
         settle(event, after)
     elif after.seats == tickets_before:
         return accepted()
-    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=_reason(event, body, after)))
+    return accepted(
+        context.fact(FactKind.REGISTRATION_CHANGED, after, reason=_decision_reason(event, body, after))
+    )
 
 
 def apply_decision(event: Event, after: Registration, decision: ReturnMoney) -> None:
@@ -117,11 +124,11 @@ def apply_decision(event: Event, after: Registration, decision: ReturnMoney) -> 
     elif event.status is EventStatus.CANCELLED:
         refund_part(after, decision.percent)
     else:
-        discount(after, decision.percent)
+        reduce_prices(after, decision.percent)
     settle(event, after)
 
 
-def _reason(event: Event, body: ReturnMoney, after: Registration) -> str:
+def _decision_reason(event: Event, body: ReturnMoney, after: Registration) -> str:
     """Return the reason to record for a refund decision, which determines the mail to the contact.
 
     If a mail about the whole series has already announced the decision (`told`), it is not announced again.
@@ -129,7 +136,7 @@ def _reason(event: Event, body: ReturnMoney, after: Registration) -> str:
     if body.elsewhere:
         return REFUNDED_ELSEWHERE
     if body.keep:
-        return KEPT_TOGETHER if body.told else MONEY_KEPT
+        return MONEY_KEPT_FOR_SEVERAL_DATES if body.told else MONEY_KEPT
     series, books = event.spec.series, bookkeeper_of(after)
     is_announced = body.told or (
         event.status is EventStatus.CANCELLED
@@ -139,13 +146,13 @@ def _reason(event: Event, body: ReturnMoney, after: Registration) -> str:
     needs_manual_refund = any(
         position.pot is Pot.OWED and not books.is_online(position) for position in books.funds
     )
-    return REFUND_OWED if needs_manual_refund and not is_announced else MONEY_RETURNS
+    return REFUND_OWED if needs_manual_refund and not is_announced else REFUND_DECIDED
 
 
-def refund_day(context: Context, body: RefundDay) -> Decided:
+def refund_day(context: Context, body: RefundDay) -> StepResult:
     """Take a cancelled day's share off a registration's prices, once. No money moves here."""
     registration = find_for_payment(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     event = context.event
     day = event.spec.day(body.day)
@@ -155,7 +162,7 @@ def refund_day(context: Context, body: RefundDay) -> Decided:
     after = next_version(context, registration)
     settle(event, after)
     owed_before_minor = _owed_online_minor(after)
-    after.seats = tuple(reduced(ticket, reductions) for ticket in after.seats)
+    after.seats = tuple(apply_reduction(ticket, reductions) for ticket in after.seats)
     settle(event, after)
     grant_paid_addons(context, after)
     settle(event, after)
@@ -194,10 +201,10 @@ def _owed_online_minor(registration: Registration) -> int:
     )
 
 
-def begin_refund(context: Context, body: BeginRefund) -> Decided:
+def begin_refund(context: Context, body: BeginRefund) -> StepResult:
     """Reserve money for a refund through a provider or a bank. A repeated refund id has no effect."""
     registration = find_for_payment(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     after = next_version(context, registration)
     books = bookkeeper_of(after)
@@ -212,24 +219,24 @@ def begin_refund(context: Context, body: BeginRefund) -> Decided:
             if position.pot is Pot.OWED and (may_retry or not position.refund)
         ]
     parts = _withdraw(context, after, books, body, positions)
-    if isinstance(parts, Decided):
+    if isinstance(parts, StepResult):
         return parts
     for part in parts:
         books.post(_sending_position(part, body.refund), part.amount_minor)
     books.refunds[body.refund] = Refund(
         body.refund, RefundStatus.SENDING, body.source, body.reference, context.now_ms, "", parts
     )
-    return _conclude(context, after, books, FactKind.REGISTRATION_CHANGED, REFUND_PROGRESS)
+    return _settle_and_accept(context, after, books, FactKind.REGISTRATION_CHANGED, REFUND_PROGRESS)
 
 
-def end_refund(context: Context, body: EndRefund) -> Decided:
+def end_refund(context: Context, body: EndRefund) -> StepResult:
     """Record that a refund was sent, has failed, or was cancelled. A repeated status has no effect."""
     registration = find_for_payment(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     after = next_version(context, registration)
     books = bookkeeper_of(after)
-    refund = books.refunds.get(body.refund) or _claim_sent_refund(
+    refund = books.refunds.get(body.refund) or _match_failed_refund(
         books, body, body.refund or refund_id(context.envelope.id)
     )
     if refund is None:
@@ -252,16 +259,16 @@ def end_refund(context: Context, body: EndRefund) -> Decided:
         elif body.status is not RefundStatus.SENT:
             failed_refund_id = refund.id if body.status is RefundStatus.FAILED else part.refund
             books.post(position_of(part)._replace(pot=Pot.OWED, refund=failed_refund_id), part.amount_minor)
-    if body.status is not RefundStatus.CANCELLED and _use_announcement(after, books, refund):
+    if body.status is not RefundStatus.CANCELLED and _deduct_from_announced(after, books, refund):
         body = replace(body, announced=body.announced or body.status is RefundStatus.SENT)
     if body.status is RefundStatus.CANCELLED or (body.status is RefundStatus.FAILED and body.announced):
-        return _conclude(context, after, books, FactKind.REGISTRATION_CHANGED, REFUND_PROGRESS)
+        return _settle_and_accept(context, after, books, FactKind.REGISTRATION_CHANGED, REFUND_PROGRESS)
     reason = REFUND_FAILED if body.status is RefundStatus.FAILED else _sent_reason(body)
     after.external_ref = body.reference or after.external_ref
-    return _conclude(context, after, books, FactKind.REGISTRATION_PAYMENT_RECORDED, reason)
+    return _settle_and_accept(context, after, books, FactKind.REGISTRATION_PAYMENT_RECORDED, reason)
 
 
-def _use_announcement(after: Registration, books: Bookkeeper, refund: Refund) -> bool:
+def _deduct_from_announced(after: Registration, books: Bookkeeper, refund: Refund) -> bool:
     """Deduct a refund from the amount that mails about cancelled days have announced.
 
     Return whether the whole refund was announced.
@@ -276,7 +283,7 @@ def _use_announcement(after: Registration, books: Bookkeeper, refund: Refund) ->
     return left_minor >= 0
 
 
-def _claim_sent_refund(books: Bookkeeper, body: EndRefund, new_id: str) -> Refund | None:
+def _match_failed_refund(books: Bookkeeper, body: EndRefund, new_id: str) -> Refund | None:
     """Find the online refund that has now failed but was recorded under another id, and give it `new_id`.
 
     The refund is matched by reference and amount. Older rules merged some refunds, so the failed amount may
@@ -293,7 +300,9 @@ def _claim_sent_refund(books: Bookkeeper, body: EndRefund, new_id: str) -> Refun
     if body.status is not RefundStatus.FAILED or not candidates:
         return None
     recorded = min(candidates, key=lambda refund: refund.amount_minor)
-    failed_amounts = dict(in_turn(body.amount_minor, enumerate(part.amount_minor for part in recorded.parts)))
+    failed_amounts = dict(
+        take_in_order(body.amount_minor, enumerate(part.amount_minor for part in recorded.parts))
+    )
     remaining_parts = tuple(
         replace_fields(part, amount_minor=part.amount_minor - failed_amounts.get(index, 0))
         for index, part in enumerate(recorded.parts)
@@ -309,13 +318,13 @@ def _claim_sent_refund(books: Bookkeeper, body: EndRefund, new_id: str) -> Refun
     return books.refunds[new_id]
 
 
-def record_refund(context: Context, body: RecordRefund) -> Decided:
+def record_refund(context: Context, body: RecordRefund) -> StepResult:
     """Record a refund that the organizer has already made.
 
     Owed money is used first. Money that is being sent cannot be refunded a second time.
     """
     registration = find_for_payment(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     after = next_version(context, registration)
     books = bookkeeper_of(after)
@@ -340,7 +349,7 @@ def record_refund(context: Context, body: RecordRefund) -> Decided:
             detail = f"{sending_minor} is being refunded; {available_minor} can be refunded besides"
             return refused(Refusal.REFUND_IN_PROGRESS, detail)
     parts = _withdraw(context, after, books, body, positions)
-    if isinstance(parts, Decided):
+    if isinstance(parts, StepResult):
         return parts
     new_refund_id, source = refund_id(context.envelope.id), books.payments[parts[0].payment].source
     if source is MoneySource.PROVIDER or body.source is MoneySource.TRANSFER:
@@ -349,11 +358,13 @@ def record_refund(context: Context, body: RecordRefund) -> Decided:
         new_refund_id, RefundStatus.SENT, source, body.reference, context.now_ms, body.day, parts
     )
     after.external_ref = body.reference or after.external_ref
-    decided = _conclude(context, after, books, FactKind.REGISTRATION_PAYMENT_RECORDED, _sent_reason(body))
-    return by_device(body.device, decided)
+    decided = _settle_and_accept(
+        context, after, books, FactKind.REGISTRATION_PAYMENT_RECORDED, _sent_reason(body)
+    )
+    return tag_with_device(body.device, decided)
 
 
-def record_dispute(context: Context, body: RecordDispute) -> Decided:
+def record_dispute(context: Context, body: RecordDispute) -> StepResult:
     """Record the state of a chargeback.
 
     While the dispute is open, the chargeback is offset only against owed or undecided money, so the tickets
@@ -362,7 +373,7 @@ def record_dispute(context: Context, body: RecordDispute) -> Decided:
     the organizer must also decide about it, because some days took place.
     """
     registration = find_for_payment(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     after = next_version(context, registration)
     books = bookkeeper_of(after)
@@ -389,7 +400,7 @@ def record_dispute(context: Context, body: RecordDispute) -> Decided:
     if books.disputes[body.payment] == previous_dispute:
         return accepted()
     _adjust_fees(after, new_parts, waive=True)
-    return _conclude(context, after, books, FactKind.REGISTRATION_CHANGED, CHARGEBACK)
+    return _settle_and_accept(context, after, books, FactKind.REGISTRATION_CHANGED, CHARGEBACK)
 
 
 def _adjust_fees(after: Registration, parts: Sequence[Funds], *, waive: bool) -> None:
@@ -425,7 +436,7 @@ def _withdraw(
     books: Bookkeeper,
     body: RecordRefund | BeginRefund,
     positions: Sequence[Position],
-) -> tuple[Funds, ...] | Decided:
+) -> tuple[Funds, ...] | StepResult:
     """Withdraw the money for a refund.
 
     A refunded fee is waived. A refunded price is due again, unless the organizer accepts less.
@@ -459,7 +470,7 @@ def _lower_refunded_prices(after: Registration, parts: Sequence[Funds]) -> None:
     """Lower prices by what a refund leaves unpaid. What was due before stays due."""
     prices = [(part.seat, part.amount_minor) for part in parts if part.pot is Pot.PRICE]
     tickets = {ticket.number: ticket for ticket in after.seats}
-    for number, waived_minor in in_turn(after.total_minor() - after.spendable_minor(), prices):
+    for number, waived_minor in take_in_order(after.total_minor() - after.spendable_minor(), prices):
         ticket = tickets[number]
         refunded_minor = (ticket.refunded_minor or 0) + waived_minor
         tickets[number] = replace(
@@ -514,7 +525,7 @@ def _retain_rest_of_prices(context: Context, after: Registration, refunded: Coll
     If the refund terms promise more, the rest stays undecided, because a fee within the terms would refund
     more than the organizer asked for.
     """
-    percent = percent_back(context.event.spec, after, context.now_ms) or 0
+    percent = cancellation_refund_percent(context.event.spec, after, context.now_ms) or 0
     is_exact, paid = context.has(Fix.EXACT_PARTIAL_REFUND), _paid_prices(after)
     numbers = {*refunded, *_paid_by_same_payers(after, refunded)} if is_exact else refunded
     max_fees = {
@@ -541,9 +552,9 @@ def _paid_by_same_payers(registration: Registration, numbers: Collection[int]) -
     return {number for number, ticket_payers in payers.items() if ticket_payers <= refunded_payers}
 
 
-def _conclude(
+def _settle_and_accept(
     context: Context, after: Registration, books: Bookkeeper, kind: FactKind, reason: str
-) -> Decided:
+) -> StepResult:
     """Settle the account and return the refund's facts. Money that is owed again may pay for held tickets."""
     settle(context.event, after, books)
     if context.event.status is EventStatus.CANCELLED:

@@ -17,7 +17,7 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Account, MoneySource, ReceivedPayment
-from veltrix.domain.accounts.amounts import in_turn, spread
+from veltrix.domain.accounts.amounts import split_proportionally, take_in_order
 from veltrix.domain.codes import find_code, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.draws.model import DrawPhase, Entry
@@ -34,9 +34,9 @@ from veltrix.domain.money.pricing import (
     steps_with_room,
     ticket_types_across_steps,
 )
-from veltrix.domain.money.refunds import promised_now
+from veltrix.domain.money.refunds import current_refund_terms
 from veltrix.domain.money.unpaid import priced_tickets
-from veltrix.domain.orders.groups import first_seats
+from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.orders.registration import (
     Arranged,
     Arrangement,
@@ -46,14 +46,14 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import Policy
 from veltrix.domain.rules.addons import combination_refusal, ordered_addons
 from veltrix.domain.rules.admission import (
-    applicants_method,
     bank_transfers_ended,
     closed_refusal,
     code_refusal,
+    default_method_for_applicants,
     entries_refusal,
     exceeds_network_share,
     form_refusal,
@@ -66,11 +66,11 @@ from veltrix.domain.rules.admission import (
     payment_method_refusal,
     person_limit_refusal,
     price_refusal,
+    prices_are_already_paid,
     second_application_refusal,
-    states_prices,
     waitlist_refusal,
 )
-from veltrix.domain.rules.context import Context, accepted, by_device, refused
+from veltrix.domain.rules.context import Context, accepted, refused, tag_with_device
 from veltrix.domain.rules.lookup import active_addons, next_version, payment_of
 from veltrix.domain.rules.seats.assigning import record_requested_seats
 from veltrix.domain.rules.slots.choosing import ordered_slot, ticket_kinds, with_chosen_slots
@@ -78,14 +78,14 @@ from veltrix.domain.rules_versions import Fix
 from veltrix.domain.waitlist_promotion import can_seat, could_ever_fit, give_seats
 
 
-def register(context: Context, body: Register) -> Decided:
+def register(context: Context, body: Register) -> StepResult:
     """Decide a new registration.
 
     Accepting an invitation cancels any applications with the same e-mail address, because anybody could have
     submitted an application under that address.
     """
     if body.invitation is UNSET:
-        return by_device(body.device, _register(context, body, replaced=()))
+        return tag_with_device(body.device, _register(context, body, replaced=()))
     applications = [
         application
         for application in map(
@@ -105,7 +105,7 @@ def register(context: Context, body: Register) -> Decided:
     )
 
 
-def _register(context: Context, body: Register, replaced: Sequence[Registration]) -> Decided:
+def _register(context: Context, body: Register, replaced: Sequence[Registration]) -> StepResult:
     """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket."""
     # A pass visit or a rebooked order (`body.order`) may use any price step that has free seats.
     if (body.visit or body.order) and context.has(Fix.ANY_PRICE_STEP):
@@ -114,7 +114,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
     slot_refusal = None
     if context.event_state.has_slots or body.slots is not UNSET:
         with_slots = with_chosen_slots(context, body)
-        body, slot_refusal = (body, with_slots) if isinstance(with_slots, Decided) else (with_slots, None)
+        body, slot_refusal = (body, with_slots) if isinstance(with_slots, StepResult) else (with_slots, None)
     sale_refusal = closed_refusal(context)
     refusal = (
         (None if sale_refusal and _is_added_while_closed(context, body) else sale_refusal)
@@ -152,16 +152,16 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
     if body.spots is not UNSET:
         record_requested_seats(event, registration, body.spots)
     if is_paid_to_organizer(context, body):
-        _receive_total(context, registration, body.paid_by or MoneySource.BY_HAND)
+        _record_full_payment(context, registration, body.paid_by or MoneySource.BY_HAND)
     give_seats(event, registration, context.now_ms, has_waited=False)
     if registration.hold_deadline_ms is None:
         return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, registration))
     return accepted(context.fact(FactKind.REGISTRATION_HELD, registration))
 
 
-def _appointment_refusal(context: Context, registration: Registration) -> Decided | None:
+def _appointment_refusal(context: Context, registration: Registration) -> StepResult | None:
     """Refuse a box office sale if a chosen appointment slot is full."""
-    if context.has(Fix.ONE_ADMISSION) and any(
+    if context.has(Fix.UNIFORM_SALE_CHECKS) and any(
         ticket.slot and not ticket.has_place for ticket in registration.seats
     ):
         return refused(Refusal.FULL, "there is no room in a chosen slot")
@@ -174,7 +174,7 @@ def _is_added_while_closed(context: Context, body: Register) -> bool:
     )
 
 
-def _receive_total(context: Context, registration: Registration, source: MoneySource) -> None:
+def _record_full_payment(context: Context, registration: Registration, source: MoneySource) -> None:
     """Record the full payment as part of the first fact, so that no mail asks for it."""
     total_minor = registration.total_minor()
     if total_minor:
@@ -195,7 +195,7 @@ def _must_apply(context: Context, body: Register) -> bool:
     return context.event.spec.needs_approval_for(body.categories) and _is_subject_to_selection(context, body)
 
 
-def _enter_draw(context: Context, body: Register) -> Decided:
+def _enter_draw(context: Context, body: Register) -> StepResult:
     """Create a draw entry (`draws/`).
 
     While the draw is open, an entry counts only once it is verified. A late entry is subject to the usual
@@ -225,7 +225,7 @@ def _enter_draw(context: Context, body: Register) -> Decided:
     return accepted(context.fact(kind, registration))
 
 
-def _create_application(context: Context, body: Register, registration: Registration) -> Decided:
+def _create_application(context: Context, body: Register, registration: Registration) -> StepResult:
     """Turn a new registration into an application, which keeps its prices and refund terms."""
     if refusal := second_application_refusal(context, body.person):
         return _record_refusal(context, body, refusal)
@@ -234,7 +234,11 @@ def _create_application(context: Context, body: Register, registration: Registra
         return _record_refusal(context, body, refused(Refusal.FULL, detail))
     registration.status, registration.approved = RegistrationStatus.APPLIED, False
     registration.origin = UNSET  # the organizer's approval replaces the limit of unpaid seats
-    if registration.payment is not UNSET and body.payment is UNSET and (method := applicants_method(context)):
+    if (
+        registration.payment is not UNSET
+        and body.payment is UNSET
+        and (method := default_method_for_applicants(context))
+    ):
         registration.payment = replace(registration.payment, method=method)
     return accepted(context.fact(FactKind.REGISTRATION_APPLIED, registration))
 
@@ -244,7 +248,7 @@ def _is_for_series(body: Register) -> bool:
     return body.booking is not UNSET or body.visit is not UNSET
 
 
-def _price_step_refusal(context: Context, body: Register) -> Decided | None:
+def _price_step_refusal(context: Context, body: Register) -> StepResult | None:
     """Refuse if the price step sold out during checkout, so that the buyer is asked again and not
     waitlisted.
     """
@@ -258,7 +262,7 @@ def _price_step_refusal(context: Context, body: Register) -> Decided | None:
     return refused(Refusal.PRICE_REFUSED, "there are not enough tickets left at this price")
 
 
-def _total_refusal(body: Register, registration: Registration) -> Decided | None:
+def _total_refusal(body: Register, registration: Registration) -> StepResult | None:
     if body.max_total_minor is UNSET:
         return None
     total_minor = sum(ticket.price_minor for ticket in registration.seats if ticket.has_place)
@@ -267,7 +271,7 @@ def _total_refusal(body: Register, registration: Registration) -> Decided | None
     return refused(Refusal.PRICE_REFUSED, f"the total is {total_minor} now")
 
 
-def _limit_unpaid(context: Context, body: Register, registration: Registration) -> Decided | None:
+def _limit_unpaid(context: Context, body: Register, registration: Registration) -> StepResult | None:
     """Enforce the limits on unpaid tickets per mailbox and per client network.
 
     A registration over its network's share is marked provisional if it can be confirmed within minutes, by
@@ -287,14 +291,14 @@ def _limit_unpaid(context: Context, body: Register, registration: Registration) 
     return network_refusal(context, origin, priced_count, provisional=can_confirm_quickly)
 
 
-def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
+def _waitlist_refusal(context: Context, body: Register) -> StepResult | None:
     if refusal := waitlist_refusal(context, ticket_kinds(body)):
         return refusal
     cannot_wait = _is_for_series(body) or body.paid is True or body.device is not UNSET
     return refused(Refusal.FULL, "there is no room") if cannot_wait else None
 
 
-def _bank_transfer_refusal(context: Context, body: Register, registration: Registration) -> Decided | None:
+def _bank_transfer_refusal(context: Context, body: Register, registration: Registration) -> StepResult | None:
     """Refuse a registrant's bank transfer for a booking under rules before `Fix.BOOKING_BY_TRANSFER`.
 
     Those versions allow it only for a course, a series whose occurrences are sold together.
@@ -308,11 +312,11 @@ def _bank_transfer_refusal(context: Context, body: Register, registration: Regis
     return None
 
 
-def _record_refusal(context: Context, body: Register, refusal: Decided) -> Decided:
+def _record_refusal(context: Context, body: Register, refusal: StepResult) -> StepResult:
     """Return the refusal together with a fact that records the refused registration."""
     registration = _new_registration(context, body, RegistrationStatus.REFUSED, tickets=())
     fact = context.fact(FactKind.REGISTRATION_REFUSED, registration, reason=refusal.refusal)
-    return Decided([fact], refusal.refusal, refusal.detail)
+    return StepResult([fact], refusal.refusal, refusal.detail)
 
 
 def _new_registration(
@@ -372,10 +376,10 @@ def _apply_arrangement(
     """
     covered = {ticket.number: ticket.price_minor for ticket in tickets}
     covers_everything = arrangement is Arrangement.PAID_ELSEWHERE or stated_minor > sum(covered.values())
-    if stated_minor and covers_everything and any(covered.values()) and context.has(Fix.ONE_ADMISSION):
-        covered = spread(stated_minor, covered)
+    if stated_minor and covers_everything and any(covered.values()) and context.has(Fix.UNIFORM_SALE_CHECKS):
+        covered = split_proportionally(stated_minor, covered)
     elif arrangement is Arrangement.PAY_LATER:
-        covered = dict(in_turn(stated_minor, covered.items()))
+        covered = dict(take_in_order(stated_minor, covered.items()))
     for ticket in tickets:
         ticket.arranged = Arranged(arrangement, covered.get(ticket.number, 0))
         ticket.price_minor = 0 if covers_everything else ticket.price_minor - ticket.covered_minor
@@ -389,7 +393,7 @@ def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
         assert ticket_type is not None, "an unknown category is refused"
         chosen_minor = next(chosen_prices, None)
         price_minor = price_with(None, ticket_type, chosen_minor) if body.visit is UNSET else 0
-        if chosen_minor is not None and states_prices(context, body):
+        if chosen_minor is not None and prices_are_already_paid(context, body):
             price_minor = chosen_minor
         tickets.append(Ticket(number, key, price_minor, ticket_type.currency))
         # `admits` is the number of people per ticket: 0 for a donation, and more than 1 for a group.
@@ -398,7 +402,7 @@ def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
         has_group = has_group or ticket_type.admits > 1
     # A group's first ticket carries the whole price; the others refer to it in `part_of`.
     for index, leader_index in enumerate(
-        first_seats(context.event.spec, body.categories) if has_group else ()
+        group_start_indexes(context.event.spec, body.categories) if has_group else ()
     ):
         if leader_index != index:
             tickets[index].part_of, tickets[index].price_minor = tickets[leader_index].number, 0
@@ -425,7 +429,7 @@ def _new_payment(context: Context, body: Register) -> Payment | UnsetType:
     else:
         return UNSET
     spec = context.event.spec
-    promised = promised_now(spec, body.lead_ms or 0)
+    promised = current_refund_terms(spec, body.lead_ms or 0)
     days = tuple(day.key for day in spec.coming_days(context.now_ms)) if spec.days else UNSET
     return Payment(
         method,
@@ -455,8 +459,10 @@ def _apply_discounts(
         )
         applied_code = AppliedCode(code, uses_left)
     lines = price_lines(spec, choices, applied_code, context.now_ms)
-    stated_prices = dict(enumerate(body.prices)) if body.prices and states_prices(context, body) else {}
-    uses_stated_prices = context.has(Fix.ONE_ADMISSION) and body.visit is UNSET
+    stated_prices = (
+        dict(enumerate(body.prices)) if body.prices and prices_are_already_paid(context, body) else {}
+    )
+    uses_stated_prices = context.has(Fix.UNIFORM_SALE_CHECKS) and body.visit is UNSET
     for ticket, line in zip((ticket for tickets in attendees for ticket in tickets), lines, strict=True):
         if code is not None and line.uses_code:
             ticket.code = code.hash

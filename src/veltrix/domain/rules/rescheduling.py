@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from veltrix.domain.commands import CheckIn, Command, FollowEvent
 from veltrix.domain.facts import RESCHEDULED, FactKind
 from veltrix.domain.orders.registration import SEATED
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rescheduling import rescheduled_order
 from veltrix.domain.rules.context import Context, accepted
 from veltrix.domain.rules.deadlines import set_next_deadline
@@ -20,7 +20,7 @@ from veltrix.domain.rules.refunds import pending_day_refunds
 from veltrix.domain.state import EventState
 
 
-def follow_event(context: Context, body: FollowEvent) -> Decided:
+def apply_rescheduling(context: Context, body: FollowEvent) -> StepResult:
     """Adapt one order's tickets and hold deadline to the event's new time."""
     event, order = context.event, context.event_state.registrations.get(body.registration)
     if order is None or order.event != event.id or order.status not in SEATED:

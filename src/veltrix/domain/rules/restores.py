@@ -13,14 +13,14 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.commands import MarkRestored
 from veltrix.domain.facts import Fact, FactKind
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context, accepted
 
 _ALPHABET: Final = "0123456789BCDFGHJKLMNPQRSTVWXZ"  # without vowels, so that it spells no words
 _RANGE_CHARS: Final = 6  # a different name for each second of 23 years
 
 
-def mark_restored(context: Context, body: MarkRestored) -> Decided:
+def mark_restored(context: Context, body: MarkRestored) -> StepResult:
     """Record the restore once, and advance the next ticket number by `body.skip_seats`."""
     event = context.event_state
     if body.restored_ms == event.counters.restored_ms:

@@ -13,11 +13,11 @@ from typing import Any, Protocol
 
 from veltrix.domain.commands import Command
 from veltrix.domain.facts import Fact
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context
 from veltrix.domain.state import EventState
 
-Step = Callable[[Context, Any], Decided]
+Step = Callable[[Context, Any], StepResult]
 """A function that decides one type of command."""
 
 Steps = dict[type[Command], Step]
@@ -44,9 +44,9 @@ class RuleSet:
     """The module that defines this version's limits."""
     promotes_in_rounds: bool = True
     """Whether a promotion can trigger more, because the order's add-ons then join the waitlist."""
-    preceding: Callable[[EventState, Command], Sequence[Command]] | None = None
+    preceding_commands: Callable[[EventState, Command], Sequence[Command]] | None = None
     """Returns the commands to decide before a given command, as if they had arrived first."""
-    ends_lapsed: bool = False
+    cancels_lapsed_tickets: bool = False
     """Whether `promotions` also cancels waitlisted tickets whose days or time slot are over.
 
     If so, it can produce facts merely because time has passed.

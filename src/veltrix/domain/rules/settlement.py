@@ -15,7 +15,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Pot
-from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
 from veltrix.domain.money.bookkeeper import Bookkeeper, position_of
@@ -68,10 +68,10 @@ def is_paid_hold(registration: Registration) -> bool:
     """Whether the registration is held, and enough is paid to confirm it."""
     if registration.status is not RegistrationStatus.HELD or registration.payment is UNSET:
         return False
-    return registration.spendable_minor() >= firm_total_minor(registration)
+    return registration.spendable_minor() >= total_without_held_addons_minor(registration)
 
 
-def firm_total_minor(registration: Registration) -> int:
+def total_without_held_addons_minor(registration: Registration) -> int:
     """Return the total price, including cancellation fees but excluding add-ons with their own hold."""
     price_minor = sum(
         ticket.price_minor
@@ -96,7 +96,7 @@ def waive_shortfall(after: Registration) -> None:
         sum(ticket.price_minor for ticket in tickets) + after.kept_minor() - after.spendable_minor()
     )
     unpaid = [(ticket.number, max(0, ticket.price_minor - paid[ticket.number])) for ticket in tickets]
-    waived = dict(in_turn(shortfall_minor, unpaid))
+    waived = dict(take_in_order(shortfall_minor, unpaid))
     after.set_tickets(
         tuple(
             replace(ticket, price_minor=ticket.price_minor - waived.get(ticket.number, 0))
@@ -110,7 +110,7 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
     # `readmit` checks and reprices the tickets in place, so it is given a copy.
     event, candidate = context.event, registration.following(context.now_ms)
     candidate.status = RegistrationStatus.CONFIRMED
-    priced = candidate if context.has(Fix.ONE_ADMISSION) else registration
+    priced = candidate if context.has(Fix.UNIFORM_SALE_CHECKS) else registration
     return (
         registration.status is RegistrationStatus.EXPIRED
         and person == registration.person
@@ -129,7 +129,9 @@ def _reinstate(context: Context, after: Registration) -> None:
         # Make other payers' money, whose refund is still undecided, available again. Money that is not for an
         # active ticket gets ticket number 0.
         books, tickets = Bookkeeper(after.account), {ticket.number for ticket in after.tickets()}
-        for part in after.account.undecided_of_others({ticket.number for ticket in after.active_tickets()}):
+        for part in after.account.undecided_of_previous_holders(
+            {ticket.number for ticket in after.active_tickets()}
+        ):
             position, ticket_number = position_of(part), part.seat if part.seat in tickets else 0
             books.move(position, position._replace(pot=Pot.UNASSIGNED, seat=ticket_number), part.amount_minor)
         after.account = books.account()
@@ -148,7 +150,7 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
         return
     tickets = list(after.seats)
     if after.payment is not UNSET:
-        spare_minor = after.spendable_minor() - firm_total_minor(after)
+        spare_minor = after.spendable_minor() - total_without_held_addons_minor(after)
         for index, ticket in enumerate(tickets):
             if ticket.addon is UNSET or ticket.price_minor > spare_minor:
                 continue

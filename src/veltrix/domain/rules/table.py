@@ -7,7 +7,7 @@ from typing import Final
 
 from veltrix.domain import commands, limits, waitlist_promotion
 from veltrix.domain.limits import BASE_RULES
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules import (
     addons,
     applications,
@@ -39,7 +39,7 @@ from veltrix.domain.rules.seats.changing import change_seats
 from veltrix.domain.rules_versions import NEW_COMMANDS, Fix
 
 
-def _record_payment(context: Context, body: commands.RecordPayment) -> Decided:
+def _record_payment(context: Context, body: commands.RecordPayment) -> StepResult:
     """Dispatch `RecordPayment`, whose old form may also mean a refund or a reversal."""
     command = for_current_rules(body)
     return (
@@ -58,7 +58,7 @@ _STEPS: Final[Steps] = {
     commands.Remind: events.remind,
     commands.MoveDay: events.move_day,
     commands.CancelDay: events.cancel_day,
-    commands.FollowEvent: rescheduling.follow_event,
+    commands.FollowEvent: rescheduling.apply_rescheduling,
     commands.RefundDay: refunds.refund_day,
     commands.ContinuePromotions: drawing.continue_draw,
     commands.MarkRestored: restores.mark_restored,
@@ -87,7 +87,7 @@ _STEPS: Final[Steps] = {
     commands.RecordPayment: _record_payment,
     commands.ReversePayment: payments.reverse_payment,
     commands.SettleAccount: payments.settle_account,
-    commands.QuestionPayment: payments.question_payment,
+    commands.QuestionPayment: payments.flag_unmatched_payment,
     commands.OpenPayment: checkouts.open_payment,
     commands.ClosePayment: checkouts.close_payment,
     commands.ReturnMoney: refunds.decide_refund,
@@ -112,14 +112,14 @@ _STEPS: Final[Steps] = {
 def rules_of(version: int) -> RuleSet:
     """Build the rule set of a rules version, omitting commands that were introduced later."""
     steps = {kind: step for kind, step in _STEPS.items() if NEW_COMMANDS.get(kind, BASE_RULES) <= version}
-    cancels_lapsed_tickets = version >= Fix.ONE_ADMISSION.since
+    cancels_lapsed_tickets = version >= Fix.UNIFORM_SALE_CHECKS.since
     return RuleSet(
         steps,
         granting.promotions if cancels_lapsed_tickets else waitlist_promotion.promotions,
         partial(posting.complete_fact, version),
         limits,
-        preceding=rescheduling.pending_commands,
-        ends_lapsed=cancels_lapsed_tickets,
+        preceding_commands=rescheduling.pending_commands,
+        cancels_lapsed_tickets=cancels_lapsed_tickets,
     )
 
 

@@ -17,17 +17,17 @@ from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.bookkeeper import Bookkeeper
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_registration, next_version, payment_of
 
 
-def end_test_mode(context: Context, body: EndTestMode) -> Decided:
+def end_test_mode(context: Context, body: EndTestMode) -> StepResult:
     """Delete a test-mode registration, which frees its seats. Nobody is notified."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer ends practice")
     registration = find_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if not registration.is_test_mode:
         return accepted()
@@ -35,7 +35,7 @@ def end_test_mode(context: Context, body: EndTestMode) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_DELETED, after))
 
 
-def payment_mode_refusal(registration: Registration, *, practice: bool) -> Decided | None:
+def payment_mode_refusal(registration: Registration, *, practice: bool) -> StepResult | None:
     """Refuse a real payment for test tickets, and a test-mode payment for real tickets."""
     if practice == registration.is_test_mode:
         return None

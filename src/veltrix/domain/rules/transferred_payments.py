@@ -22,7 +22,7 @@ from veltrix.domain.rules.settlement import can_reinstate
 from veltrix.domain.state import EventState
 
 
-def passed_on_from(
+def transfer_recipients(
     event: EventState, origin: Registration, depth: int = 0, excluded: Container[int] = ()
 ) -> Iterator[tuple[str, Registration | None]]:
     """Yield the id and registration of every recipient split off from `origin`, recursively.
@@ -41,7 +41,7 @@ def passed_on_from(
             recipient = event.registrations.get(recipient_id)
             yield recipient_id, recipient
             if recipient is not None:
-                yield from passed_on_from(event, recipient, depth + 1)
+                yield from transfer_recipients(event, recipient, depth + 1)
 
 
 def excluded_tickets(origin: Registration, body: RecordPayment) -> tuple[int, ...]:
@@ -69,7 +69,7 @@ def unpaid_recipients(
     context: Context, origin: Registration, excluded: Container[int]
 ) -> Iterator[tuple[Registration, int]]:
     """Yield each recipient that can accept a payment, with its unpaid amount."""
-    for _, recipient in passed_on_from(context.event_state, origin, excluded=excluded):
+    for _, recipient in transfer_recipients(context.event_state, origin, excluded=excluded):
         if recipient is None or (
             recipient.account and len(recipient.account.payments) >= limits.PAYMENTS_MAX
         ):

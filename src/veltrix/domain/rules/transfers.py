@@ -36,7 +36,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.passes import split_passes
 from veltrix.domain.rules.admission import person_limit_refusal
 from veltrix.domain.rules.billing import is_invoiced
@@ -53,11 +53,11 @@ from veltrix.domain.rules.lookup import (
 from veltrix.domain.rules.settlement import confirm_if_paid, is_paid_hold
 from veltrix.domain.rules_versions import Fix
 
-_CORRECTED_FORMER_HOLDER: Final = 1 << 30
+_FORMER_HOLDER_VERSION_BASE: Final = 1 << 30
 """Corrected former holders get versions above this one, which no holder of the registration reaches."""
 
 
-def transfer(context: Context, body: Transfer) -> Decided:
+def transfer(context: Context, body: Transfer) -> StepResult:
     """Transfer a registration or one ticket to another person, or correct the contact's address.
 
     A single ticket becomes a registration of its own, which the previous holder cannot read or change. A
@@ -69,7 +69,7 @@ def transfer(context: Context, body: Transfer) -> Decided:
             _correct_address(context, body) if body.order is UNSET else _correct_former_holder(context, body)
         )
     registration = find_active_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if context.by_registrant and not may_transfer(context.event.spec, registration, body.seat):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
@@ -121,14 +121,16 @@ def _transfer_fact(context: Context, body: Transfer, before: Registration, after
     return fact
 
 
-def _change_attendee(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> Decided:
+def _change_attendee(
+    context: Context, body: Transfer, registration: Registration, ticket: Ticket
+) -> StepResult:
     """Give a ticket to another attendee within its registration."""
     changed = replace(_with_next_holder(context, ticket), box=body.box, person=body.person, claimed=UNSET)
     after = next_version(context, registration, seats=tickets_with(registration, changed))
     return accepted(_transfer_fact(context, body, registration, after))
 
 
-def _change_contact(context: Context, body: Transfer, registration: Registration) -> Decided:
+def _change_contact(context: Context, body: Transfer, registration: Registration) -> StepResult:
     """Transfer the whole registration. Guests with their own address keep their tickets."""
     after = _with_new_contact(context, body, registration)
     contact_tickets = {ticket.number for ticket in registration.tickets() if ticket.box is None}
@@ -145,13 +147,15 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         books, order = bookkeeper_of(after), order_of_holder(after, after.holder)
         former = FormerHolder(books.order, registration.holder, registration.person, registration.box)
         after.former_holders = (*(registration.former_holders or ()), former)
-        books.buyers[books.order] = _leave_order(body, registration, after, books, registration.seats, order)
+        books.buyers[books.order] = _keep_order_with_buyer(
+            body, registration, after, books, registration.seats, order
+        )
         books.order = order
         settle(context.event, after, books)
     return accepted(_transfer_fact(context, body, registration, after))
 
 
-def _split_off(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> Decided:
+def _split_off(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> StepResult:
     """Make a registration of its own from a ticket and its add-ons, with their prices and money."""
     tickets = [ticket, *active_addons(registration, ticket.number)]
     new_numbers = {
@@ -218,7 +222,7 @@ def _received_ticket(ticket: Ticket, new_number: int, parent_number: int) -> Tic
     )
 
 
-def _leave_order(
+def _keep_order_with_buyer(
     body: Transfer,
     before: Registration,
     after: Registration,
@@ -266,7 +270,7 @@ def _split_money(
     if remaining.account is UNSET:
         return
     books, new_books = bookkeeper_of(remaining), Bookkeeper(Account(order_of(received)))
-    buyer = _leave_order(body, before, remaining, books, tickets, new_books.order)
+    buyer = _keep_order_with_buyer(body, before, remaining, books, tickets, new_books.order)
     handover = books.hand_over(received.id, {ticket.number: ticket.price_minor for ticket in tickets}, buyer)
     new_books.take_over(handover, [ticket.number for ticket in received.seats])
     new_books.test_payments = books.test_payments
@@ -274,7 +278,7 @@ def _split_money(
     settle(context.event, received, new_books)
 
 
-def _correct_address(context: Context, body: Transfer) -> Decided:
+def _correct_address(context: Context, body: Transfer) -> StepResult:
     """Correct the contact's address, and replace the link and the codes that were sent to the wrong one.
 
     A command with `follows` corrects a related or inactive registration. It skips the checks of status and
@@ -282,7 +286,7 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
     """
     find = find_any_registration if body.follows else find_active_registration
     registration = find(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if not body.follows:
         if context.envelope.seat is not None:
@@ -312,17 +316,17 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
     return accepted(fact)
 
 
-def _correct_former_holder(context: Context, body: Transfer) -> Decided:
+def _correct_former_holder(context: Context, body: Transfer) -> StepResult:
     """Correct a former holder's address, and invalidate their order link with a new holder version."""
     registration = find_any_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     former_holders = registration.former_holders or ()
     if context.by_registrant and not body.follows:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer corrects a former holder")
     if all(former.order != body.order for former in former_holders):
         return refused(Refusal.UNKNOWN_REGISTRATION, f"no former holder has the order {body.order}")
-    floor = _CORRECTED_FORMER_HOLDER + context.event_state.counters.holder_floor
+    floor = _FORMER_HOLDER_VERSION_BASE + context.event_state.counters.holder_floor
     holder = max(floor, *(former.holder for former in former_holders)) + 1
     after = next_version(context, registration)
     after.former_holders = tuple(

@@ -104,9 +104,9 @@ class Hall:
         self.sections = tuple(sections)
         self.rows = [row for section in self.sections for row in section.rows]
         self.tables = [index for index, row in enumerate(self.rows) if row.is_table]
-        self.spots: dict[str, Seat] = {}
+        self.seats: dict[str, Seat] = {}
         """All seats by their key."""
-        self.places: dict[str, tuple[int, int]] = {}
+        self.positions: dict[str, tuple[int, int]] = {}
         """Maps a seat's key to its row index and its position in that row."""
         self.capacities: dict[str, int] = {}
         self.for_sale: dict[str, dict[int, int]] = {}
@@ -115,7 +115,7 @@ class Hall:
             for position, seat in enumerate(row.cells):
                 if seat is not None:
                     key, masks = seat.key, self.for_sale.setdefault(seat.pool, {})
-                    self.spots[key], self.places[key] = seat, (index, position)
+                    self.seats[key], self.positions[key] = seat, (index, position)
                     masks[index] = masks.get(index, 0) | seat.is_for_sale << position
         for pool, masks in self.for_sale.items():
             self.capacities[pool] = sum(mask.bit_count() for mask in masks.values())
@@ -129,18 +129,18 @@ class Hall:
         )
 
     def offers(self, key: str, pool: str | None) -> bool:
-        seat = self.spots.get(key)
+        seat = self.seats.get(key)
         return seat is not None and seat.pool == pool and seat.is_for_sale
 
     def companion_of(self, seat: Seat) -> Seat | None:
         if seat.kind is not SeatKind.WHEELCHAIR:
             return None
-        return self.rows[self.places[seat.key][0]].companions().get(seat)
+        return self.rows[self.positions[seat.key][0]].companions().get(seat)
 
     @cached_property
     def includes_companions(self) -> bool:
         """Whether there are wheelchair spaces, and each has a companion seat."""
-        companions = sum(seat.kind is SeatKind.COMPANION for seat in self.spots.values())
+        companions = sum(seat.kind is SeatKind.COMPANION for seat in self.seats.values())
         return 0 < companions == self.capacities.get(WHEELCHAIR_POOL)
 
     def groups(self, keys: Iterable[str]) -> list[list[Seat]]:
@@ -150,12 +150,14 @@ class Hall:
         """
         groups: list[list[Seat]] = []
         last_index = last_position = -1
-        for (index, position), key in sorted((self.places[key], key) for key in keys if key in self.places):
+        for (index, position), key in sorted(
+            (self.positions[key], key) for key in keys if key in self.positions
+        ):
             row = self.rows[index]
             between = () if row.is_table else row.cells[last_position + 1 : position]
             if index != last_index or not all(cell and cell.kind is SeatKind.COMPANION for cell in between):
                 groups.append([])
-            groups[-1].append(self.spots[key])
+            groups[-1].append(self.seats[key])
             last_index, last_position = index, position
         return groups
 
@@ -197,7 +199,7 @@ def parse_hall(text: str) -> Hall:
     if len(text.encode(errors="replace")) > limits.HALL_MAX_BYTES:
         raise HallError("hall_long", value=limits.HALL_MAX_BYTES // 1024)
     hall = Hall(parse_sections(text.removeprefix("\N{BYTE ORDER MARK}").splitlines()))
-    if not hall.spots:
+    if not hall.seats:
         raise HallError("hall_empty")
     return hall
 
@@ -213,14 +215,14 @@ def parse_sections(lines: Iterable[str]) -> list[Section]:
 class _Parser:
     def __init__(self) -> None:
         self._rows: dict[str, dict[str, Row]] = {}  # by section name and row name
-        self._best: dict[str, tuple[str, int]] = {}  # row name and line number, by section
+        self._best_rows: dict[str, tuple[str, int]] = {}  # row name and line number, by section
         self._section, self._pool = "", DEFAULT_POOL
-        self._line = self._row_count = self._cell_count = 0
+        self._line_number = self._row_count = self._cell_count = 0
 
     def read(self, line: str) -> None:
-        self._line += 1
+        self._line_number += 1
         if not line.isprintable():
-            raise HallError("hall_line", self._line, value=ascii(line)[1:-1])
+            raise HallError("hall_line", self._line_number, value=ascii(line)[1:-1])
         if line.startswith("=") and len(name := line[1:].strip()) <= limits.SECTION_NAME_MAX_CHARS:
             self._section = name
             self._rows.setdefault(name, {})
@@ -230,17 +232,17 @@ class _Parser:
             names, _, seats = _DASH.sub("-", line).partition(":")
             for names_range in names.split(","):
                 mark = TABLE_MARK if names_range.lstrip().startswith(TABLE_MARK) else ""
-                for name in _expand(names_range.strip().removeprefix(mark)):
+                for name in _expand_range(names_range.strip().removeprefix(mark)):
                     self._add_row(mark + name, seats)
         elif line.lower().startswith("best "):
-            self._best[self._section] = line.partition(" ")[2], self._line
+            self._best_rows[self._section] = line.partition(" ")[2], self._line_number
             self._rows.setdefault(self._section, {})
         elif line:
-            raise HallError("hall_line", self._line, value=line)
+            raise HallError("hall_line", self._line_number, value=line)
 
     def sections(self) -> Iterator[Section]:
         for name, rows in self._rows.items():
-            best, line = self._best.get(name, (None, 0))
+            best, line = self._best_rows.get(name, (None, 0))
             if best is not None and best not in rows:
                 raise HallError("hall_best", line, value=best)
             if rows:
@@ -248,25 +250,25 @@ class _Parser:
 
     def _add_row(self, name: str, seats: str) -> None:
         if not _ROW_NAME.fullmatch(name):
-            raise HallError("hall_line", self._line, value=f"{name}:")
+            raise HallError("hall_line", self._line_number, value=f"{name}:")
         if name in self._rows.setdefault(self._section, {}):
-            raise HallError("hall_row_twice", self._line, name)
-        row = self._rows[self._section][name] = Row(name, self._cells(name, seats))
+            raise HallError("hall_row_twice", self._line_number, name)
+        row = self._rows[self._section][name] = Row(name, self._parse_cells(name, seats))
         self._row_count += 1
         self._cell_count += len(row.cells)
         if self._row_count > limits.HALL_ROWS_MAX:
-            raise HallError("hall_many_rows", self._line, name, limits.HALL_ROWS_MAX)
+            raise HallError("hall_many_rows", self._line_number, name, limits.HALL_ROWS_MAX)
         if self._cell_count > limits.HALL_CELLS_MAX:
-            raise HallError("hall_many_seats", self._line, name, limits.HALL_CELLS_MAX)
+            raise HallError("hall_many_seats", self._line_number, name, limits.HALL_CELLS_MAX)
         numbers, companions = set(), set(row.companions().values())
         for seat in filter(None, row.cells):
             if seat.number in numbers:
-                raise HallError("hall_seat_twice", self._line, name, seat.number)
+                raise HallError("hall_seat_twice", self._line_number, name, seat.number)
             if seat.kind is SeatKind.COMPANION and seat not in companions:
-                raise HallError("hall_companion", self._line, name, seat.number)
+                raise HallError("hall_companion", self._line_number, name, seat.number)
             numbers.add(seat.number)
 
-    def _cells(self, row: str, text: str) -> tuple[Seat | None, ...]:
+    def _parse_cells(self, row: str, text: str) -> tuple[Seat | None, ...]:
         cells: list[Seat | None] = []
         current_pool = self._pool
         for word in text.replace(",", " ").split() or [""]:
@@ -278,23 +280,23 @@ class _Parser:
                 kind = SeatKind(seats["kind"].lower())
                 pool = WHEELCHAIR_POOL if kind in WHEELCHAIR_KINDS else current_pool
                 cells += [
-                    Seat(self._section, row, number, pool, kind) for number in _expand(seats["numbers"])
+                    Seat(self._section, row, number, pool, kind) for number in _expand_range(seats["numbers"])
                 ]
             else:
-                raise HallError("hall_seats", self._line, row, word)
+                raise HallError("hall_seats", self._line_number, row, word)
             if len(cells) > limits.ROW_CELLS_MAX:
-                raise HallError("hall_long_row", self._line, row, limits.ROW_CELLS_MAX)
+                raise HallError("hall_long_row", self._line_number, row, limits.ROW_CELLS_MAX)
         return tuple(cells)
 
 
-def _expand(text: str) -> list[str]:
+def _expand_range(text: str) -> list[str]:
     """The names in a range of numbers or letters, which may run backwards. Other text is a single name."""
     if numbers := _NUMBERS.fullmatch(text):
-        return list(map(str, _inclusive(int(numbers[1]), int(numbers[2]), 2 if numbers[3] else 1)))
+        return list(map(str, _inclusive_range(int(numbers[1]), int(numbers[2]), 2 if numbers[3] else 1)))
     if _LETTERS.fullmatch(text):
-        return list(map(chr, _inclusive(ord(text[0]), ord(text[2]), 1)))
+        return list(map(chr, _inclusive_range(ord(text[0]), ord(text[2]), 1)))
     return [text]
 
 
-def _inclusive(first: int, last: int, step: int) -> range:
+def _inclusive_range(first: int, last: int, step: int) -> range:
     return range(first, last + 1, step) if first <= last else range(first, last - 1, -step)

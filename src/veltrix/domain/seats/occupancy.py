@@ -24,7 +24,7 @@ _LONE_SEAT_COST: Final = 12
 """The cost of each free seat that a run leaves without a free neighbour."""
 
 
-class _Group(NamedTuple):
+class _Run(NamedTuple):
     """A run of `size` adjacent seats that begins at position `start` of the row with index `row`."""
 
     row: int
@@ -41,37 +41,37 @@ class Occupancy:
         """Start with the `taken` seats. Unknown keys are ignored, because a reader's plan may be outdated."""
         self.hall = hall
         self.taken: set[str] = set()
-        self._free = {pool: dict(masks) for pool, masks in hall.for_sale.items()}
-        self._widths = [len(row.cells) for row in hall.rows]
-        self._depths: list[int] = []  # each row's distance from the first row, as a cost
+        self._free_masks = {pool: dict(masks) for pool, masks in hall.for_sale.items()}
+        self._row_widths = [len(row.cells) for row in hall.rows]
+        self._row_distances: list[int] = []  # each row's distance from the first row, as a cost
         costs: list[int] = []
         for section_index, section in enumerate(hall.sections):
             best_row = next((index for index, row in enumerate(section.rows) if row.name == section.best), 0)
             for index in range(len(section.rows)):
-                self._depths.append(_ROW_COST * len(costs) + _SECTION_COST * section_index)
+                self._row_distances.append(_ROW_COST * len(costs) + _SECTION_COST * section_index)
                 costs.append(_ROW_COST * abs(index - best_row))
-        self._best_rows = {
-            pool: sorted((costs[row], row) for row in rows) for pool, rows in self._free.items()
+        self._rows_by_cost = {
+            pool: sorted((costs[row], row) for row in rows) for pool, rows in self._free_masks.items()
         }
-        self.take(key for key in taken if key in hall.spots)
+        self.take(key for key in taken if key in hall.seats)
 
     def take(self, keys: Iterable[str]) -> None:
         for key in keys:
-            row, position = self.hall.places[key]
-            self._free[self.hall.spots[key].pool][row] &= ~(1 << position)
+            row, position = self.hall.positions[key]
+            self._free_masks[self.hall.seats[key].pool][row] &= ~(1 << position)
             self.taken.add(key)
 
     def release(self, keys: Iterable[str]) -> None:
         for key in keys:
-            row, position = self.hall.places[key]
-            self._free[self.hall.spots[key].pool][row] |= 1 << position
+            row, position = self.hall.positions[key]
+            self._free_masks[self.hall.seats[key].pool][row] |= 1 << position
             self.taken.discard(key)
 
     def is_free(self, key: str) -> bool:
-        return key in self.hall.spots and self.hall.spots[key].is_for_sale and key not in self.taken
+        return key in self.hall.seats and self.hall.seats[key].is_for_sale and key not in self.taken
 
     def free_in(self, pool: str) -> int:
-        return sum(mask.bit_count() for mask in self._free.get(pool, {}).values())
+        return sum(mask.bit_count() for mask in self._free_masks.get(pool, {}).values())
 
     def has_room_for(self, pools: Sequence[str]) -> bool:
         return all(self.free_in(pool) >= pools.count(pool) for pool in pools)
@@ -90,7 +90,7 @@ class Occupancy:
         before single tickets. Wheelchair spaces are chosen first, and other seats close to them. Raises
         `ValueError` if a pool has too few free seats.
         """
-        positions, chosen = self.hall.places, dict[int, str]()
+        positions, chosen = self.hall.positions, dict[int, str]()
         valid_requests = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in positions}
         seated = [key for key in near if key in positions]
         groups = [group_id if firsts.count(group_id) > 1 else None for group_id in firsts]
@@ -111,14 +111,14 @@ class Occupancy:
                     chosen.update(requested)
                     party = list(requested.values())
                     tickets = [ticket for ticket in tickets if ticket not in requested]
-            free, size = self._free[pool].copy(), len(tickets)
+            free, size = self._free_masks[pool].copy(), len(tickets)
             for row, position in (positions[key] for key in chosen.values() if self.hall.offers(key, pool)):
                 free[row] &= ~(1 << position)
             while tickets:
                 if at_table := self._at_one_table(free, len(tickets), anchor):
                     chosen.update(zip(tickets, at_table, strict=False))
                     break
-                if party and (beside := self._beside(free, party, len(tickets))):
+                if party and (beside := self._adjacent_run(free, party, len(tickets))):
                     anchor = beside
                 else:
                     anchor, size = self._next_part(pool, free, len(tickets), size, anchor)
@@ -127,7 +127,7 @@ class Occupancy:
                 chosen.update({tickets.pop(0): seat.key for seat in cells if seat})
         return [chosen[ticket] for ticket in range(len(pools))]
 
-    def _at_one_table(self, free: dict[int, int], size: int, anchor: _Group | None) -> list[str]:
+    def _at_one_table(self, free: dict[int, int], size: int, anchor: _Run | None) -> list[str]:
         """Return the free seats of a table with room for `size` people, or an empty list.
 
         The party's own table is preferred, and then the fullest table, so that empty tables remain for
@@ -144,56 +144,56 @@ class Occupancy:
         cells = enumerate(self.hall.rows[table].cells)
         return [seat.key for position, seat in cells if seat and free[table] >> position & 1]
 
-    def _beside(self, free: dict[int, int], party: list[str], size: int) -> _Group | None:
+    def _adjacent_run(self, free: dict[int, int], party: list[str], size: int) -> _Run | None:
         """Return free seats that adjoin the party or its companion seats.
 
         These are preferred regardless of cost.
         """
-        companions = (self.hall.companion_of(self.hall.spots[key]) for key in party)
+        companions = (self.hall.companion_of(self.hall.seats[key]) for key in party)
         for key in (*party, *(seat.key for seat in companions if seat)):
-            row, position = self.hall.places[key]
-            for run in _Group(row, position + 1, size), _Group(row, position - size, size):
+            row, position = self.hall.positions[key]
+            for run in _Run(row, position + 1, size), _Run(row, position - size, size):
                 if run.start >= 0 and free.get(row, 0) & run.mask == run.mask:
                     return run
         return None
 
-    def _span(self, keys: list[str]) -> _Group:
+    def _span(self, keys: list[str]) -> _Run:
         """Return the span from the leftmost to the rightmost of these seats, in the row of the first one."""
-        places = [self.hall.places[key] for key in keys]
+        places = [self.hall.positions[key] for key in keys]
         positions = [position for row, position in places if row == places[0][0]]
-        return _Group(places[0][0], min(positions), max(positions) - min(positions) + 1)
+        return _Run(places[0][0], min(positions), max(positions) - min(positions) + 1)
 
     def _next_part(
-        self, pool: str, free: dict[int, int], party_size: int, max_size: int, anchor: _Group | None
-    ) -> tuple[_Group, int]:
+        self, pool: str, free: dict[int, int], party_size: int, max_size: int, anchor: _Run | None
+    ) -> tuple[_Run, int]:
         """Return the seats for the next part of a party, and the largest size that fits.
 
         The part is as large as possible, except that 3 + 2 is preferred to 4 + 1.
         """
-        rows, middle = self._best_rows[pool], 0
+        rows, middle = self._rows_by_cost[pool], 0
         if anchor is not None:
-            distances, anchor_distance = self._depths, self._depths[anchor.row]
+            distances, anchor_distance = self._row_distances, self._row_distances[anchor.row]
             rows = sorted(
                 [(abs(distances[row] - anchor_distance), row) for row, mask in free.items() if mask]
             )
-            middle = 2 * anchor.start + anchor.size - self._widths[anchor.row]
+            middle = 2 * anchor.start + anchor.size - self._row_widths[anchor.row]
         for size in range(min(party_size, max_size), 0, -1):
-            run = self._cheapest(free, rows, middle, size)
+            run = self._cheapest_run(free, rows, middle, size)
             if run is None:
                 continue
             if (
                 size == party_size - 1
                 and size > 2
-                and (smaller := self._cheapest(free, rows, middle, size - 1))
+                and (smaller := self._cheapest_run(free, rows, middle, size - 1))
             ):
                 remaining_free = free | {smaller.row: free[smaller.row] & ~smaller.mask}
-                run = smaller if self._cheapest(remaining_free, rows, middle, 2) else run
+                run = smaller if self._cheapest_run(remaining_free, rows, middle, 2) else run
             return run, size
         raise ValueError(f"pool {pool!r} has too few free spots")
 
-    def _cheapest(
+    def _cheapest_run(
         self, free: dict[int, int], rows: list[tuple[int, int]], middle: int, size: int
-    ) -> _Group | None:
+    ) -> _Run | None:
         """Return the cheapest run of `size` adjacent free seats, if any.
 
         `rows` holds sorted (cost, index) pairs, and `middle` is the target position in half seats from a
@@ -204,12 +204,12 @@ class Occupancy:
             if best is not None and row_cost > best[0]:
                 break
             if free[row] and (
-                row_best := _cheapest_in_row(free[row], size, middle + self._widths[row] - size)
+                row_best := _cheapest_in_row(free[row], size, middle + self._row_widths[row] - size)
             ):
                 candidate = row_cost + row_best[0], row, row_best[1]
                 if best is None or candidate < best:
                     best = candidate
-        return None if best is None else _Group(best[1], best[2], size)
+        return None if best is None else _Run(best[1], best[2], size)
 
 
 @lru_cache(maxsize=limits.ROW_SEARCHES_CACHED)

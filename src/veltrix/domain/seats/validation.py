@@ -62,10 +62,10 @@ def check_taken_seats(
 
 def _first_removed_seat(before: Hall, after: Hall, seats: Collection[str]) -> Seat | None:
     """Return the first of `seats`, or of their companion seats, that the new plan no longer offers."""
-    for key, seat in before.spots.items():
+    for key, seat in before.seats.items():
         if key in seats and not after.offers(key, seat.pool):
             return seat
         companion = before.companion_of(seat) if key in seats else None
-        if companion and companion != after.companion_of(after.spots[key]):
+        if companion and companion != after.companion_of(after.seats[key]):
             return companion
     return None

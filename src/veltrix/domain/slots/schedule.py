@@ -2,8 +2,8 @@
 
 A period is the whole event, one day of a multi-day event, or a slot (a bookable time, such as a workshop).
 Consecutive slots form a row. A ticket type with `valid_days == ()` is valid only for its slots. Pages, mails,
-documents, calendars and check-in all use these functions. `Registration.seats` holds tickets and add-ons, and
-`category` is a ticket type.
+documents, calendars and check-in all use these functions. `Registration.active_items` holds tickets and
+add-ons, and `category` is a ticket type.
 """
 
 from __future__ import annotations
@@ -49,14 +49,14 @@ def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Ticket)
         entries = [ScheduleEntry(Day("", spec.starts_local, spec.ends_local), ticket)]
     addons = [
         entry
-        for item in in_order_of_time(spec, registration.seats)
+        for item in sorted_by_slot(spec, registration.seats)
         if item.addon and item.addon.ticket == ticket.number and item.has_place
         if (entry := slot_entry(spec, item))
     ]
     return entries + addons
 
 
-def in_order_of_time(spec: EventSpec, tickets: Iterable[Ticket]) -> list[Ticket]:
+def sorted_by_slot(spec: EventSpec, tickets: Iterable[Ticket]) -> list[Ticket]:
     """Sort tickets by the start of their slot. Tickets without a slot come first, in their given order."""
     return sorted(tickets, key=lambda ticket: slot.starts_ms if (slot := find_slot(spec, ticket.slot)) else 0)
 
@@ -119,7 +119,7 @@ def has_only_cancelled_days(scheduled: EventSpec) -> bool:
     return bool(scheduled.days) and not scheduled.scheduled_days()
 
 
-def admissions(
+def allowed_check_ins(
     spec: EventSpec, check_in_list: CheckInList, registration: Registration, ticket: Ticket
 ) -> int | None:
     """Return how often a check-in list admits the ticket: 0 means unlimited, and None means never.
@@ -210,7 +210,7 @@ def has_begun_slot(spec: EventSpec, tickets: Iterable[Ticket], now_ms: int) -> b
     return any(slot.starts_ms <= now_ms for slot in slots if slot)
 
 
-def missed_slots(registration: Registration) -> list[Ticket]:
+def addons_without_slot(registration: Registration) -> list[Ticket]:
     """The add-ons that did not get their slot."""
     return [
         ticket

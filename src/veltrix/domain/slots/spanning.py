@@ -81,7 +81,7 @@ def with_earlier_start(before: EventSpec, spec: EventSpec) -> EventSpec:
     return replace(spec, starts_local=local_time(new_ms, spec.time_zone))
 
 
-def with_kept_slots(before: EventSpec, spec: EventSpec) -> EventSpec:
+def with_stable_slot_numbers(before: EventSpec, spec: EventSpec) -> EventSpec:
     """Keep the numbers of existing slots when earlier slots are added to a row.
 
     If the row no longer has all its previous times, it counts as moved instead.

@@ -48,27 +48,27 @@ from veltrix.domain.slots.timetable import event_slots
 from veltrix.domain.validation.groups import check_admits
 
 _KEY = re.compile(r"[a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?")
-_TAG = re.compile(r"[a-zA-Z]{2,8}(?:-[a-zA-Z0-9]{1,8})*")
-_LOCAL = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d)?")
-_CLOCK = re.compile(r"(?:[01]\d|2[0-3]):[0-5]\d", re.ASCII)
+_LANGUAGE_TAG = re.compile(r"[a-zA-Z]{2,8}(?:-[a-zA-Z0-9]{1,8})*")
+_LOCAL_DATETIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d)?")
+_TIME_OF_DAY = re.compile(r"(?:[01]\d|2[0-3]):[0-5]\d", re.ASCII)
 _HTTPS_URL = re.compile(r'https://[\w-]+(?:\.[\w-]+)*(?::\d{1,5})?(?:[/?#][^\s"<>\\]*)?')
 _CURRENCY = re.compile(r"[A-Z]{3}")
 # Zone database names that are not geographic, such as the machine's own zone and leap-second clocks.
-_NO_PLACE = re.compile(r"localtime$|posixrules$|Factory$|posix/|right/")
+_NON_GEOGRAPHIC_ZONE = re.compile(r"localtime$|posixrules$|Factory$|posix/|right/")
 _SYSTEM_ERRORS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EIO)
 _INSTANT_MAX_MS = 253_402_300_799_999
 """The end of the year 9999: what ISO 8601 and RFC 3339 can write."""
 
 
-def check_spec(spec: EventSpec, pools_most: int = limits.POOLS_PER_CATEGORY_MAX) -> list[Fault]:
+def check_spec(spec: EventSpec, max_pools: int = limits.POOLS_PER_CATEGORY_MAX) -> list[Fault]:
     """Return all faults of a specification; empty if it is valid."""
     return [
         *_check_identity(spec),
         *_check_times(spec),
         *check_hall(spec),
-        *_check_capacity(spec, pools_most),
+        *_check_capacity(spec, max_pools),
         *_check_form(spec.form),
-        *_check_rules(spec),
+        *_check_sale_settings(spec),
         *_check_addons(spec),
         *_check_approval(spec),
         *_check_codes(spec),
@@ -85,13 +85,13 @@ def check_spec(spec: EventSpec, pools_most: int = limits.POOLS_PER_CATEGORY_MAX)
 
 
 def check_change(
-    old: EventSpec, new: EventSpec, *, published: bool, pools_most: int = limits.POOLS_PER_CATEGORY_MAX
+    old: EventSpec, new: EventSpec, *, published: bool, max_pools: int = limits.POOLS_PER_CATEGORY_MAX
 ) -> list[Fault]:
     """Return the faults of changing `old` into `new`.
 
     Ticket types, pools and slots cannot be removed from a published event.
     """
-    faults = check_spec(new, pools_most)
+    faults = check_spec(new, max_pools)
     if new.form.version < old.form.version:
         faults.append(Fault("form.version", "form_version_low", {"least": old.form.version}))
     if new.form.questions != old.form.questions and new.form.version == old.form.version:
@@ -135,7 +135,7 @@ def _check_text(name: str, text: Text, maximum: int) -> Iterator[Fault]:
     if text.default not in text.values:
         yield Fault(f"{name}.default", "default_no_text", {"given": text.default})
     for tag, value in text.values.items():
-        if not _TAG.fullmatch(tag):
+        if not _LANGUAGE_TAG.fullmatch(tag):
             yield Fault(f"{name}.values", "language_tag", {"given": tag})
         if not value.strip():
             yield Fault(f"{name}.values.{tag}", "blank_text")
@@ -154,7 +154,7 @@ def _check_identity(spec: EventSpec) -> Iterator[Fault]:
     if spec.join_url is not None and not _is_join_url(spec.join_url):
         yield Fault("join_url", "no_join_url")
     for tag in spec.languages:
-        if not _TAG.fullmatch(tag):
+        if not _LANGUAGE_TAG.fullmatch(tag):
             yield Fault("languages", "language_tag", {"given": tag})
 
 
@@ -164,7 +164,7 @@ def _is_join_url(text: str) -> bool:
 
 def is_time_zone(name: str) -> bool:
     try:
-        if _NO_PLACE.match(name):
+        if _NON_GEOGRAPHIC_ZONE.match(name):
             return False
         ZoneInfo(name)
     except (ValueError, OSError, KeyError) as error:
@@ -178,7 +178,7 @@ def check_period(prefix: str, period: Day, zone: str) -> Iterator[Fault]:
     parsed_count = 0
     for name, local in (("starts_local", period.starts_local), ("ends_local", period.ends_local)):
         try:
-            if not _LOCAL.fullmatch(local):
+            if not _LOCAL_DATETIME.fullmatch(local):
                 raise ValueError(local)
             at_ms = instant_ms(local, zone)
         except (ValueError, OverflowError):
@@ -415,7 +415,7 @@ def _check_quantity_discounts(spec: EventSpec) -> Iterator[Fault]:
                 yield Fault(f"{name}.categories", "discount_category", {"given": key})
 
 
-def _check_rules(spec: EventSpec) -> Iterator[Fault]:
+def _check_sale_settings(spec: EventSpec) -> Iterator[Fault]:
     yield from _check_quantity_discounts(spec)
     yield from _check_ranges(spec, "seats_per_registration")
     if spec.seats_per_person is not None and spec.seats_per_person < 1:
@@ -538,8 +538,8 @@ def _check_addons(spec: EventSpec) -> Iterator[Fault]:
             yield Fault(f"{name}.after", "no_ticket_before", {"given": ticket_type.after})
         if not 0 <= ticket_type.tax_bp <= 10_000:
             yield Fault(f"{name}.tax_bp", "tax_rate", {"given": ticket_type.tax_bp})
-        yield from _check_minimum(name, ticket_type)
-        yield from _check_parts(name, ticket_type)
+        yield from _check_minimum_price(name, ticket_type)
+        yield from _check_tax_parts(name, ticket_type)
         if ticket_type.summary is not None:
             yield from _check_text(f"{name}.summary", ticket_type.summary, limits.DESCRIPTION_MAX_CHARS)
     keys = {ticket_type.key for ticket_type in spec.categories}
@@ -552,7 +552,7 @@ def _check_addons(spec: EventSpec) -> Iterator[Fault]:
                 yield Fault(name, "not_a_category", {"given": key})
 
 
-def _check_minimum(name: str, ticket_type: TicketType) -> Iterator[Fault]:
+def _check_minimum_price(name: str, ticket_type: TicketType) -> Iterator[Fault]:
     if ticket_type.minimum_minor is None:
         return
     if ticket_type.addon_to is not None:
@@ -561,7 +561,7 @@ def _check_minimum(name: str, ticket_type: TicketType) -> Iterator[Fault]:
         yield Fault(f"{name}.minimum_minor", "minimum_above_price", {"given": ticket_type.minimum_minor})
 
 
-def _check_parts(name: str, ticket_type: TicketType) -> Iterator[Fault]:
+def _check_tax_parts(name: str, ticket_type: TicketType) -> Iterator[Fault]:
     """Validate the tax parts, which must not exceed the price, and `worth_minor`, the non-donation value."""
     parts, maximum, left_minor = ticket_type.tax_parts, limits.TAX_PARTS_MAX, ticket_type.price_minor
     if len(parts) > maximum:
@@ -601,12 +601,12 @@ def _check_codes(spec: EventSpec) -> Iterator[Fault]:
         for key in batch.effect.categories:
             if key not in keys:
                 yield Fault(f"{name}.categories", "not_a_category", {"given": key})
-        yield from _check_effect(name, batch.effect)
+        yield from _check_code_terms(name, batch.effect)
     for index, code in enumerate(spec.access_codes):
-        yield from _check_effect(f"access_codes.{index}", code)
+        yield from _check_code_terms(f"access_codes.{index}", code)
 
 
-def _check_effect(name: str, code: AccessCode) -> Iterator[Fault]:
+def _check_code_terms(name: str, code: AccessCode) -> Iterator[Fault]:
     if code.valid is not None:
         yield from _check_window(f"{name}.valid", code.valid)
     if code.discount is not None:
@@ -651,7 +651,7 @@ def _check_programme(spec: EventSpec) -> Iterator[Fault]:
         yield Fault("programme", "many_entries", {"count": len(programme), "most": limits.PROGRAMME_MAX})
     for index, item in enumerate(programme):
         name = f"programme.{index}"
-        if not _CLOCK.fullmatch(item.time):
+        if not _TIME_OF_DAY.fullmatch(item.time):
             yield Fault(f"{name}.time", "no_clock", {"given": item.time})
         maximum = limits.PROGRAMME_DAYS_MAX
         if not 1 <= item.day <= maximum:

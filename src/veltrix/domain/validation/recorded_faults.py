@@ -11,7 +11,7 @@ from typing import Final
 
 from veltrix.domain.validation.event import Fault
 
-_RECORDED: Final[Mapping[str, str]] = {
+_MESSAGES: Final[Mapping[str, str]] = {
     "form_version_low": "must not fall",
     "form_version_same": "must rise when questions change",
     "slug_fixed": "is fixed when the event is created",
@@ -80,4 +80,4 @@ _RECORDED: Final[Mapping[str, str]] = {
 
 def recorded(fault: Fault) -> str:
     """The detail of a refusal because of this fault."""
-    return f"{fault.field} {_RECORDED.get(fault.code, fault.code).format_map(fault.params)}"
+    return f"{fault.field} {_MESSAGES.get(fault.code, fault.code).format_map(fault.params)}"

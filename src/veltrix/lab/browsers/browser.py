@@ -14,22 +14,22 @@ from enum import StrEnum
 from typing import Final
 from urllib.parse import urljoin, urlsplit
 
-from veltrix.lab.browsers.connection import Connection, ConnectionLost, Network, Response, Tally
+from veltrix.lab.browsers.connection import Connection, ConnectionLost, Network, Response, TrafficCount
 from veltrix.lab.browsers.pages import Page, read_page, read_public_page
 from veltrix.lab.load.client import USER_AGENT
 
-PATIENCE_S: Final = 900.0
+MAX_WAIT_S: Final = 900.0
 """How long people stay on pages that tell them to wait."""
 _REDIRECTS_MAX: Final = 10
 _REDIRECTS: Final = frozenset({301, 302, 303, 307, 308})
 _FORM_ERROR_STATUSES: Final = frozenset({409, 422})
-_NAVIGATION: Final = (
+_NAVIGATION_HEADERS: Final = (
     "Accept: text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,image/webp,*/*;q=0.8\r\n"
     "Sec-Fetch-Mode: navigate\r\nSec-Fetch-Dest: document\r\n"
 )
-_FORM: Final = "Content-Type: application/x-www-form-urlencoded\r\n"
+_FORM_HEADERS: Final = "Content-Type: application/x-www-form-urlencoded\r\n"
 _ACCEPT_ANY: Final = "Accept: */*\r\n"
-_STREAM: Final = "Accept: text/event-stream\r\nCache-Control: no-cache\r\n"
+_STREAM_HEADERS: Final = "Accept: text/event-stream\r\nCache-Control: no-cache\r\n"
 
 
 class Step(StrEnum):
@@ -68,7 +68,7 @@ class Site:
     """The hosts that belong to the site. Browsers do not follow redirects to other hosts."""
     before_request: Callable[[Step], Awaitable[None]] | None = None
     """A hook that is awaited before each request, and may delay it."""
-    traffic: defaultdict[Step, Tally] = field(default_factory=lambda: defaultdict(Tally))
+    traffic: defaultdict[Step, TrafficCount] = field(default_factory=lambda: defaultdict(TrafficCount))
 
 
 class Browser:
@@ -85,7 +85,7 @@ class Browser:
         self.address = ""
         self.shown_ns = 0
         self._site = site
-        self._person = person
+        self._visitor_number = person
         self._languages = languages
         self._log = log
         self._headers = (
@@ -96,7 +96,7 @@ class Browser:
         self._connection: Connection | None = None
         self._connection_count = 0
         self._cookies: dict[str, tuple[str, str]] = {}
-        self._files: set[str] = set()
+        self._cached_assets: set[str] = set()
         self._cached_page: tuple[bytes, Page] | None = None
 
     async def open(self, step: Step, url: str, form: str | None = None, headers: str = "") -> Page | None:
@@ -108,7 +108,7 @@ class Browser:
                     self.address = url
                     return None
                 url = parts._replace(scheme="", netloc="", fragment="").geturl()
-            response = await self.request(step, url, _NAVIGATION + headers, form)
+            response = await self.request(step, url, _NAVIGATION_HEADERS + headers, form)
             if _pause_s(response) is not None:
                 response = await self._wait_while_busy(url, form, response)
             if response.status not in _REDIRECTS:
@@ -131,22 +131,22 @@ class Browser:
 
     async def listen(self, step: Step, url: str) -> Response:
         """Open an `EventSource`. It ends with the next request."""
-        return await self.request(step, url, _STREAM)
+        return await self.request(step, url, _STREAM_HEADERS)
 
-    async def event(self) -> tuple[bytes, bytes]:
+    async def next_event(self) -> tuple[bytes, bytes]:
         """Return name and data of the next event of the latest response."""
         assert self._connection is not None
         return await self._connection.event()
 
-    async def load_files(self, step: Step, urls: Sequence[str]) -> None:
+    async def load_assets(self, step: Step, urls: Sequence[str]) -> None:
         """Load the assets that are not cached yet."""
-        missing = [url for url in urls if url not in self._files]
+        missing = [url for url in urls if url not in self._cached_assets]
         if missing:
             for url, response in zip(missing, await self._exchange(step, missing, _ACCEPT_ANY), strict=True):
                 if response.status != 200:
                     raise ErrorPage(f"{url.partition('?')[0]}: {response.status}")
                 if b"max-age" in response.headers.get(b"cache-control", b""):
-                    self._files.add(url)
+                    self._cached_assets.add(url)
 
     async def request(
         self, step: Step, url: str, headers: str, form: str | None = None, language: str = ""
@@ -161,14 +161,14 @@ class Browser:
 
     async def _wait_while_busy(self, url: str, form: str | None, response: Response) -> Response:
         """Retry while the server returns a waiting page, as its Refresh header or resubmit.js would."""
-        until_s = time.monotonic() + PATIENCE_S
+        until_s = time.monotonic() + MAX_WAIT_S
         while (pause_s := _pause_s(response)) is not None:
             if time.monotonic() > until_s:
                 raise ErrorPage("the server stays busy")
-            await self.load_files(Step.FILES, _page_of(response).files)
+            await self.load_assets(Step.FILES, _page_of(response).asset_urls)
             await asyncio.sleep(pause_s)
             form = None if b"refresh" in response.headers else form
-            response = await self.request(Step.BUSY, url, _NAVIGATION, form)
+            response = await self.request(Step.BUSY, url, _NAVIGATION_HEADERS, form)
         return response
 
     async def _show(self, step: Step, response: Response) -> Page:
@@ -179,7 +179,7 @@ class Browser:
             raise ErrorPage(f"{step}: {response.status}")
         page = _page_of(response)
         self._cached_page = (headers[b"etag"], page) if b"etag" in headers else None
-        await self.load_files(Step.OWN_FILES if step in _AFTER_ORDER else Step.FILES, page.files)
+        await self.load_assets(Step.OWN_FILES if step in _AFTER_ORDER else Step.FILES, page.asset_urls)
         return page
 
     async def _exchange(
@@ -191,7 +191,7 @@ class Browser:
             await site.before_request(step)
         if form is not None:
             method = "POST"
-            request_tail = f"{_FORM}Content-Length: {len(form)}\r\n\r\n{form}"
+            request_tail = f"{_FORM_HEADERS}Content-Length: {len(form)}\r\n\r\n{form}"
         common_headers = f"{self._headers}Accept-Language: {language or self._languages}\r\n{headers}"
         responses: list[Response] = []
         while len(responses) < len(urls):
@@ -201,7 +201,7 @@ class Browser:
                 self.close()
                 self._connection_count += 1
                 connection = self._connection = await site.network.connect(
-                    self._person, self._connection_count
+                    self._visitor_number, self._connection_count
                 )
             requests = [
                 f"{method} {url} HTTP/1.1\r\n{common_headers}{self._cookie_header(url)}{request_tail}"

@@ -10,16 +10,26 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from veltrix.lab.browsers.pages import ORDERS, Result
+from veltrix.lab.browsers.pages import RESULTS_WITH_ORDER, Result
 from veltrix.lab.browsers.visit import Visit
-from veltrix.lab.invariants.history import Answer, Attempt, History, Kind, Outcome, Row, read_answer
-from veltrix.lab.load.mailbox import person_of
+from veltrix.lab.invariants.history import (
+    Answer,
+    Attempt,
+    ExportedRegistration,
+    History,
+    Kind,
+    Outcome,
+    read_answer,
+)
+from veltrix.lab.load.mailbox import canonical_address
 
 _STATUS: Final = {Result.TICKET: "confirmed", Result.UNPAID: "held", Result.WAITLIST: "waitlisted"}
 _SOLD_OUT: Final = frozenset({Result.SOLD_OUT, Result.TOO_LATE})
 
 
-def attempts_of(visits: Sequence[Visit], ledger: Sequence[Row] | None) -> tuple[Attempt, ...]:
+def attempts_of(
+    visits: Sequence[Visit], ledger: Sequence[ExportedRegistration] | None
+) -> tuple[Attempt, ...]:
     """Return an `Attempt` for each order that was sent, in sending order.
 
     HTML responses contain no log position, so it is taken from the ledger. An order that got an HTML result
@@ -29,26 +39,36 @@ def attempts_of(visits: Sequence[Visit], ledger: Sequence[Row] | None) -> tuple[
     attempts: list[Attempt] = []
     for visit in sorted((visit for visit in visits if visit.ordered_ns), key=lambda visit: visit.ordered_ns):
         assert visit.person is not None
-        row, person = rows.get(person_of(visit.person.email)), visit.person
+        row, person = rows.get(canonical_address(visit.person.email)), visit.person
         outcome, answer, detail, status = Outcome.RESET, None, "", 0
         if visit.decision:
             status = 201 if b'"registration"' in visit.decision else 409
             outcome, answer, detail = read_answer(status, visit.decision)
-        elif visit.result in ORDERS and row is not None:
+        elif visit.result in RESULTS_WITH_ORDER and row is not None:
             partition, _, offset = row.arrival.partition(".")
             answer = Answer(
                 int(partition), int(offset), row.id, _STATUS[visit.result], row.arrival, row.seats
             )
             outcome, status = Outcome.ACCEPTED, 200
-        elif visit.result in ORDERS or visit.result in _SOLD_OUT:
+        elif visit.result in RESULTS_WITH_ORDER or visit.result in _SOLD_OUT:
             continue
         attempts.append(
             Attempt(
-                len(attempts), visit.number, Kind.REGISTER, visit.key, person.email, person.name,
-                visit.categories, visit.ordered_ns, outcome, visit.decided_ns or visit.seen_ns or None,
-                status_code=status, answer=answer, detail=detail,
+                len(attempts),
+                visit.number,
+                Kind.REGISTER,
+                visit.key,
+                person.email,
+                person.name,
+                visit.ordered_ticket_types,
+                visit.ordered_ns,
+                outcome,
+                visit.decided_ns or visit.seen_ns or None,
+                status_code=status,
+                answer=answer,
+                detail=detail,
             )
-        )  # fmt: skip
+        )
     return tuple(attempts)
 
 
@@ -57,17 +77,19 @@ def failures(visits: Sequence[Visit], result: Result) -> Iterator[str]:
     return (visit.detail for visit in visits if visit.result is result)
 
 
-def untrue_results(visits: Sequence[Visit], history: History) -> Iterator[str]:
+def contradicted_results(visits: Sequence[Visit], history: History) -> Iterator[str]:
     """Report visitors whose result (ticket, payment request, waitlist, sold out) contradicts the ledger."""
     if history.ledger is None:
         return
     rows = _by_person(history.ledger)
     for visit in visits:
-        if visit.person is None or (visit.result not in ORDERS and visit.result not in _SOLD_OUT):
+        if visit.person is None or (visit.result not in RESULTS_WITH_ORDER and visit.result not in _SOLD_OUT):
             continue
-        row = rows.get(person_of(visit.person.email))
+        row = rows.get(canonical_address(visit.person.email))
         status = row.status if row is not None else None
-        may_have_changed = not history.rules.exclusive and row is not None and visit.result in ORDERS
+        may_have_changed = (
+            not history.rules.exclusive and row is not None and visit.result in RESULTS_WITH_ORDER
+        )
         if status != _STATUS.get(visit.result) and not may_have_changed:
             yield f"{visit.person.email} saw “{visit.result}”, but the ledger has {status or 'no order'}"
 
@@ -98,9 +120,9 @@ def sold_out_too_early(visits: Sequence[Visit], history: History) -> Iterator[st
     for visit in visits:
         if visit.result is Result.SOLD_OUT and (has_any_room or visit.seen_ns < last_accepted_ns):
             yield "the page said “sold out” while there was room"
-        elif visit.result is Result.TOO_LATE and has_room(visit.categories):
+        elif visit.result is Result.TOO_LATE and has_room(visit.ordered_ticket_types):
             yield "an order was answered with “sold out” while there was room"
 
 
-def _by_person(ledger: Sequence[Row] | None) -> dict[str, Row]:
-    return {person_of(row.email): row for row in ledger or () if row.status != "refused"}
+def _by_person(ledger: Sequence[ExportedRegistration] | None) -> dict[str, ExportedRegistration]:
+    return {canonical_address(row.email): row for row in ledger or () if row.status != "refused"}

@@ -20,7 +20,7 @@ from rich.console import Console
 
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
 from veltrix.lab.browsers import checks
-from veltrix.lab.browsers.costs import Lockstep, Meter, ProcessTree, can_measure, mails_due
+from veltrix.lab.browsers.costs import Lockstep, Meter, ProcessTree, can_measure, expected_mail_count
 from veltrix.lab.browsers.crowd import Crowd
 from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.browsers.pages import Result
@@ -30,7 +30,13 @@ from veltrix.lab.invariants.answers import EXAMPLES_MAX, Finding, check
 from veltrix.lab.invariants.history import History
 from veltrix.lab.load.client import ClientError, HttpClient, Target, resolve
 from veltrix.lab.load.command import load_event_of, print_unusable
-from veltrix.lab.load.event import LoadEvent, event_in, read_ledger, read_settled_pools, start_test_mode
+from veltrix.lab.load.event import (
+    LoadEvent,
+    event_id_in_path,
+    read_ledger,
+    read_settled_pools,
+    start_test_mode,
+)
 from veltrix.lab.load.mailbox import wait_for_mails
 from veltrix.lab.load.options import LoadOptions, Payment
 from veltrix.lab.load.platform import LocalPlatform, PlatformError
@@ -95,7 +101,7 @@ async def execute(
     makes the latencies meaningless.
     """
     load, progress = options.load, progress or NoProgress()
-    targets = [Target.of(url) for url in (load.url, *load.also)]
+    targets = [Target.of(url) for url in (load.url, *load.other_urls)]
     tag = load.run_tag or secrets.token_hex(_TAG_BYTES)
     http = HttpClient(targets[0], load.api_key, load.timeout_s, tuple(targets[1:]), load.patience_s)
     try:
@@ -105,7 +111,7 @@ async def execute(
         ]
         meter = None
         if platform is not None and can_measure():
-            meter = Meter(ProcessTree(platform.process.pid), platform.spool, load.telling_s)
+            meter = Meter(ProcessTree(platform.process.pid), platform.spool, load.mail_timeout_s)
         lockstep = Lockstep(meter) if meter is not None and in_lockstep else None
         crowd = Crowd(options, events, resolved_targets, tag, lockstep)
         with gc_disabled():
@@ -115,7 +121,7 @@ async def execute(
             generator_cpu_s = time.process_time() - generator_cpu_s
         server = None
         if meter is not None:
-            server_cpu_s = await meter.cpu_s(mails_due(crowd.visits)) - server_cpu_s
+            server_cpu_s = await meter.cpu_s(expected_mail_count(crowd.visits)) - server_cpu_s
             server = ServerUse(
                 server_cpu_s, meter.processes.peak_memory_bytes(), lockstep.cpu_s if lockstep else {}
             )
@@ -132,7 +138,9 @@ async def execute(
 
 async def _events(options: BrowserOptions, http: HttpClient, tag: str) -> list[LoadEvent]:
     target = Target.of(options.load.url)
-    if event_in(target.path) is not None and (options.events > 1 or options.payment is not Payment.FREE):
+    if event_id_in_path(target.path) is not None and (
+        options.events > 1 or options.payment is not Payment.FREE
+    ):
         raise ClientError("--events and --payment describe new events; give the URL of the platform")
     tags = [tag] if options.events == 1 else [f"{tag}-{number + 1}" for number in range(options.events)]
     return [await load_event_of(options.load, target, http, name, options.payment) for name in tags]
@@ -159,14 +167,14 @@ async def _check(
         Finding.of("unanswered", checks.failures(visits, Result.UNANSWERED)),
         Finding.of("error pages", checks.failures(visits, Result.ERROR)),
         Finding.of(
-            "untrue", checks.untrue_results(visits, history), checks.sold_out_too_early(visits, history)
+            "untrue", checks.contradicted_results(visits, history), checks.sold_out_too_early(visits, history)
         ),
     ]
     if read_errors:
         findings.append(Finding.of("unread", read_errors))
     if load.spools:
         findings.append(
-            Finding.of("untold", await wait_for_mails(history, load.spools, progress, load.telling_s))
+            Finding.of("untold", await wait_for_mails(history, load.spools, progress, load.mail_timeout_s))
         )
     return history, findings
 
@@ -190,10 +198,10 @@ def _order_report(
         connections=crowd.network.opened,
         connecting_s=0.0,
         reopened=0,
-        repeated=0,
-        followed=0,
+        retries=0,
+        polls=0,
         cpu_us_per_request=cpu_s / max(1, sum(tally.requests for tally in crowd.traffic.values())) * 1e6,
-        reduced=crowd.reduced,
+        reduction_note=crowd.concurrency_note,
         began_unix_s=began_unix_s,
         scripts=(),
         history=checked[0][0],

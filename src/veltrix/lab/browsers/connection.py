@@ -25,7 +25,7 @@ class ConnectionLost(Exception):
 
 
 @dataclass(slots=True)
-class Tally:
+class TrafficCount:
     """Requests of one kind, and the bytes received for them with their headers."""
 
     requests: int = 0
@@ -57,13 +57,13 @@ class Connection(asyncio.Protocol):
         self.last_activity_s = 0.0
         self._transport: asyncio.Transport | None = None
         self._parser: httptools.HttpResponseParser | None = httptools.HttpResponseParser(self)
-        self._tally = Tally()
-        self._reading = Response()
+        self._tally = TrafficCount()
+        self._current_response = Response()
         self._responses: deque[Response] = deque()
-        self._events = b""
+        self._event_buffer = b""
         self._is_streaming = False
         self._waiter: asyncio.Future[None] | None = None
-        self._reason = "the server closed the connection"
+        self._close_reason = "the server closed the connection"
 
     @property
     def is_free(self) -> bool:
@@ -75,10 +75,10 @@ class Connection(asyncio.Protocol):
         """Whether a caller is waiting for data from the server."""
         return self._waiter is not None
 
-    def send(self, requests: bytes, tally: Tally) -> None:
+    def send(self, requests: bytes, tally: TrafficCount) -> None:
         """Write one or more requests. `tally` counts what is received from now on."""
         assert self._transport is not None
-        self._tally, self._events, self.last_activity_s = tally, b"", time.monotonic()
+        self._tally, self._event_buffer, self.last_activity_s = tally, b"", time.monotonic()
         self._transport.write(requests)
 
     async def response(self) -> Response:
@@ -90,9 +90,9 @@ class Connection(asyncio.Protocol):
     async def event(self) -> tuple[bytes, bytes]:
         """Return name and data of the stream's next event. Raises `ConnectionLost` at its end."""
         while True:
-            event, separator, rest = self._events.partition(b"\n\n")
+            event, separator, rest = self._event_buffer.partition(b"\n\n")
             if separator:
-                self._events = rest
+                self._event_buffer = rest
                 fields = dict(line.partition(b": ")[::2] for line in event.split(b"\n"))
                 if b"event" in fields:
                     return fields[b"event"], fields.get(b"data", b"")
@@ -103,7 +103,7 @@ class Connection(asyncio.Protocol):
 
     def close(self, reason: str = "") -> None:
         """Abort the connection without leaving a port in TIME_WAIT."""
-        self._reason = reason or self._reason
+        self._close_reason = reason or self._close_reason
         self.is_open = False
         if self._transport is not None and not self._transport.is_closing():
             with suppress(OSError):
@@ -113,7 +113,7 @@ class Connection(asyncio.Protocol):
 
     def _wait_for_data(self) -> asyncio.Future[None]:
         if not self.is_open:
-            raise ConnectionLost(self._reason)
+            raise ConnectionLost(self._close_reason)
         self._waiter = asyncio.get_running_loop().create_future()
         return self._waiter
 
@@ -136,7 +136,7 @@ class Connection(asyncio.Protocol):
             self._parser.feed_data(data)
         except httptools.HttpParserError:
             self.close("the response is not HTTP")
-        if self._responses or self._events:
+        if self._responses or self._event_buffer:
             self._wake()
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -149,13 +149,13 @@ class Connection(asyncio.Protocol):
 
     def on_header(self, name: bytes, value: bytes) -> None:
         name = name.lower()
-        self._reading.headers[name] = value
+        self._current_response.headers[name] = value
         if name == b"set-cookie":
-            self._reading.cookies += (value,)
+            self._current_response.cookies += (value,)
 
     def on_headers_complete(self) -> None:
         assert self._parser is not None
-        response = self._reading
+        response = self._current_response
         response.status = self._parser.get_status_code()
         if response.headers.get(b"content-type", b"").startswith(b"text/event-stream"):
             response.is_stream = self._is_streaming = True
@@ -163,15 +163,15 @@ class Connection(asyncio.Protocol):
 
     def on_body(self, data: bytes) -> None:
         if self._is_streaming:
-            self._events += data
+            self._event_buffer += data
         else:
-            self._reading.body += data
+            self._current_response.body += data
 
     def on_message_complete(self) -> None:
         assert self._parser is not None
         if not self._is_streaming:
-            self._responses.append(self._reading)
-        self._reading, self._is_streaming = Response(), False
+            self._responses.append(self._current_response)
+        self._current_response, self._is_streaming = Response(), False
         if not self._parser.should_keep_alive():
             self.close()
         self._wake()
@@ -223,7 +223,7 @@ class Network:
         connection.close()
         self._connections.discard(connection)
 
-    async def watch(self) -> None:
+    async def enforce_timeouts(self) -> None:
         """Close connections that have timed out, until cancelled.
 
         One periodic sweep is cheaper than a timer per request.

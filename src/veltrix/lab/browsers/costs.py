@@ -14,19 +14,19 @@ from typing import Final
 
 from veltrix.lab.browsers.browser import Browser, ErrorPage, Site, Step
 from veltrix.lab.browsers.connection import Network
-from veltrix.lab.browsers.pages import ORDERS
+from veltrix.lab.browsers.pages import RESULTS_WITH_ORDER
 from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.load.client import Target
 
-_PROCESSES: Final = Path("/proc")
-_PEAK: Final = re.compile(r"^VmHWM:\s+(\d+) kB", re.MULTILINE)
+_PROC: Final = Path("/proc")
+_PEAK_MEMORY: Final = re.compile(r"^VmHWM:\s+(\d+) kB", re.MULTILINE)
 _POLL_S: Final = 0.1
-_AT_ONCE: Final = 100
+_CONCURRENCY: Final = 100
 
 
 def can_measure() -> bool:
     """Return whether /proc reports the CPU time and memory of other processes, as on Linux."""
-    return (_PROCESSES / "self" / "status").is_file()
+    return (_PROC / "self" / "status").is_file()
 
 
 class ProcessTree:
@@ -34,7 +34,7 @@ class ProcessTree:
 
     def __init__(self, root: int) -> None:
         children = defaultdict(list)
-        for path in _PROCESSES.glob("[0-9]*/stat"):
+        for path in _PROC.glob("[0-9]*/stat"):
             with suppress(OSError, IndexError):  # the process has exited
                 parent_pid = int(path.read_text().rpartition(")")[2].split()[1])
                 children[parent_pid].append(int(path.parent.name))
@@ -42,12 +42,12 @@ class ProcessTree:
         for pid in self._pids:
             self._pids += children[pid]  # the loop also visits the appended children
 
-    def running(self, module: str) -> list[int]:
+    def pids_running(self, module: str) -> list[int]:
         """Return the ids of the processes whose command line contains `module`."""
         pids = []
         for pid in self._pids:
             with suppress(OSError):
-                if module.encode() in (_PROCESSES / str(pid) / "cmdline").read_bytes():
+                if module.encode() in (_PROC / str(pid) / "cmdline").read_bytes():
                     pids.append(pid)
         return pids
 
@@ -64,7 +64,7 @@ class ProcessTree:
         total = 0
         for pid in self._pids:
             with suppress(OSError):
-                total += 1024 * sum(map(int, _PEAK.findall((_PROCESSES / str(pid) / "status").read_text())))
+                total += 1024 * sum(map(int, _PEAK_MEMORY.findall((_PROC / str(pid) / "status").read_text())))
         return total
 
 
@@ -102,18 +102,19 @@ async def cpu_s_of_request(processes: ProcessTree, url: str, count: int, timeout
                 if (status := (await browser.fetch(Step.EVENT_PAGE, target.path)).status) != 200:
                     raise ErrorPage(f"{target.path}: {status}")
 
-    before_s, watchdog = processes.cpu_s(), asyncio.create_task(site.network.watch())
+    before_s, watchdog = processes.cpu_s(), asyncio.create_task(site.network.enforce_timeouts())
     try:
-        await asyncio.gather(*map(send_requests, range(min(count, _AT_ONCE))))
+        await asyncio.gather(*map(send_requests, range(min(count, _CONCURRENCY))))
     finally:
         watchdog.cancel()
     return (processes.cpu_s() - before_s) / count
 
 
-def mails_due(visits: Sequence[Visit]) -> int:
+def expected_mail_count(visits: Sequence[Visit]) -> int:
     """Return the number of expected mails: one per order, but for online payments only after payment."""
     return sum(
-        visit.result in ORDERS or (b'"registration"' in visit.decision and b'"online"' not in visit.decision)
+        visit.result in RESULTS_WITH_ORDER
+        or (b'"registration"' in visit.decision and b'"online"' not in visit.decision)
         for visit in visits
     )
 
@@ -124,14 +125,14 @@ class Lockstep:
     `cpu_s` holds the server's CPU time per step. Mails count towards the step that causes them.
     """
 
-    def __init__(self, meter: Meter, at_once: int = _AT_ONCE) -> None:
-        self._at_once = at_once
+    def __init__(self, meter: Meter, concurrency: int = _CONCURRENCY) -> None:
+        self._concurrency = concurrency
         self.cpu_s: defaultdict[Step, float] = defaultdict(float)
         self._meter = meter
         self._waiting: defaultdict[Step, deque[asyncio.Future[None]]] = defaultdict(deque)
         self._admitted: deque[asyncio.Future[None]] = deque()
-        self._busy = 0
-        self._is_quiet = asyncio.Event()
+        self._active_visitors = 0
+        self._all_idle = asyncio.Event()
 
     async def enter(self, step: Step) -> None:
         """Wait until it is this step's turn."""
@@ -145,14 +146,14 @@ class Lockstep:
         if self._admitted:
             self._admitted.popleft().set_result(None)
             return
-        self._busy -= 1
-        if not self._busy:
-            self._is_quiet.set()
+        self._active_visitors -= 1
+        if not self._active_visitors:
+            self._all_idle.set()
 
-    async def conduct(self, visits: Sequence[Visit]) -> None:
+    async def run_all_steps(self, visits: Sequence[Visit]) -> None:
         """Give each step its turn, until all these visits are over."""
-        self._busy += len(visits)
-        await self._is_quiet.wait()
+        self._active_visitors += len(visits)
+        await self._all_idle.wait()
         while self._waiting:
             step = next(step for step in Step if step in self._waiting)
             await self.measure(step, visits)
@@ -161,13 +162,13 @@ class Lockstep:
         """Run a step and record its CPU time."""
         before_s = self._meter.processes.cpu_s()
         await self.run_step(step)
-        self.cpu_s[step] += await self._meter.cpu_s(mails_due(visits)) - before_s
+        self.cpu_s[step] += await self._meter.cpu_s(expected_mail_count(visits)) - before_s
 
     async def run_step(self, step: Step) -> None:
         """Admit the visitors waiting for a step, and return when all of them have finished it."""
         self._admitted = self._waiting.pop(step)
-        self._busy = min(self._at_once, len(self._admitted))
-        self._is_quiet.clear()
-        for _ in range(self._busy):
+        self._active_visitors = min(self._concurrency, len(self._admitted))
+        self._all_idle.clear()
+        for _ in range(self._active_visitors):
             self._admitted.popleft().set_result(None)
-        await self._is_quiet.wait()
+        await self._all_idle.wait()

@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 from veltrix.app.process import raise_file_limit
 from veltrix.lab.browsers.browser import Browser, Site, Step
-from veltrix.lab.browsers.connection import ConnectionLost, Network, Tally
+from veltrix.lab.browsers.connection import ConnectionLost, Network, TrafficCount
 from veltrix.lab.browsers.costs import Lockstep
 from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.browsers.visit import Visit, Visitor, VisitorSettings
@@ -58,7 +58,7 @@ class Crowd:
         load = options.load
         self._arrivals_ns = _arrivals_ns(options)
         self.visits = _visits(options, events, len(self._arrivals_ns))
-        self.traffic: defaultdict[Step, Tally] = defaultdict(Tally)
+        self.traffic: defaultdict[Step, TrafficCount] = defaultdict(TrafficCount)
         self.network = Network(targets, load.timeout_s)
         self._wanted_concurrent = min(
             load.concurrency or len(self.visits), load.connections or len(self.visits)
@@ -67,7 +67,7 @@ class Crowd:
         self._max_concurrent = max(1, allowed - _BACKGROUND_CONNECTIONS)
         if lockstep is not None and self._max_concurrent < len(self.visits):
             raise ClientError(f"{len(self.visits):,} people in lockstep need as many connections")
-        self._has_waited = False
+        self._has_waited_for_slot = False
         # In a closed loop, a visitor arrives only when another leaves, so waiting for a slot is not latency.
         self._is_closed_loop = not (options.over_s or load.open_loop) and self._wanted_concurrent < len(
             self.visits
@@ -84,36 +84,36 @@ class Crowd:
             options.typing_s,
             load.access_code,
             self._queue_background_request if lockstep is None else None,
-            options.wishes,
+            options.preferred_seats,
             options.pay,
             self._wait_for_all_forms if options.order_together else None,
         )
         self._visitors_without_form = min(self._max_concurrent, len(self.visits))
         self._all_have_form = asyncio.Event()
-        self._done = 0
+        self._finished_count = 0
 
     @property
-    def reduced(self) -> str:
+    def concurrency_note(self) -> str:
         """A note for the report if the open-file limit reduced the concurrency, otherwise ""."""
-        is_limited = self._has_waited and self._max_concurrent < self._wanted_concurrent
+        is_limited = self._has_waited_for_slot and self._max_concurrent < self._wanted_concurrent
         return f"{self._max_concurrent:,} at a time, {OPEN_FILE_LIMIT}" if is_limited else ""
 
     async def run(self, progress: ProgressListener) -> None:
         """Run all visits to completion."""
         progress.phase("browsing", len(self.visits))
-        work = [self.network.watch(), self._report(progress)]
+        work = [self.network.enforce_timeouts(), self._report(progress)]
         work += [self._serve_background(number) for number in range(_BACKGROUND_CONNECTIONS)]
         background_tasks = [asyncio.create_task(coroutine) for coroutine in work]
         try:
             async with asyncio.TaskGroup() as visit_tasks:
                 if self._lockstep is not None:
-                    visit_tasks.create_task(self._lockstep.conduct(self.visits))
+                    visit_tasks.create_task(self._lockstep.run_all_steps(self.visits))
                 await self._admit(visit_tasks)
         finally:
             for task in background_tasks:
                 task.cancel()
             await asyncio.gather(*background_tasks, return_exceptions=True)
-        progress.reached(self._done)
+        progress.reached(self._finished_count)
 
     async def _admit(self, visit_tasks: asyncio.TaskGroup) -> None:
         """Start each visit at its arrival time, or later if no connection is free."""
@@ -122,7 +122,7 @@ class Crowd:
             early_s = (start_ns + offset_ns - time.monotonic_ns()) / 1e9
             if early_s > 0 or visit.number % _START_BATCH == 0:
                 await asyncio.sleep(max(early_s, 0.001))  # sleeping less than 1 ms would busy-wait
-            self._has_waited |= slots.locked()
+            self._has_waited_for_slot |= slots.locked()
             await slots.acquire()
             visit.arrived_ns = time.monotonic_ns() if self._is_closed_loop else start_ns + offset_ns
             visit_tasks.create_task(self._visit(visit, slots))
@@ -131,7 +131,7 @@ class Crowd:
         await Visitor(
             visit, Browser(self._site, visit.number, visit.languages, visit.log), self._visitor_settings
         ).run()
-        self._done += 1
+        self._finished_count += 1
         self._count_down()  # a visit that failed early must not block the others
         slots.release()
         if self._lockstep is not None:
@@ -164,7 +164,7 @@ class Crowd:
     async def _report(self, progress: ProgressListener) -> None:
         while True:
             await asyncio.sleep(REFRESH_S)
-            progress.reached(self._done)
+            progress.reached(self._finished_count)
 
 
 def _arrivals_ns(options: BrowserOptions) -> list[int]:

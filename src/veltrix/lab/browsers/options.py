@@ -10,7 +10,7 @@ from typing import Final
 
 from veltrix.lab.load.options import LoadOptions, Payment
 
-RELOADS: Final = 0.2
+DEFAULT_RELOAD_SHARE: Final = 0.2
 _EVENTS_MAX: Final = 1_000
 
 
@@ -29,11 +29,11 @@ class BrowserOptions:
     """The time that a visitor takes to fill in the order form."""
     order_together: bool = False
     """Whether nobody orders until everybody has the form, as at the start of an announced sale."""
-    reloads: float = RELOADS
+    reloads: float = DEFAULT_RELOAD_SHARE
     """The share of visitors who reload pages."""
     proxy: str | None = None
     """The URL through which browsers connect. API calls always go to `load.url`."""
-    wishes: tuple[str, ...] = ()
+    preferred_seats: tuple[str, ...] = ()
     """The keys of the seats that every visitor selects on the seat map."""
     pay: Callable[[str], Awaitable[str]] | None = None
     """Pays on the payment provider's page at the given URL, and returns the redirect URL."""

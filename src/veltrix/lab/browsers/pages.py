@@ -21,7 +21,7 @@ import zstandard
 from veltrix.texts import texts
 from veltrix.web.problem_codes import problem_text
 
-_PAGES_KEPT: Final = 512
+_PAGE_CACHE_SIZE: Final = 512
 _DECODERS: Final[dict[bytes, Callable[[bytes], bytes]]] = {
     b"": bytes,
     b"gzip": lambda body: zlib.decompress(body, zlib.MAX_WBITS | 16),
@@ -31,7 +31,7 @@ _DECODERS: Final[dict[bytes, Callable[[bytes], bytes]]] = {
 }
 _ATTRIBUTE: Final = re.compile(r"""([\w-]+)(?:=(?:"([^"]*)"|'([^']*)'))?""")
 _LANGUAGE: Final = re.compile(r'<html[^>]* lang="([^"]+)"')
-_FILE: Final = re.compile(r"<(?:link|script|img)\s[^>]*>")
+_ASSET_TAG: Final = re.compile(r"<(?:link|script|img)\s[^>]*>")
 _REFRESH: Final = re.compile(r'<meta http-equiv="refresh" content="(\d+)(?:;url=([^"]*))?"')
 _CONTROL: Final = re.compile(r"<(input|button|textarea|select)(\s[^>]*)>")
 _OPTION: Final = re.compile(r"<option(\s[^>]*)>")
@@ -52,7 +52,7 @@ class Result(StrEnum):
     UNANSWERED = "no answer"
 
 
-ORDERS: Final = frozenset({Result.TICKET, Result.UNPAID, Result.WAITLIST})
+RESULTS_WITH_ORDER: Final = frozenset({Result.TICKET, Result.UNPAID, Result.WAITLIST})
 """The results of people who have an order."""
 
 
@@ -64,15 +64,15 @@ class Form:
     action: str
     values: Mapping[str, str]
     """The default value of each field."""
-    empty: Mapping[str, str]
+    required_inputs: Mapping[str, str]
     """The input type of each required field that has no default."""
-    quantities: Mapping[str, int]
+    max_quantities: Mapping[str, int]
     """The maximum of each ticket quantity field."""
-    orders: bool
+    places_order: bool
     """Whether submitting the form places the order."""
     submitter: Mapping[str, str]
     """The name and value of the submit button."""
-    data: Mapping[str, str]
+    attributes: Mapping[str, str]
     """The attributes of the `<form>` tag."""
     settings: Mapping[str, Any]
     """The decoded attribute `data-settings`."""
@@ -87,7 +87,7 @@ class Page:
 
     html: str
     language: str
-    files: tuple[str, ...]
+    asset_urls: tuple[str, ...]
     form: Form | None
     refresh: tuple[int, str] | None
     result: Result | None
@@ -114,18 +114,18 @@ def read_page(body: bytes, encoding: bytes) -> Page:
     head, _, content = html.partition("</head>")
     language = match[1] if (match := _LANGUAGE.search(head)) else ""
     refresh = None if "<noscript>" in head else _REFRESH.search(head)
-    form = _form(content)
+    form = _parse_form(content)
     return Page(
         html,
         language,
-        _files_of_head(head) + _files(content),
+        _cached_asset_urls(head) + _asset_urls(content),
         form,
         (int(refresh[1]), unescape(refresh[2] or "")) if refresh else None,
-        _result(content, language) if language and form is None else None,
+        _detect_result(content, language) if language and form is None else None,
     )
 
 
-read_public_page: Final = lru_cache(_PAGES_KEPT)(read_page)
+read_public_page: Final = lru_cache(_PAGE_CACHE_SIZE)(read_page)
 
 
 def _attributes(tag: str) -> dict[str, str]:
@@ -139,16 +139,16 @@ def _element(html: str, marker: str) -> dict[str, str] | None:
     return _attributes(html[html.rfind("<", 0, position + 1) : html.find(">", position)])
 
 
-def _files(html: str) -> tuple[str, ...]:
-    tags = map(_attributes, _FILE.findall(html))
+def _asset_urls(html: str) -> tuple[str, ...]:
+    tags = map(_attributes, _ASSET_TAG.findall(html))
     addresses = (tag.get("href") if tag.get("rel") in _LOADED_LINKS else tag.get("src") for tag in tags)
     return tuple(dict.fromkeys(address for address in addresses if address and address.startswith("/")))
 
 
-_files_of_head: Final = lru_cache(_PAGES_KEPT)(_files)
+_cached_asset_urls: Final = lru_cache(_PAGE_CACHE_SIZE)(_asset_urls)
 
 
-def _result(content: str, language: str) -> Result | None:
+def _detect_result(content: str, language: str) -> Result | None:
     """Detect the visit's result from the tickets, the order heading or the event's notice."""
     text = texts(language, "pages")
     heading = match[1] if (match := _HEADING.search(content)) else ""
@@ -164,7 +164,7 @@ def _result(content: str, language: str) -> Result | None:
     return Result.SOLD_OUT if text["full"] in notice or text["full_waitlist"] in notice else None
 
 
-def _form(content: str) -> Form | None:
+def _parse_form(content: str) -> Form | None:
     start = content.find('<form id="form"')
     if start < 0:
         return None

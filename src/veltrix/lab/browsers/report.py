@@ -14,7 +14,7 @@ from rich.console import Console
 from rich.table import Table
 
 from veltrix.lab.browsers.browser import Step
-from veltrix.lab.browsers.connection import Tally
+from veltrix.lab.browsers.connection import TrafficCount
 from veltrix.lab.browsers.pages import Result
 from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.load import report as load_report
@@ -37,7 +37,7 @@ class BrowserReport:
 
     orders: LoadReport
     visits: Sequence[Visit]
-    traffic: Mapping[Step, Tally]
+    traffic: Mapping[Step, TrafficCount]
     generator_cpu_s: float
     server: ServerUse | None
 
@@ -51,7 +51,7 @@ class BrowserReport:
         """The number of visitors with each result."""
         return Counter(visit.result for visit in self.visits if visit.result is not None)
 
-    def waited(self, result: Result | None = None) -> Latency | None:
+    def latency_until(self, result: Result | None = None) -> Latency | None:
         """Return the latency from arrival to seeing `result`, or to any result if None."""
         return Latency.of_ns(
             visit.seen_ns - visit.arrived_ns
@@ -76,7 +76,7 @@ def print_tables(report: BrowserReport, console: Console) -> None:
     results_table = _table("result", "count", "after p50", "p99", "max")
     results = report.results
     for result in (result for result in Result if results[result]):
-        latency = report.waited(result)
+        latency = report.latency_until(result)
         times_ms = (latency.p50_ms, latency.p99_ms, latency.max_ms) if latency else ()
         results_table.add_row(
             result, f"{results[result]:,}", *(f"{time_ms / 1e3:.2f} s" for time_ms in times_ms)
@@ -125,7 +125,7 @@ def as_json(report: BrowserReport) -> dict[str, Any]:
         "results": {
             result.name.lower(): {
                 "count": count,
-                "waited": asdict(latency) if (latency := report.waited(result)) else None,
+                "waited": asdict(latency) if (latency := report.latency_until(result)) else None,
             }
             for result, count in report.results.items()
         },

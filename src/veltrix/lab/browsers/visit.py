@@ -21,9 +21,9 @@ from random import Random
 from typing import Any, Final
 from urllib.parse import quote_plus
 
-from veltrix.lab.browsers.browser import PATIENCE_S, Browser, ErrorPage, Step
+from veltrix.lab.browsers.browser import MAX_WAIT_S, Browser, ErrorPage, Step
 from veltrix.lab.browsers.connection import ConnectionLost, Response
-from veltrix.lab.browsers.pages import ORDERS, Form, Page, Result, decompress
+from veltrix.lab.browsers.pages import RESULTS_WITH_ORDER, Form, Page, Result, decompress
 from veltrix.lab.load.event import LoadEvent
 from veltrix.lab.load.plan import Person, draw_person
 
@@ -37,7 +37,7 @@ _STREAM_RETRY_S: Final = 1.5
 _PAYMENT_CHECKS_MAX: Final = 30
 _PAYMENT_CHECK_S: Final = 2.0
 _TICKET_TYPE_FIELD: Final = re.compile(r"s\d+\.category")
-_ANSWERS: Final = {"number": "1", "date": "2000-01-01", "tel": "+44 20 7946 0000"}
+_SAMPLE_VALUE_BY_INPUT_TYPE: Final = {"number": "1", "date": "2000-01-01", "tel": "+44 20 7946 0000"}
 
 
 @dataclass(slots=True)
@@ -48,9 +48,9 @@ class Visit:
     event: LoadEvent
     languages: str
     """The browser's Accept-Language header."""
-    seats: int
+    ticket_count: int
     """The number of tickets that the visitor wants."""
-    category: str
+    preferred_ticket_type: str
     """The preferred ticket type."""
     is_impatient: bool
     """Whether the visitor reloads pages."""
@@ -58,7 +58,7 @@ class Visit:
     person: Person | None = None
     key: str = ""
     """The order's Idempotency-Key."""
-    categories: tuple[str, ...] = ()
+    ordered_ticket_types: tuple[str, ...] = ()
     """The ticket type of each ticket that was actually ordered."""
     ordered_ns: int = 0
     decision: bytes = b""
@@ -82,9 +82,9 @@ class VisitorSettings:
     random: Random
     typing_s: float
     access_code: str | None
-    in_background: Callable[[Step, str], None] | None
+    queue_background_request: Callable[[Step, str], None] | None
     """Queues a request on a separate connection. If None, pages do not poll for free seats."""
-    wishes: tuple[str, ...] = ()
+    preferred_seats: tuple[str, ...] = ()
     """The keys of the seats to select on the seat map."""
     pay: Callable[[str], Awaitable[str]] | None = None
     before_order: Callable[[], Awaitable[None]] | None = None
@@ -98,9 +98,9 @@ class Visitor:
         self._browser = browser
         self._settings = settings
         self._may_reload = visit.is_impatient
-        self._seats_address = ""
-        self._seats_timer: asyncio.TimerHandle | None = None
-        self._seats_every_s = 0.0
+        self._seat_poll_url = ""
+        self._seat_poll_timer: asyncio.TimerHandle | None = None
+        self._seat_poll_interval_s = 0.0
 
     async def run(self) -> None:
         """Run the visit and record its result."""
@@ -112,7 +112,7 @@ class Visitor:
         except ConnectionLost as error:
             visit.result, visit.detail = Result.UNANSWERED, str(error)
         finally:
-            self._watch_seats(0.0)
+            self._set_seat_poll_interval(0.0)
             self._browser.close()
 
     # The person
@@ -128,14 +128,18 @@ class Visitor:
         )
         if visit.is_impatient:
             page = await browser.reload()
-        submitted_forms, until_s = 0, time.monotonic() + PATIENCE_S
+        submitted_forms, until_s = 0, time.monotonic() + MAX_WAIT_S
         while visit.result is None:
             if page is None:
-                page = await self._at_provider()
+                page = await self._pay_at_provider()
             elif page.form is not None and submitted_forms < _FORMS_MAX:
                 submitted_forms += 1
-                page = await (self._order(page, page.form) if page.form.orders else self._choose(page.form))
-            elif page.result in ORDERS:
+                page = await (
+                    self._place_order(page, page.form)
+                    if page.form.places_order
+                    else self._choose_tickets(page.form)
+                )
+            elif page.result in RESULTS_WITH_ORDER:
                 await self._stay_on_own_page(page)
             elif page.result is not None:
                 self._record_result(Result.TOO_LATE if visit.ordered_ns else page.result, browser.shown_ns)
@@ -143,10 +147,10 @@ class Visitor:
                 page = await self._continue_from(page)
             else:
                 raise ErrorPage(f"still waiting: {page.heading}")
-        if visit.is_impatient and visit.result not in ORDERS:
+        if visit.is_impatient and visit.result not in RESULTS_WITH_ORDER:
             await browser.reload()
 
-    async def _at_provider(self) -> Page | None:
+    async def _pay_at_provider(self) -> Page | None:
         """Pay and return, if the run has a stand-in for the provider. Otherwise the visit ends here."""
         if self._settings.pay is None:
             self._record_result(Result.UNPAID)
@@ -177,13 +181,13 @@ class Visitor:
 
     def _quantities(self, form: Form) -> dict[str, str]:
         """Select the wanted ticket type, or else the first available, up to the form's maximum quantity."""
-        available = [name for name, maximum in form.quantities.items() if maximum]
+        available = [name for name, maximum in form.max_quantities.items() if maximum]
         if not available:
             return {}
-        wanted = f"n.{self._visit.category}"
+        wanted = f"n.{self._visit.preferred_ticket_type}"
         chosen = wanted if wanted in available else available[0]
-        count = min(self._visit.seats, form.quantities[chosen])
-        return dict.fromkeys(form.quantities, "0") | {chosen: str(count)}
+        count = min(self._visit.ticket_count, form.max_quantities[chosen])
+        return dict.fromkeys(form.max_quantities, "0") | {chosen: str(count)}
 
     def _fill_in(self, form: Form) -> dict[str, str]:
         visit, settings = self._visit, self._settings
@@ -191,45 +195,45 @@ class Visitor:
             visit.person = draw_person(settings.random, visit.number, settings.tag, 1)
         person = visit.person
         entered_values = {
-            name: person.email if kind == "email" else _ANSWERS.get(kind, person.name)
-            for name, kind in form.empty.items()
+            name: person.email if kind == "email" else _SAMPLE_VALUE_BY_INPUT_TYPE.get(kind, person.name)
+            for name, kind in form.required_inputs.items()
         }
         values = {**form.values, **entered_values, **self._quantities(form)}
         selected_types = [
-            name.removeprefix("n.") for name in form.quantities for _ in range(int(values[name]))
+            name.removeprefix("n.") for name in form.max_quantities for _ in range(int(values[name]))
         ]
-        visit.categories = tuple(
+        visit.ordered_ticket_types = tuple(
             selected_types or (values[name] for name in values if _TICKET_TYPE_FIELD.fullmatch(name))
         )
         return values
 
     # checkout_base.js
 
-    def _watch_seats(self, interval_s: float) -> None:
+    def _set_seat_poll_interval(self, interval_s: float) -> None:
         """Poll for free seats at this interval. An interval of 0 stops polling."""
-        if interval_s == self._seats_every_s or self._settings.in_background is None:
+        if interval_s == self._seat_poll_interval_s or self._settings.queue_background_request is None:
             return
-        if self._seats_timer is not None:
-            self._seats_timer.cancel()
-        self._seats_timer, self._seats_every_s = None, interval_s
+        if self._seat_poll_timer is not None:
+            self._seat_poll_timer.cancel()
+        self._seat_poll_timer, self._seat_poll_interval_s = None, interval_s
         if interval_s:
             self._schedule_seat_poll()
 
     def _schedule_seat_poll(self) -> None:
-        pause_s = self._pause_s(self._seats_every_s, errors=0)
-        self._seats_timer = asyncio.get_running_loop().call_later(pause_s, self._poll_seats)
+        pause_s = self._backoff_s(self._seat_poll_interval_s, errors=0)
+        self._seat_poll_timer = asyncio.get_running_loop().call_later(pause_s, self._poll_seats)
 
     def _poll_seats(self) -> None:
-        assert self._settings.in_background is not None
-        self._settings.in_background(Step.SEATS, self._seats_address)
+        assert self._settings.queue_background_request is not None
+        self._settings.queue_background_request(Step.SEATS, self._seat_poll_url)
         self._schedule_seat_poll()
 
-    def _pause_s(self, minimum_s: float, errors: int) -> float:
+    def _backoff_s(self, minimum_s: float, errors: int) -> float:
         return max(minimum_s, min(1 << errors, 20)) * (1 + self._settings.random.random() / 2)
 
     # ticket_card.js
 
-    async def _choose(self, form: Form) -> Page | None:
+    async def _choose_tickets(self, form: Form) -> Page | None:
         values = {**form.values, **self._quantities(form), **form.submitter}
         if form.method == "POST":
             return await self._browser.open(Step.DETAILS, form.action, _urlencode(values))
@@ -237,16 +241,16 @@ class Visitor:
 
     # typed_details.js and order_form.js
 
-    async def _order(self, page: Page, form: Form) -> Page | None:
+    async def _place_order(self, page: Page, form: Form) -> Page | None:
         visit, values = self._visit, self._fill_in(form)
         visit.key = values["key"] = values["key"] or f"{self._settings.random.getrandbits(128):032x}"
-        self._seats_address = f"{form.data['data-root']}seats/{form.settings['event']}"
-        self._watch_seats(_SLOW_POLL_S)
-        if opens_ms := int(form.data["data-opens"]):
-            await self._browser.load_files(Step.FILES, [form.data["data-countdown"]])  # countdown.js
-            await self._browser.fetch(Step.SEATS, f"{form.data['data-root']}time", "")
+        self._seat_poll_url = f"{form.attributes['data-root']}seats/{form.settings['event']}"
+        self._set_seat_poll_interval(_SLOW_POLL_S)
+        if opens_ms := int(form.attributes["data-opens"]):
+            await self._browser.load_assets(Step.FILES, [form.attributes["data-countdown"]])  # countdown.js
+            await self._browser.fetch(Step.SEATS, f"{form.attributes['data-root']}time", "")
             await asyncio.sleep(opens_ms / 1000 - time.time())
-        if preferred_seats := self._settings.wishes[: len(visit.categories)]:
+        if preferred_seats := self._settings.preferred_seats[: len(visit.ordered_ticket_types)]:
             await self._browser.open(Step.FORM, form.action, _urlencode(values | {"redraw": "spots"}))
             values |= {f"s{index}.spot": seat for index, seat in enumerate(preferred_seats)}
         if self._settings.typing_s and not visit.ordered_ns:
@@ -257,14 +261,14 @@ class Visitor:
         reply = await self._send_with_retries(page, form, values)
         if "pools" in reply and reply["waiting"] < form.settings["waitlist"]:  # accept the waitlist
             reply = await self._send_with_retries(page, form, values | {"gets": "waitlist"})
-        self._watch_seats(0.0)
-        return await self._follow(page, form, values, reply)
+        self._set_seat_poll_interval(0.0)
+        return await self._follow_reply(page, form, values, reply)
 
-    async def _follow(
+    async def _follow_reply(
         self, page: Page, form: Form, values: dict[str, str], reply: Mapping[str, Any]
     ) -> Page | None:
         """Navigate as the page's script does after the server's reply to an order."""
-        root, language = form.data["data-root"], page.language
+        root, language = form.attributes["data-root"], page.language
         if "registration" in reply:
             order, order_url = reply["registration"], f"{root}r/{reply['link']}"
             if order["status"] == "held" and (order.get("payment") or {}).get("method") == "online":
@@ -283,7 +287,7 @@ class Visitor:
 
     async def _send_with_retries(self, page: Page, form: Form, values: dict[str, str]) -> Mapping[str, Any]:
         """Send the order, retrying with the same key while the server is unavailable or overloaded."""
-        errors, until_s = 0, time.monotonic() + PATIENCE_S
+        errors, until_s = 0, time.monotonic() + MAX_WAIT_S
         while True:
             errors, retry_after_s = errors + 1, 0.0
             try:
@@ -296,22 +300,22 @@ class Visitor:
             except ConnectionLost:
                 if errors > _RETRIES:
                     raise
-            self._watch_seats(_SLOW_POLL_S)
-            await asyncio.sleep(self._pause_s(retry_after_s, errors))
+            self._set_seat_poll_interval(_SLOW_POLL_S)
+            await asyncio.sleep(self._backoff_s(retry_after_s, errors))
 
     async def _send(self, page: Page, form: Form, values: dict[str, str]) -> tuple[Mapping[str, Any], float]:
         settings = form.settings
         query = _urlencode({"gets": values["gets"], "total": values["total"]})
         response = await self._browser.fetch(
             Step.ORDER,
-            f"{form.data['data-root']}line/{settings['event']}?{query}",
+            f"{form.attributes['data-root']}line/{settings['event']}?{query}",
             f'Idempotency-Key: {values["key"]}\r\nIf-Match: "{settings["version"]}"\r\nPrefer: wait=60\r\n',
             _urlencode(values | {"language": page.language, "locale": settings["locale"]}),
             page.language,
         )
         if response.is_stream:
             return await self._wait_in_line({}), 0.0
-        reply = self._read(response)
+        reply = self._parse_reply(response)
         if response.status == 202:
             return await self._open_line_stream(reply), 0.0
         return reply, float(response.headers.get(b"retry-after", 0))
@@ -320,7 +324,7 @@ class Visitor:
         """Read queue position updates from the event stream until the order is accepted or refused."""
         while True:
             try:
-                name, data = await self._browser.event()
+                name, data = await self._browser.next_event()
             except ConnectionLost:
                 if "location" not in queue_status:
                     raise
@@ -328,39 +332,42 @@ class Visitor:
             if name == b"decision":
                 return self._note_decision(data)
             queue_status = {**queue_status, **json.loads(data)}
-            self._watch_seats(_FAST_POLL_S)
+            self._set_seat_poll_interval(_FAST_POLL_S)
             if self._may_reload and "location" in queue_status:
                 self._may_reload = False
                 page = await self._browser.reload()
-                has_form = page is not None and page.form is not None and page.form.orders
+                has_form = page is not None and page.form is not None and page.form.places_order
                 return await self._open_line_stream(queue_status) if has_form else queue_status
             if name == b"undecided":
                 return await self._open_line_stream(queue_status)
 
     async def _open_line_stream(self, queue_status: Mapping[str, Any]) -> Mapping[str, Any]:
-        self._watch_seats(_FAST_POLL_S)
+        self._set_seat_poll_interval(_FAST_POLL_S)
         response = await self._browser.listen(Step.LINE, f"{queue_status['location']}/stream")
         return await (self._wait_in_line if response.is_stream else self._poll_decision)(queue_status)
 
     async def _poll_decision(self, queue_status: Mapping[str, Any]) -> Mapping[str, Any]:
-        errors, until_s = 0, time.monotonic() + PATIENCE_S
+        errors, until_s = 0, time.monotonic() + MAX_WAIT_S
         while errors <= _RETRIES and time.monotonic() < until_s:
             errors, retry_after_s = errors + 1, 0.0
             try:
                 response = await self._browser.fetch(
                     Step.LINE, queue_status["location"], "Prefer: wait=10\r\n"
                 )
-                reply, retry_after_s = self._read(response), float(response.headers.get(b"retry-after", 0))
+                reply, retry_after_s = (
+                    self._parse_reply(response),
+                    float(response.headers.get(b"retry-after", 0)),
+                )
                 if response.status == 202 or reply.get("type", "").endswith(_OUTAGES):
                     errors = 0
                 elif "decision" in reply:
                     return reply
             except ConnectionLost:
                 pass
-            await asyncio.sleep(self._pause_s(retry_after_s, errors))
+            await asyncio.sleep(self._backoff_s(retry_after_s, errors))
         raise ErrorPage(f"{Step.LINE}: no decision")
 
-    def _read(self, response: Response) -> Mapping[str, Any]:
+    def _parse_reply(self, response: Response) -> Mapping[str, Any]:
         if b"json" not in response.headers.get(b"content-type", b""):
             raise ConnectionLost(f"{response.status} from a proxy")
         return self._note_decision(decompress(response.body, response.headers.get(b"content-encoding", b"")))
@@ -381,30 +388,30 @@ class Visitor:
 
     async def _wait_for_change(self, order: Mapping[str, str]) -> Page | None:
         """Stay on "We're checking your payment" until its stream has a newer version of the order."""
-        browser, until_s = self._browser, time.monotonic() + PATIENCE_S
+        browser, until_s = self._browser, time.monotonic() + MAX_WAIT_S
         checks = asyncio.create_task(self._check_payment(order.get("data-path", "")))
         try:
             while time.monotonic() < until_s:
                 with suppress(ConnectionLost):
                     await self._wait_for_version(order)
                     return await browser.open(Step.OWN_PAGE, order["data-page"])
-                await asyncio.sleep(self._pause_s(_STREAM_RETRY_S, errors=0))
+                await asyncio.sleep(self._backoff_s(_STREAM_RETRY_S, errors=0))
         finally:
             checks.cancel()
         raise ErrorPage(f"{Step.PAYMENT}: no result")
 
     async def _check_payment(self, path: str) -> None:
-        if path and self._settings.in_background is not None:
+        if path and self._settings.queue_background_request is not None:
             for _ in range(_PAYMENT_CHECKS_MAX):
                 await asyncio.sleep(_PAYMENT_CHECK_S)
-                self._settings.in_background(Step.PAYMENT, path)
+                self._settings.queue_background_request(Step.PAYMENT, path)
 
     async def _wait_for_version(self, order: Mapping[str, str]) -> None:
         browser, version = self._browser, order["data-version"]
         if not (await browser.listen(Step.PAYMENT, order["data-stream"])).is_stream:
             raise ConnectionLost("no stream")
         while version == order["data-version"]:
-            name, data = await browser.event()
+            name, data = await browser.next_event()
             if name == b"registration":
                 version = str(json.loads(data)["registration"]["version"])
 
@@ -416,13 +423,13 @@ class Visitor:
         self._record_result(page.result, browser.shown_ns)
         order = page.element("data-page=") or {}
         if "data-keep" in order:
-            await browser.load_files(Step.OWN_FILES, [order["data-worker"]])
+            await browser.load_assets(Step.OWN_FILES, [order["data-worker"]])
         with suppress(ConnectionLost):  # the page stays as it is
             if (
                 "data-live" in order
                 and (await browser.listen(Step.OWN_STREAM, order["data-stream"])).is_stream
             ):
-                await browser.event()
+                await browser.next_event()
 
 
 _quoted: Final = lru_cache(1_024)(quote_plus)

@@ -54,7 +54,7 @@ def activity_of(log: Log | None, pid: int | None) -> ReadActivity:
     processes = ProcessTree(pid) if pid else None
     # Count only Veltrix processes, because a stale pid may have been reused. Exclude this process, which is a
     # child of the platform when the benchmark is started from the web console.
-    pids = [other for other in processes.running("veltrix") if other != os.getpid()] if processes else []
+    pids = [other for other in processes.pids_running("veltrix") if other != os.getpid()] if processes else []
 
     async def read() -> Activity:
         end_offsets = (

@@ -18,10 +18,10 @@ from typing import Any, Final
 
 from veltrix.app.process import raise_file_limit
 from veltrix.lab.browsers.browser import Step
-from veltrix.lab.browsers.costs import Lockstep, Meter, ProcessTree, cpu_s_of_request, mails_due
+from veltrix.lab.browsers.costs import Lockstep, Meter, ProcessTree, cpu_s_of_request, expected_mail_count
 from veltrix.lab.browsers.crowd import Crowd
 from veltrix.lab.browsers.options import BrowserOptions
-from veltrix.lab.browsers.pages import ORDERS, Result
+from veltrix.lab.browsers.pages import RESULTS_WITH_ORDER, Result
 from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.calibration.handshakes import handshake_costs
 from veltrix.lab.load.client import ClientError, HttpClient, Target, resolve
@@ -35,18 +35,18 @@ from veltrix.planning.inputs import Cost, Costs, Tls
 PEOPLE: Final = 2_000
 """The largest crowd. With it, measuring takes about half a minute."""
 _TIMEOUT_S: Final = 300.0
-_QUESTIONS: Final = 30
-_RELOADS: Final = 0.2
-_PAYERS: Final = 8  # more would hit the payment provider's rate limit
+_LONG_FORM_QUESTIONS: Final = 30
+_RELOAD_SHARE: Final = 0.2
+_ONLINE_PAYERS_MAX: Final = 8  # more would hit the payment provider's rate limit
 _ENOUGH_SEATS: Final = 100_000
-_PROCESSES: Final = 2
+_SERVER_PROCESS_COUNT: Final = 2
 _SOCKET_BYTES: Final = 5_000  # kernel memory per socket, which a process's memory use does not include
 _SEATS_PER_PERSON: Final = (0.1, 0.4, 1.0, 2.0)
-_EVENTS: Final = 8
+_PAID_EVENT_COUNT: Final = 8
 _BUSY_SHARE: Final = 0.95  # even a saturated process waits for the others now and then
-_PAGE: Final = (Step.EVENT_PAGE, Step.FILES)
-_ORDER: Final = (Step.ORDER, Step.LINE, Step.FORM)
-_TICKET: Final = (Step.OWN_PAGE, Step.OWN_FILES, Step.OWN_STREAM)
+_PAGE_STEPS: Final = (Step.EVENT_PAGE, Step.FILES)
+_ORDER_STEPS: Final = (Step.ORDER, Step.LINE, Step.FORM)
+_TICKET_STEPS: Final = (Step.OWN_PAGE, Step.OWN_FILES, Step.OWN_STREAM)
 
 
 class Usage:
@@ -54,7 +54,7 @@ class Usage:
 
     def __init__(self, platform: LocalPlatform) -> None:
         self.processes = ProcessTree(platform.process.pid)
-        self._http = self.processes.running("veltrix.app.http_processes")
+        self._http = self.processes.pids_running("veltrix.app.http_processes")
         self._decider = [platform.process.pid]
 
     def read(self) -> Cost:
@@ -78,7 +78,7 @@ class _StepRecorder(Lockstep):
         await self.run_step(step)
         self.costs[step] += self._usage.since(before)
         before = self._usage.read()
-        await self._meter.cpu_s(mails_due(visits))  # called only to wait for the mails
+        await self._meter.cpu_s(expected_mail_count(visits))  # called only to wait for the mails
         self.mails_s += self._usage.since(before).decider_s
 
 
@@ -91,7 +91,7 @@ class _Journey:
     reload: Cost
     mail_s: float
 
-    def of(self, *steps: Step) -> Cost:
+    def cost_of(self, *steps: Step) -> Cost:
         return sum((self.steps.get(step, Cost()) for step in steps), Cost())
 
 
@@ -108,47 +108,48 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
     ) -> _Journey:
         sale_options = replace(load, registrants=max(1, count), capacity=seats, questions=questions)
         return await _measure_journey(
-            platform, usage, BrowserOptions(load=sale_options, payment=payment, reloads=_RELOADS)
+            platform, usage, BrowserOptions(load=sale_options, payment=payment, reloads=_RELOAD_SHARE)
         )
 
     await start_test_mode(HttpClient(Target.of(platform.url), key))
     for payment in (Payment.FREE, Payment.DOOR, Payment.ONLINE):  # the first requests load code and templates
-        await journey(min(small_crowd, _PAYERS), payment)
+        await journey(min(small_crowd, _ONLINE_PAYERS_MAX), payment)
     idle_bytes = usage.processes.peak_memory_bytes()
     mostly_refused = await journey(people, Payment.DOOR, seats=4)
     crowd_bytes = max(0, usage.processes.peak_memory_bytes() - idle_bytes)
     sold_out = await journey(2 * small_crowd, Payment.DOOR, seats=0)
     free, long_form = (
         await journey(small_crowd, Payment.FREE),
-        await journey(small_crowd, Payment.FREE, questions=_QUESTIONS),
+        await journey(small_crowd, Payment.FREE, questions=_LONG_FORM_QUESTIONS),
     )
     paid, online = (
         await journey(small_crowd, Payment.DOOR),
-        await journey(min(small_crowd, _PAYERS), Payment.ONLINE),
+        await journey(min(small_crowd, _ONLINE_PAYERS_MAX), Payment.ONLINE),
     )
     poll_s = await cpu_s_of_request(
         usage.processes, f"{platform.url}/seats/{paid.event}", 2 * small_crowd, _TIMEOUT_S
     )
     handshakes = handshake_costs(platform.data.parent)
     costs = Costs(
-        page=mostly_refused.of(*_PAGE),
-        sold_out_page=sold_out.of(*_PAGE),
+        page=mostly_refused.cost_of(*_PAGE_STEPS),
+        sold_out_page=sold_out.cost_of(*_PAGE_STEPS),
         reload=mostly_refused.reload,
-        form=mostly_refused.of(Step.DETAILS),
+        form=mostly_refused.cost_of(Step.DETAILS),
         renderings=Cost(),
         seats_poll=replace(mostly_refused.reload, http_s=poll_s, decider_s=0.0),
-        refusal=mostly_refused.of(*_ORDER),
-        free_order=free.of(*_ORDER),
-        paid_order=paid.of(*_ORDER),
-        question=_excess(long_form.of(*_ORDER), free.of(*_ORDER)) * (1 / _QUESTIONS),
-        ticket=(free.of(*_TICKET) + paid.of(*_TICKET)) * 0.5,
-        online_payment=online.of(Step.PAYMENT),
+        refusal=mostly_refused.cost_of(*_ORDER_STEPS),
+        free_order=free.cost_of(*_ORDER_STEPS),
+        paid_order=paid.cost_of(*_ORDER_STEPS),
+        question=_excess(long_form.cost_of(*_ORDER_STEPS), free.cost_of(*_ORDER_STEPS))
+        * (1 / _LONG_FORM_QUESTIONS),
+        ticket=(free.cost_of(*_TICKET_STEPS) + paid.cost_of(*_TICKET_STEPS)) * 0.5,
+        online_payment=online.cost_of(Step.PAYMENT),
         mail_s=(free.mail_s + paid.mail_s) / 2,
         ecdsa_handshake=handshakes[Tls.ECDSA],
         rsa_handshake=handshakes[Tls.RSA],
-        process_bytes=idle_bytes // _PROCESSES,
+        process_bytes=idle_bytes // _SERVER_PROCESS_COUNT,
         connection_bytes=crowd_bytes // people + _SOCKET_BYTES,
-        restart_s=platform.started_s,
+        restart_s=platform.startup_s,
     )
     return await _scale_costs(costs, platform, usage, replace(load, registrants=people))
 
@@ -163,12 +164,12 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
     async def rush(payment: Payment, events: int, seats_per_person: float) -> tuple[Cost, Cost]:
         sale_options = replace(load, capacity=math.ceil(seats_per_person * load.registrants / events))
         meter = Meter(usage.processes, platform.spool, _TIMEOUT_S)
-        options = BrowserOptions(load=sale_options, payment=payment, events=events, reloads=_RELOADS)
+        options = BrowserOptions(load=sale_options, payment=payment, events=events, reloads=_RELOAD_SHARE)
         crowd = await _create_crowd(platform, options, recorder=None)
         before = usage.read()
         await _run(crowd)
         measured = usage.since(before) * (1 / _BUSY_SHARE)
-        await meter.cpu_s(mails_due(crowd.visits))  # called only to wait for the mails
+        await meter.cpu_s(expected_mail_count(crowd.visits))  # called only to wait for the mails
         return measured, _sum_of_steps(costs, crowd, payment)
 
     free_rushes = [await rush(Payment.FREE, events=1, seats_per_person=seats) for seats in _SEATS_PER_PERSON]
@@ -177,8 +178,8 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
         measured_total.http_s / expected.http_s,
         measured_total.generator_s / expected.generator_s,
     )
-    measured_total, expected = await rush(Payment.DOOR, _EVENTS, _SEATS_PER_PERSON[1])
-    renderings = Cost(max(0.0, measured_total.http_s - expected.http_s * http_factor) / _EVENTS)
+    measured_total, expected = await rush(Payment.DOOR, _PAID_EVENT_COUNT, _SEATS_PER_PERSON[1])
+    renderings = Cost(max(0.0, measured_total.http_s - expected.http_s * http_factor) / _PAID_EVENT_COUNT)
     scaled: dict[str, Any] = {
         field.name: replace(
             cost, http_s=cost.http_s * http_factor, generator_s=cost.generator_s * generator_factor
@@ -190,7 +191,7 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
 
 
 def _sum_of_steps(costs: Costs, crowd: Crowd, payment: Payment) -> Cost:
-    accepted = sum(visit.result in ORDERS for visit in crowd.visits)
+    accepted = sum(visit.result in RESULTS_WITH_ORDER for visit in crowd.visits)
     order = costs.free_order if payment is Payment.FREE else costs.paid_order
     return (
         costs.page * len(crowd.visits)

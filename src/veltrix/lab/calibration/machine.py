@@ -71,7 +71,7 @@ def measure_fsync_s(directory: Path) -> float:
     return median(durations_s)
 
 
-def recovery_in(directory: Path) -> Recovery:
+def read_recovery_times(directory: Path) -> Recovery:
     """Return the longest outages measured in this cluster's fault rehearsals, or the published defaults.
 
     Raises `ValueError` if the results file is damaged.

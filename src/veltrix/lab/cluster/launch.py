@@ -18,7 +18,7 @@ from typing import Final
 from veltrix.config import Config, load
 from veltrix.lab.cluster import etcd, kafka, postgres
 from veltrix.lab.cluster.plan import LOOPBACK, Plan
-from veltrix.lab.cluster.tools import Account, Tools, unprivileged
+from veltrix.lab.cluster.tools import Account, Tools, unprivileged_account
 from veltrix.ops.cluster_files.credentials import Credentials, Tls, write_private
 from veltrix.ops.cluster_files.generator import Generator
 from veltrix.ops.cluster_files.kafka import cluster_id
@@ -37,8 +37,8 @@ class Launch:
     directory: Path
     setup_commands: Sequence[Sequence[str]] = ()  # run in order before the first start
     environment: Mapping[str, str] = field(default_factory=dict)
-    stop: signal.Signals = signal.SIGTERM
-    patience_s: float = 20.0
+    stop_signal: signal.Signals = signal.SIGTERM
+    stop_timeout_s: float = 20.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class Launcher:
         self.tools.kafka()
         self.tools.etcd()
         self.tools.postgres_programs()
-        unprivileged()
+        unprivileged_account()
         if self.plan.under_patroni:
             self.tools.patroni()
 
@@ -82,7 +82,7 @@ class Launcher:
         """Return the operator's TLS settings for etcd and Patroni; None if the cluster is not secured."""
         if not self.plan.is_secured:
             return None
-        tls = Tls.within(self.directory)
+        tls = Tls.in_directory(self.directory)
         context = ssl.create_default_context(cafile=tls.authority)
         context.load_cert_chain(tls.identity)
         return context
@@ -91,7 +91,7 @@ class Launcher:
         """Return the configuration of the operator's commands."""
         return load(self.directory / "veltrix.toml", environ={}).config
 
-    def with_etcdctl(self, node: Node) -> list[str]:
+    def etcdctl_prefix(self, node: Node) -> list[str]:
         """Return the prefix of a command in which etcdctl connects to this member as the operator."""
         prefix = [
             "env",
@@ -99,7 +99,7 @@ class Launcher:
             f"ETCDCTL_ENDPOINTS={node.endpoint('client')}",
         ]
         if self.plan.is_secured:
-            tls = Tls.within(self.directory)
+            tls = Tls.in_directory(self.directory)
             prefix += [
                 f"ETCDCTL_CACERT={tls.authority}",
                 f"ETCDCTL_CERT={tls.identity}",
@@ -109,7 +109,7 @@ class Launcher:
 
     def _directory_of(self, node: Node) -> Path:
         if node.kind is Kind.POSTGRES:
-            return self._directory_for_account(node.name, unprivileged())
+            return self._directory_for_account(node.name, unprivileged_account())
         return self.directory / node.name
 
     def _kafka(self, node: Node) -> Launch:
@@ -130,7 +130,7 @@ class Launcher:
         return Launch(command, directory)
 
     def _postgres(self, node: Node) -> Launch:
-        server, account = self.generator.postgres_node(node), unprivileged()
+        server, account = self.generator.postgres_node(node), unprivileged_account()
         hba = server.directory / "pg_hba.conf"
         hba.write_text("\n".join([*postgres.trust_rules(self._networks()), ""]), encoding="utf-8")
         account.chown(hba)
@@ -144,7 +144,7 @@ class Launcher:
         )
 
     def _patroni(self, node: Node) -> Launch:
-        directory, account = self._directory_of(node), unprivileged()
+        directory, account = self._directory_of(node), unprivileged_account()
         trust = (
             {} if self.plan.is_secured else {"postgresql": {"pg_hba": postgres.trust_rules(self._networks())}}
         )
@@ -181,7 +181,7 @@ class Launcher:
             self.directory, self.generator.operator_files(self.directory, SUPERUSER, shared | own_data)
         )
         spool = {"notification": {"spool_directory": str(self.directory / "spool")}}
-        for node in self.plan.of(*SERVICES):
+        for node in self.plan.nodes_of(*SERVICES):
             settings = shared | spool if node.kind is Kind.NOTIFICATION else shared
             write_private(self._directory_of(node), self.generator.service_files(node, settings))
 
@@ -189,7 +189,7 @@ class Launcher:
         """Return the commands that create etcd's users and Kafka's ACLs. They can be repeated."""
         if not self.plan.is_secured:
             return []
-        as_operator = self.with_etcdctl(self.plan.of(Kind.ETCD)[0])
+        as_operator = self.etcdctl_prefix(self.plan.nodes_of(Kind.ETCD)[0])
         return [[*as_operator, "sh", str(self.directory / "etcd-users.sh")], self._cluster_command("grant")]
 
     def prepare_command(self) -> list[str]:

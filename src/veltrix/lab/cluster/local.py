@@ -71,7 +71,7 @@ def _kill_and_wait(processes: Sequence[Process]) -> None:
     for process in processes:
         process.send(signal.SIGKILL)
     for process in processes:
-        process.wait_gone(STOP_S)
+        process.wait_for_exit(STOP_S)
 
 
 def _ignore_progress(_: str, __: int, ___: int) -> None:
@@ -162,7 +162,7 @@ class LocalCluster:
         with self.lock():
             self._network_up()
             self.launcher.write_configuration()
-            engines = self.plan.of(*ENGINES)
+            engines = self.plan.nodes_of(*ENGINES)
             self.start(engines)
             self.wait_ready(engines, on_progress)
             self._prepare(*self.launcher.access_commands())
@@ -172,8 +172,8 @@ class LocalCluster:
             self._prepare(self.launcher.prepare_command())
             # On shared cores, the brokers cannot finish the TLS handshakes of all services in time.
             for kinds in [[kind] for kind in SERVICES] if self.plan.is_secured else [list(SERVICES)]:
-                self.start(self.plan.of(*kinds))
-                self.wait_ready(self.plan.of(*kinds), on_progress)
+                self.start(self.plan.nodes_of(*kinds))
+                self.wait_ready(self.plan.nodes_of(*kinds), on_progress)
 
     def _network_up(self) -> None:
         try:
@@ -255,12 +255,12 @@ class LocalCluster:
         """
         results = probes.probe(self.launcher, nodes)
         ready = {name for name, result in results.items() if result.ready}
-        databases = self.plan.of(Kind.POSTGRES)
+        databases = self.plan.nodes_of(Kind.POSTGRES)
         if self.plan.under_patroni and {node.name for node in databases} <= ready:
             roles = [results[node.name].role for node in databases]
             if "primary" not in roles or "synchronous standby" not in roles:
                 ready -= {node.name for node in databases}
-        return ready, {name: result.why for name, result in results.items() if result.why}
+        return ready, {name: result.reason for name, result in results.items() if result.reason}
 
     # Inspection
 
@@ -280,13 +280,13 @@ class LocalCluster:
                 state = "unreachable"
             role = result.role if process else ""
             statuses.append(
-                Status(node, process.pid if process else None, state, role, result.leads, network)
+                Status(node, process.pid if process else None, state, role, result.is_leader, network)
             )
         return statuses
 
     def _state(self, node: Node, process: Process | None, result: probes.ProbeResult) -> str:
         if process is None:
-            return "dead" if self.registry.expected(node.name) else "down"
+            return "dead" if self.registry.should_be_running(node.name) else "down"
         if process.state == "paused":
             return "paused"
         return "ready" if result.ready else "not ready" if result.role else "starting"
@@ -356,12 +356,12 @@ class LocalCluster:
     def cut(self, host: str, direction: Direction = Direction.BOTH) -> None:
         """Cut a test host off the network."""
         self.heal([host])
-        self._on_network(lambda: self.network.cut(host, direction))
+        self._change_network(lambda: self.network.cut(host, direction))
 
     def delay(self, host: str, delay_ms: int) -> None:
         """Delay everything that a test host sends and receives."""
         self.heal([host])
-        relay = self._on_network(lambda: self.network.delay(host, delay_ms))
+        relay = self._change_network(lambda: self.network.delay(host, delay_ms))
         if relay:
             self.registry.start(_relay_name(host), relay, self.directory)
 
@@ -369,13 +369,13 @@ class LocalCluster:
         """End cuts and delays, on all test hosts unless some are named."""
         for host in hosts or [host.name for host in self.plan.hosts]:
             self._end_relay(host)
-            self._on_network(partial(self.network.heal, host))
+            self._change_network(partial(self.network.heal, host))
 
     def _end_relay(self, host: str) -> None:
         stop_all([*filter(None, [self.registry.find(_relay_name(host))])], signal.SIGTERM, 5.0)
         self.registry.forget(_relay_name(host))
 
-    def _on_network(self, change: Callable[[], T]) -> T:
+    def _change_network(self, change: Callable[[], T]) -> T:
         if not self.plan.hosts:
             remedy = "make one with veltrix cluster up --hosts 3 (root on Linux)"
             raise ClusterError("this cluster has no test hosts: all of it is on the loopback", remedy)

@@ -20,7 +20,7 @@ from typing import Final
 from veltrix.lab.cluster.local import ClusterError, LocalCluster
 from veltrix.lab.cluster.plan import LOOPBACK, Plan, free_ports
 from veltrix.lab.cluster.processes import stop_all
-from veltrix.lab.cluster.tools import CHECKOUT, INSTALL, Tools
+from veltrix.lab.cluster.tools import CHECKOUT, INSTALL_HINT, Tools
 from veltrix.observability.prometheus import Target, alertmanager_file, prometheus_file
 from veltrix.observability.provisioning import DASHBOARDS, grafana_dashboards, grafana_source
 from veltrix.observability.rules.alerts import rules_file
@@ -66,7 +66,7 @@ def targets(plan: Plan) -> list[Target]:
             node.name,
             node.endpoint("http" if node.kind is Kind.REGISTRATION else "operations"),
         )
-        for node in plan.of(*SERVICES)
+        for node in plan.nodes_of(*SERVICES)
     ]
 
 
@@ -93,7 +93,7 @@ class Monitoring:
             programs = self._programs()
             ports = self._ports()
             self._write_configuration(ports, programs)
-            problems = [] if programs[PROMETHEUS] else [f"Prometheus is not installed; {INSTALL}"]
+            problems = [] if programs[PROMETHEUS] else [f"Prometheus is not installed; {INSTALL_HINT}"]
             started = [(name, program) for name, program in programs.items() if program]
             for name, program in started:
                 if self.cluster.registry.find(name) is None:
@@ -129,7 +129,7 @@ class Monitoring:
         if process is not None:
             state = "ready" if _is_ready(name, port) else "starting"
             return MonitorStatus(name, process.pid, state, _url(port))
-        if installed and self.cluster.registry.expected(name):
+        if installed and self.cluster.registry.should_be_running(name):
             return MonitorStatus(name, None, "dead", _url(port))
         return MonitorStatus(name, None, "down" if installed else "not installed", "")
 

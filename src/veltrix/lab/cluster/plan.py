@@ -63,7 +63,7 @@ class Plan(Topology):
             return 10
         return -7 if self.profile is Profile.HA and node.kind in (Kind.KAFKA, Kind.ETCD) else 0
 
-    def named(self, name: str) -> list[Node]:
+    def nodes_matching(self, name: str) -> list[Node]:
         """Return the nodes that a name stands for: a node, all of a kind, all on a host, or "all". Raises
         `KeyError`."""
         nodes = [

@@ -13,7 +13,7 @@ from contextlib import closing, suppress
 from typing import Any, Final, NamedTuple
 
 from veltrix.lab.cluster.launch import Launcher
-from veltrix.observability.diagnosis import EXPLAINED
+from veltrix.observability.diagnosis import CHECK_EXPLANATIONS
 from veltrix.ops.cluster_files.postgres import SUPERUSER
 from veltrix.ops.cluster_files.topology import Kind, Node
 
@@ -25,8 +25,8 @@ class ProbeResult(NamedTuple):
 
     ready: bool
     role: str = ""
-    leads: bool = False
-    why: str = ""
+    is_leader: bool = False
+    reason: str = ""
 
 
 NO_RESPONSE: Final = ProbeResult(ready=False)
@@ -39,7 +39,7 @@ def probe(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
     if not nodes:
         return {}
     with ThreadPoolExecutor(len(others) + 1) as pool:
-        kafka = pool.submit(_kafka, launcher, brokers) if brokers else None
+        kafka = pool.submit(_probe_kafka, launcher, brokers) if brokers else None
         results = dict(pool.map(lambda node: (node.name, _probe_node(launcher, node)), others))
         if kafka is not None:
             results |= kafka.result()
@@ -48,12 +48,12 @@ def probe(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
 
 def _probe_node(launcher: Launcher, node: Node) -> ProbeResult:
     if node.kind is Kind.ETCD:
-        return _etcd(node, launcher.tls_context())
+        return _probe_etcd(node, launcher.tls_context())
     if node.kind is Kind.POSTGRES:
         return (
-            _patroni(node, launcher.tls_context())
+            _probe_patroni(node, launcher.tls_context())
             if launcher.plan.under_patroni
-            else _postgres(launcher, node)
+            else _probe_postgres(launcher, node)
         )
     port = "http" if node.kind is Kind.REGISTRATION else "operations"
     return _parse_readiness(_json(_get(node.endpoint(port), "/readyz", accepted=(200, 503))))
@@ -67,10 +67,11 @@ def _parse_readiness(body: Any) -> ProbeResult:
     problems = [
         f"{problem['problem']}; {problem['remedy']}"
         for problem in body.get("problems", [])
-        if problem["problem"] != EXPLAINED["started"][0]  # a service that is still starting is normal
+        if problem["problem"]
+        != CHECK_EXPLANATIONS["started"][0]  # a service that is still starting is normal
     ]
     role = f"not {', '.join(failed_checks)}" if failed_checks else ""
-    return ProbeResult(body.get("status") == "ready", role, why=". ".join(problems))
+    return ProbeResult(body.get("status") == "ready", role, reason=". ".join(problems))
 
 
 def connect(endpoint: str, tls: ssl.SSLContext | None, timeout_s: float) -> http.client.HTTPConnection:
@@ -101,7 +102,7 @@ def _json(body: bytes) -> Any:
         return None
 
 
-def _etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
+def _probe_etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
     """Probe an etcd member, which is healthy while it can reach a majority."""
     endpoint = node.endpoint("client")
     metrics = _get(endpoint, "/health", tls) and _get(endpoint, "/metrics", tls)
@@ -111,18 +112,18 @@ def _etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
     return ProbeResult(True, "leader" if is_leader else "follower", is_leader)
 
 
-def _patroni(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
+def _probe_patroni(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
     body = _json(_get(node.endpoint("rest"), "/patroni", tls))
     if not isinstance(body, dict) or body.get("state") != "running":
         return NO_RESPONSE
     if body.get("role") in ("primary", "master"):
-        return ProbeResult(ready=True, role="primary", leads=True)
+        return ProbeResult(ready=True, role="primary", is_leader=True)
     synchronous = bool(body.get("quorum_standby") or body.get("sync_standby"))
     is_streaming = body.get("replication_state") == "streaming"
     return ProbeResult(is_streaming, "synchronous standby" if synchronous else "standby")
 
 
-def _postgres(launcher: Launcher, node: Node) -> ProbeResult:
+def _probe_postgres(launcher: Launcher, node: Node) -> ProbeResult:
     isready = str(launcher.tools.postgres("pg_isready"))
     connection_args = ["-h", node.address, "-p", str(node.ports["client"]), "-U", SUPERUSER, "-d", "postgres"]
     command = [isready, "-q", "-t", "1", *connection_args]
@@ -130,7 +131,7 @@ def _postgres(launcher: Launcher, node: Node) -> ProbeResult:
     return ProbeResult(ready, "primary" if ready else "", ready)
 
 
-def _kafka(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
+def _probe_kafka(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
     """Probe the Kafka brokers. A broker is ready if the cluster's metadata lists it."""
     leader_counts = _leaderships(launcher)
     controller = controller_of(launcher, nodes)
@@ -152,10 +153,10 @@ def _kafka(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
 
 def kafka_client(launcher: Launcher) -> dict[str, Any]:
     """Return librdkafka's settings for the operator."""
-    from veltrix.adapters.kafka.settings import client
+    from veltrix.adapters.kafka.settings import client_config
     from veltrix.app.engines import kafka_settings
 
-    return client(kafka_settings(launcher.config(), "veltrix-probe"))
+    return client_config(kafka_settings(launcher.config(), "veltrix-probe"))
 
 
 def _leaderships(launcher: Launcher) -> dict[int, int]:
@@ -198,6 +199,6 @@ def controller_of(launcher: Launcher, nodes: Sequence[Node]) -> int | None:
 
 def leader_of(launcher: Launcher, kind: Kind, alive: Callable[[Node], bool]) -> Node | None:
     """Return the living leader of an engine."""
-    nodes = [node for node in launcher.plan.of(kind) if alive(node)]
+    nodes = [node for node in launcher.plan.nodes_of(kind) if alive(node)]
     results = probe(launcher, nodes)
-    return next((node for node in nodes if results[node.name].leads), None)
+    return next((node for node in nodes if results[node.name].is_leader), None)

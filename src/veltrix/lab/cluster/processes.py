@@ -53,7 +53,7 @@ class Process(NamedTuple):
             # With Linux autogroups, niceness applies only within a session, so set the session's too.
             PROC.joinpath(str(self.pid), "autogroup").write_text(str(niceness), encoding="ascii")
 
-    def wait_gone(self, timeout_s: float) -> bool:
+    def wait_for_exit(self, timeout_s: float) -> bool:
         """Wait until the process has exited. Return False on timeout."""
         if not _wait(lambda: not self.state, timeout_s):
             return False
@@ -195,7 +195,7 @@ class Registry:
         """Remove the pid file of a process that should be down."""
         self._pid_file(name).unlink(missing_ok=True)
 
-    def expected(self, name: str) -> bool:
+    def should_be_running(self, name: str) -> bool:
         """Return whether the process was started and has not been stopped since."""
         return self._pid_file(name).exists()
 
@@ -225,6 +225,6 @@ def stop_all(processes: Sequence[Process], signum: signal.Signals, timeout_s: fl
         process.send(signal.SIGCONT)
     deadline_s = time.monotonic() + timeout_s
     for process in processes:
-        if not process.wait_gone(max(0.0, deadline_s - time.monotonic())):
+        if not process.wait_for_exit(max(0.0, deadline_s - time.monotonic())):
             process.send(signal.SIGKILL)
-            process.wait_gone(timeout_s)
+            process.wait_for_exit(timeout_s)

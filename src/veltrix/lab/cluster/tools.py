@@ -16,7 +16,7 @@ from typing import Final
 
 DEBIAN_POSTGRES: Final = Path("/usr/lib/postgresql")
 CHECKOUT: Final = Path(__file__).parents[4]
-INSTALL: Final = (
+INSTALL_HINT: Final = (
     "run make engines"
     if (CHECKOUT / "Makefile").is_file()
     else "install it, or set VELTRIX_ENGINES to the .engines directory of a checkout"
@@ -28,7 +28,7 @@ class EngineMissing(Exception):
     """An engine's program was not found."""
 
     def __init__(self, engine: str, program: str) -> None:
-        super().__init__(f"{engine} is missing: there is no {program}; {INSTALL}")
+        super().__init__(f"{engine} is missing: there is no {program}; {INSTALL_HINT}")
         self.engine = engine
 
 
@@ -36,14 +36,14 @@ class EngineMissing(Exception):
 class Tools:
     """Locates the engines' executables, preferring those that `make engines` installed."""
 
-    own: Path
+    engines_directory: Path
     """The directory into which `make engines` installs."""
-    system: bool = True
+    search_system: bool = True
     """Whether to search PATH and Debian's PostgreSQL directories too."""
     debian: Path = field(default=DEBIAN_POSTGRES)
 
     @classmethod
-    def here(cls, environment: Mapping[str, str] = os.environ) -> Tools:
+    def from_environment(cls, environment: Mapping[str, str] = os.environ) -> Tools:
         """Return the programs of this checkout, or of the directory in VELTRIX_ENGINES."""
         configured = environment.get("VELTRIX_ENGINES")
         directory = Path(configured) if configured else CHECKOUT / ".engines"
@@ -51,11 +51,11 @@ class Tools:
 
     def kafka(self) -> list[str]:
         """Return the command that runs one of Kafka's main classes, without the class."""
-        jars = self.own / "kafka"
+        jars = self.engines_directory / "kafka"
         if not any(jars.glob("kafka_*.jar")):
             raise EngineMissing("Kafka", f"jar in {jars}")
         # The class-data archive only speeds up the start; a missing or mismatched one is harmless.
-        archives = [f"-XX:SharedArchiveFile={path}" for path in self.own.glob("kafka.*.jsa")]
+        archives = [f"-XX:SharedArchiveFile={path}" for path in self.engines_directory.glob("kafka.*.jsa")]
         return [str(self._require("java", "Kafka")), *archives[:1], "-Xlog:cds*=off", "-cp", f"{jars}/*"]
 
     def etcd(self) -> Path:
@@ -86,7 +86,7 @@ class Tools:
         """Return the directory of PostgreSQL's programs."""
         program = self._find("postgres")
         candidates: list[Path] = [program.resolve().parent] if program else []
-        if self.system:
+        if self.search_system:
             versions = [path for path in self.debian.glob("*") if path.name.isdigit()]
             newest_first = sorted(versions, key=lambda path: int(path.name), reverse=True)
             candidates += [version / "bin" for version in newest_first]
@@ -118,14 +118,14 @@ class Tools:
     def _require(self, name: str, engine: str) -> Path:
         path = self._find(name)
         if path is None:
-            raise EngineMissing(engine, f"{name} in PATH or {self.own}/bin")
+            raise EngineMissing(engine, f"{name} in PATH or {self.engines_directory}/bin")
         return path
 
     def _find(self, name: str) -> Path | None:
-        bundled = self.own / "bin" / name
+        bundled = self.engines_directory / "bin" / name
         if os.access(bundled, os.X_OK):
             return bundled
-        path = shutil.which(name) if self.system else None
+        path = shutil.which(name) if self.search_system else None
         return Path(path) if path else None
 
 
@@ -157,7 +157,7 @@ class Account:
             os.chown(path, self.uid, self.gid)
 
 
-def unprivileged() -> Account:
+def unprivileged_account() -> Account:
     """Return the current user, or for root the user `postgres` or `nobody`."""
     if os.geteuid() != 0:
         current = pwd.getpwuid(os.geteuid())

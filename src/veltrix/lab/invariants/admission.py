@@ -44,7 +44,7 @@ class _EventState:
 
     spec: EventSpec
     registrations: dict[str, Registration] = field(default_factory=dict)
-    accepted: dict[int, set[str]] = field(default_factory=lambda: defaultdict(set))
+    registrations_by_invitation: dict[int, set[str]] = field(default_factory=lambda: defaultdict(set))
     """The ids of the registrations that use each invitation, by invitation number."""
     unpaid: Counter[str] = field(default_factory=Counter)
     """The number of unpaid tickets for each buyer's IP network and for each e-mail mailbox."""
@@ -123,7 +123,7 @@ def _check_invitation(
     """
     if after.invitation is UNSET:
         return
-    registration_ids = state.accepted[after.invitation]
+    registration_ids = state.registrations_by_invitation[after.invitation]
     registration_ids.discard(after.id)
     if after.status in ACTIVE or any(ticket.passed_on for ticket in after.seats):
         if registration_ids:

@@ -15,7 +15,15 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from veltrix.formatting.email_addresses import canonical_email
-from veltrix.lab.invariants.history import ANSWERED, REPEATS, Attempt, History, Kind, Outcome, Row
+from veltrix.lab.invariants.history import (
+    ANSWERED,
+    REPEATS,
+    Attempt,
+    ExportedRegistration,
+    History,
+    Kind,
+    Outcome,
+)
 from veltrix.lab.invariants.model import differences_from_model, is_complete
 
 
@@ -23,29 +31,29 @@ class Arrival(NamedTuple):
     """A command's position in the log of one partition, its client, and when it was sent and answered."""
 
     offset: int
-    who: str
+    client: str
     sent_ns: int
-    known_ns: int
+    answered_ns: int
 
 
 def out_of_order(arrivals: Iterable[Arrival]) -> Iterator[str]:
     """Report each command that was answered before another command was sent, yet comes later in the log."""
     earliest_answered: Arrival | None = None
     for arrival in sorted(arrivals, reverse=True):
-        if earliest_answered is not None and earliest_answered.known_ns < arrival.sent_ns:
-            lead_ms = (arrival.sent_ns - earliest_answered.known_ns) / 1e6
+        if earliest_answered is not None and earliest_answered.answered_ns < arrival.sent_ns:
+            lead_ms = (arrival.sent_ns - earliest_answered.answered_ns) / 1e6
             yield (
-                f"{earliest_answered.who} had the answer {lead_ms:.3f} ms before {arrival.who} asked, "
+                f"{earliest_answered.client} had the answer {lead_ms:.3f} ms before {arrival.client} asked, "
                 f"but arrival {earliest_answered.offset} is behind {arrival.offset}"
             )
-        if earliest_answered is None or arrival.known_ns < earliest_answered.known_ns:
+        if earliest_answered is None or arrival.answered_ns < earliest_answered.answered_ns:
             earliest_answered = arrival
 
 
 _SEATED: Final = frozenset({"confirmed", "held"})
 _ACTIVE: Final = _SEATED | {"waitlisted"}
-_NO_ROOM: Final = frozenset({"full", "waitlist_full"})
-_REGISTERS: Final = frozenset({Kind.REGISTER, Kind.DUPLICATE, Kind.RETRY, Kind.AGAIN})
+_SOLD_OUT_REFUSALS: Final = frozenset({"full", "waitlist_full"})
+_REGISTRATION_KINDS: Final = frozenset({Kind.REGISTER, Kind.DUPLICATE, Kind.RETRY, Kind.AGAIN})
 _POSSIBLE_LATER_STATUSES: Final = {
     "confirmed": {"confirmed"},
     "held": {"held", "confirmed", "expired"},
@@ -78,7 +86,7 @@ def oversold_in_ledger(history: History) -> Iterator[str]:
     """Check that no pool has more seats taken than its capacity."""
     if history.ledger is None:
         return
-    taken = _taken(history)
+    taken = _taken_seats(history)
     for pool, capacity in history.rules.capacities.items():
         if taken[pool] > capacity:
             yield f"pool {pool}: {taken[pool]:,} seats are taken in the export, {capacity:,} exist"
@@ -92,7 +100,7 @@ def oversold_in_answers(history: History) -> Iterator[str]:
         attempt.target for attempt in history.attempts if attempt.kind is Kind.CANCEL
     } | history.changed
     for command in history.commands.values():
-        answer = command.decided.answer if command.decided is not None else None
+        answer = command.decided_attempt.answer if command.decided_attempt is not None else None
         if answer is not None and answer.status == "confirmed" and answer.registration not in maybe_cancelled:
             for ticket in answer.seats:
                 confirmed.update(rules.categories.get(ticket.category, ()) if ticket.active else ())
@@ -105,7 +113,7 @@ def wrong_pool_counts(history: History) -> Iterator[str]:
     """Check that each pool's counters match its registrations."""
     if history.ledger is None or history.pools is None:
         return
-    taken = _taken(history)
+    taken = _taken_seats(history)
     for pool in history.pools:
         if pool.taken != taken[pool.key]:
             yield f"pool {pool.key}: it says {pool.taken:,} taken, the export says {taken[pool.key]:,}"
@@ -113,7 +121,7 @@ def wrong_pool_counts(history: History) -> Iterator[str]:
             yield f"pool {pool.key}: {pool.free:,} free, {pool.taken:,} of {pool.capacity:,} taken"
 
 
-def _taken(history: History) -> Counter[str]:
+def _taken_seats(history: History) -> Counter[str]:
     taken: Counter[str] = Counter()
     for row in history.ledger or ():
         for ticket in row.seats if row.status in _SEATED else ():
@@ -150,14 +158,14 @@ def duplicate_registrations(history: History) -> Iterator[str]:
     allowed: Counter[str] = Counter()
     emails: set[str] = set()
     for command in history.commands.values():
-        email, decided = _person(command.first.email), command.decided
+        email, decided = _canonical_address(command.first.email), command.decided_attempt
         emails.add(email)
-        if command.first.kind in _REGISTERS and not (decided and decided.outcome is Outcome.REFUSED):
+        if command.first.kind in _REGISTRATION_KINDS and not (decided and decided.outcome is Outcome.REFUSED):
             allowed[email] += 1
-    rows: dict[str, list[Row]] = defaultdict(list)
+    rows: dict[str, list[ExportedRegistration]] = defaultdict(list)
     for row in history.ledger:
         if row.status != "refused":
-            rows[_person(row.email)].append(row)
+            rows[_canonical_address(row.email)].append(row)
     for email in sorted(emails):
         person_rows = rows.get(email, [])
         if sum(row.id not in history.replacements for row in person_rows) > allowed[email]:
@@ -171,7 +179,7 @@ def duplicate_registrations(history: History) -> Iterator[str]:
             yield f"{email}: {len(active)} active registrations where one is allowed"
 
 
-def _person(email: str) -> str:
+def _canonical_address(email: str) -> str:
     return canonical_email(email) or email
 
 
@@ -180,8 +188,8 @@ def duplicate_ticket_numbers(history: History) -> Iterator[str]:
     owner: dict[int, str] = {}
     claims = [(row.id, row.seats) for row in history.ledger or ()]
     for command in history.commands.values():
-        decided = command.decided
-        if decided is not None and decided.answer is not None and command.first.kind in _REGISTERS:
+        decided = command.decided_attempt
+        if decided is not None and decided.answer is not None and command.first.kind in _REGISTRATION_KINDS:
             claims.append((decided.answer.registration, decided.answer.seats))
     for registration, tickets in claims:
         for ticket in tickets:
@@ -200,7 +208,7 @@ def lost_registrations(history: History) -> Iterator[str]:
         if request.kind is Kind.CANCEL:
             cancels[request.target].append(request)
     for command in history.commands.values():
-        attempt = command.decided
+        attempt = command.decided_attempt
         if attempt is None or attempt.answer is None or attempt.answer.refusal:
             continue
         answer = attempt.answer
@@ -217,11 +225,11 @@ def lost_registrations(history: History) -> Iterator[str]:
 
 
 def _compare_with_export(
-    attempt: Attempt, row: Row, cancels: Sequence[Attempt], *, is_rebooked: bool
+    attempt: Attempt, row: ExportedRegistration, cancels: Sequence[Attempt], *, is_rebooked: bool
 ) -> Iterator[str]:
     answer = attempt.answer
     assert answer is not None
-    if _person(row.email) != _person(attempt.email) or row.name != attempt.name:
+    if _canonical_address(row.email) != _canonical_address(attempt.email) or row.name != attempt.name:
         yield f"{row.id}: registered by {_describe_sender(attempt)}, exported as {row.name} <{row.email}>"
     if row.arrival != answer.arrival:
         yield f"{row.id}: answered with arrival {answer.arrival}, exported with {row.arrival}"
@@ -245,7 +253,7 @@ def conflicting_arrivals(history: History) -> Iterator[str]:
     owner: dict[int, str] = {}
     partitions: set[int] = set()
     for key, command in history.commands.items():
-        answer = command.decided.answer if command.decided is not None else None
+        answer = command.decided_attempt.answer if command.decided_attempt is not None else None
         if answer is None:
             continue
         partitions.add(answer.partition)
@@ -265,7 +273,7 @@ def real_time_order_violations(history: History) -> Iterator[str]:
     """Check that a command answered before another was sent has the lower arrival number."""
     arrivals: list[Arrival] = []
     for command in history.commands.values():
-        answer = command.decided.answer if command.decided is not None else None
+        answer = command.decided_attempt.answer if command.decided_attempt is not None else None
         received_ns = [
             attempt.received_ns
             for attempt in command.attempts
@@ -280,7 +288,7 @@ def real_time_order_violations(history: History) -> Iterator[str]:
     return out_of_order(arrivals)
 
 
-def overtaken(history: History) -> Iterator[str]:
+def unfair_results(history: History) -> Iterator[str]:
     """Check that no order fares better than an earlier order for the same tickets, unless seats were freed.
 
     Results are ranked: 0 got seats, 1 was waitlisted, 2 was refused.
@@ -289,7 +297,7 @@ def overtaken(history: History) -> Iterator[str]:
     may_have_unobserved_cancellations = not history.rules.exclusive or any(
         cancel.answer is None for cancel in cancels
     )
-    decided = [command.decided for command in history.commands.values()]
+    decided = [command.decided_attempt for command in history.commands.values()]
     by_offset = [
         (attempt.answer.offset, attempt) for attempt in decided if attempt is not None and attempt.answer
     ]
@@ -303,7 +311,7 @@ def overtaken(history: History) -> Iterator[str]:
         if attempt.kind is Kind.CANCEL:
             worst_results.clear()
             continue
-        if answer.refusal and answer.refusal not in _NO_ROOM:
+        if answer.refusal and answer.refusal not in _SOLD_OUT_REFUSALS:
             continue
         rank = 2 if answer.refusal else 0 if answer.status in _SEATED else 1
         worst_rank, worst_attempt = worst_results.get(ticket_types, (0, attempt))
@@ -343,7 +351,7 @@ CHECKS: Final[dict[str, tuple[Callable[[History], Iterator[str]], ...]]] = {
     "oversold": (oversold_in_ledger, oversold_in_answers, wrong_pool_counts),
     "doubled": (answers_differ, keys_reused, duplicate_registrations, duplicate_ticket_numbers),
     "lost": (lost_registrations,),
-    "out of order": (conflicting_arrivals, real_time_order_violations, overtaken, model_mismatches),
+    "out of order": (conflicting_arrivals, real_time_order_violations, unfair_results, model_mismatches),
     "unanswered": (unanswered,),
 }
 

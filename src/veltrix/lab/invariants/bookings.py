@@ -16,7 +16,9 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.orders.registration import PaymentMethod, RegistrationStatus
 
-_GIVEN_UP: Final = frozenset({FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRATION_TRANSFERRED})
+_CANCELLED_OR_TRANSFERRED: Final = frozenset(
+    {FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRATION_TRANSFERRED}
+)
 
 
 def check_bookings(facts: Iterable[NumberedFact]) -> Iterator[str]:
@@ -40,7 +42,7 @@ def check_bookings(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if current.status is RegistrationStatus.HELD and current.payment is not UNSET:
             is_bank_transfer = current.payment.method is PaymentMethod.TRANSFER
             underpaid[current.id] = is_bank_transfer and current.payment.paid_minor < current.total_minor()
-        if fact.kind in _GIVEN_UP:
+        if fact.kind in _CANCELLED_OR_TRANSFERRED:
             cancelled_or_transferred.add(current.id)
     for booking, events in events_by_booking.items():
         booked = {

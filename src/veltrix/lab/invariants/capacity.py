@@ -65,8 +65,8 @@ _ENDING_TRANSITIONS: Final = {
     FactKind.REGISTRATION_DECLINED: (frozenset({_APPLIED}), RegistrationStatus.DECLINED),
     FactKind.REGISTRATION_DELETED: (frozenset(RegistrationStatus), RegistrationStatus.DELETED),
 }
-_AT_DOOR: Final = frozenset({FactKind.SEAT_CHECKED_IN, FactKind.SEAT_CHECK_IN_UNDONE})
-_FREES: Final = frozenset(
+_CHECK_IN_FACTS: Final = frozenset({FactKind.SEAT_CHECKED_IN, FactKind.SEAT_CHECK_IN_UNDONE})
+_SEAT_FREEING_FACTS: Final = frozenset(
     {
         *_ENDING_TRANSITIONS,
         FactKind.REGISTRATION_SEAT_CANCELLED,
@@ -75,8 +75,8 @@ _FREES: Final = frozenset(
         FactKind.EVENT_CHANGED,
     }
 )
-_PROMOTES: Final = frozenset({FactKind.REGISTRATION_PROMOTED, FactKind.ADDON_PROMOTED})
-_WITH_PLACE: Final = frozenset({AddOnStatus.GIVEN, AddOnStatus.HELD})
+_PROMOTION_FACTS: Final = frozenset({FactKind.REGISTRATION_PROMOTED, FactKind.ADDON_PROMOTED})
+_SEATED_ADDON_STATUSES: Final = frozenset({AddOnStatus.GIVEN, AddOnStatus.HELD})
 _Need = dict[str, int]
 """Number of seats by pool; pools without any are left out."""
 
@@ -101,7 +101,7 @@ class _EventModel:
     """The seats taken in each pool, including pools that were removed."""
     ceiling: dict[str, int] = field(default_factory=dict)
     """The most seats that may be taken in each pool. It can exceed a capacity that was lowered."""
-    pools: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    pools_by_ticket_type: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """The pools of each ticket type."""
     registrations: dict[str, Registration] = field(default_factory=dict)
     ticket_owners: dict[int, str] = field(default_factory=dict)
@@ -110,14 +110,16 @@ class _EventModel:
     codes: CodeUses = field(default_factory=CodeUses)
     transferred: _Need = field(default_factory=dict)
     """The seats that the latest ticket transfer released for its recipient."""
-    rules: int = 1
+    rules_version: int = 1
     """The version of the business rules at the last fact."""
 
     def change_event(self, event: Event) -> None:
         """Apply a new version of the event."""
         self.event = event
         self.capacity = {pool.key: pool.capacity for pool in event.spec.pools} | slot_capacities(event.spec)
-        self.pools = {ticket_type.key: ticket_type.pools for ticket_type in event.spec.categories}
+        self.pools_by_ticket_type = {
+            ticket_type.key: ticket_type.pools for ticket_type in event.spec.categories
+        }
         for pool, seats in self.capacity.items():
             self.ceiling[pool] = max(seats, self.taken.setdefault(pool, 0))
 
@@ -129,7 +131,10 @@ class _EventModel:
         """Return how many seats these tickets take from each pool."""
         need: _Need = {}
         for ticket in tickets:
-            for pool in (*self.pools.get(ticket.category, ()), *((ticket.slot,) if ticket.slot else ())):
+            for pool in (
+                *self.pools_by_ticket_type.get(ticket.category, ()),
+                *((ticket.slot,) if ticket.slot else ()),
+            ):
                 need[pool] = need.get(pool, 0) + 1
         return need
 
@@ -143,7 +148,7 @@ class _EventModel:
             if seats > old_need.get(pool, 0)
         }
 
-    def is_reserved(self, need: _Need) -> bool:
+    def is_reserved_for_draw(self, need: _Need) -> bool:
         """Return whether an unfinished draw (ticket lottery) reserves these seats."""
         draw = self.event.draw
         return bool(draw and not draw.finished_ms and any(pool.key in need for pool in draw.pools or ()))
@@ -161,15 +166,15 @@ class CapacityModel:
     def __init__(self) -> None:
         self.models: dict[str, _EventModel] = {}
         self.now_ms = 0
-        self.rules = 1
+        self.rules_version = 1
 
     def read(self, numbered: NumberedFact) -> Iterator[str]:
         """Apply a fact and report what is wrong with it."""
         fact, where = numbered.fact, f"fact {numbered.partition}-{numbered.seq}"
         self.now_ms = numbered.log_time_ms
-        self.rules = fact.rules_version or self.rules
+        self.rules_version = fact.rules_version or self.rules_version
         if fact.event_after is not None:
-            yield from self._event(fact.event_after, where)
+            yield from self._apply_event_change(fact.event_after, where)
             return
         registration = fact.registration
         if registration is None or fact.kind is FactKind.REGISTRATION_REFUSED:
@@ -178,16 +183,17 @@ class CapacityModel:
         if model is None:
             yield f"{where}: event {fact.event} has no earlier fact"
             return
-        model.rules = self.rules
+        model.rules_version = self.rules_version
         before = model.registrations.get(registration.id)
         spec = model.event.spec
         must_be_usable = (
-            self.rules >= Fix.ONE_ADMISSION.since and fact.kind is not FactKind.REGISTRATION_RECEIVED
+            self.rules_version >= Fix.UNIFORM_SALE_CHECKS.since
+            and fact.kind is not FactKind.REGISTRATION_RECEIVED
         )
         for violation in chain(
             _check_transition(fact, before, registration, self.now_ms, spec.ends_ms()),
-            _check_lists(model, fact, registration),
-            _check_turn(model, fact, before, registration),
+            _check_check_in_limits(model, fact, registration),
+            _check_seat_priority(model, fact, before, registration),
             wrong_tickets(spec, fact, before, registration),
             wrong_slots(spec, fact, before, registration) if spec.programme else (),
             unusable_tickets(spec, before, registration, self.now_ms) if must_be_usable else (),
@@ -196,7 +202,7 @@ class CapacityModel:
             yield f"{where} ({fact.kind}) of {registration.id}: {violation}"
         yield from _apply(model, fact, before, registration, where)
 
-    def left_waiting(self, event: str = "") -> Iterator[str]:
+    def missed_promotions(self, event: str = "") -> Iterator[str]:
         """Report waitlisted parties whose seats are free and not claimed by an earlier party.
 
         There must be none at the end of a run. There must also be none after a command has freed seats,
@@ -214,15 +220,15 @@ class CapacityModel:
             if self.now_ms >= model.event.spec.ends_ms():  # the event has ended, but its status lags
                 continue
             for waiter in model.waiting.values():
-                if model.is_reserved(waiter.need):
+                if model.is_reserved_for_draw(waiter.need):
                     continue
-                if model.fits(waiter.need) and not _is_behind(model, waiter):
+                if model.fits(waiter.need) and not _is_blocked_by_earlier_party(model, waiter):
                     yield (
                         f"{waiter.registration} waits for {waiter.need} in {model.event.id}, "
                         "although that is free"
                     )
 
-    def compare(self, count: Count) -> Iterator[str]:
+    def compare(self, count: ObservedSeatCounts) -> Iterator[str]:
         """Compare seat counts that a client read with the model."""
         model = self.models.get(count.event)
         if model is None:
@@ -236,7 +242,7 @@ class CapacityModel:
             actual = f"it was {pools}, {waiting} waiting"
             yield f"{count.event} as of {count.offset}: {reported}; {actual}"
 
-    def _event(self, event: Event, where: str) -> Iterator[str]:
+    def _apply_event_change(self, event: Event, where: str) -> Iterator[str]:
         model = self.models.setdefault(event.id, _EventModel(event))
         if (
             model.event.status in (EventStatus.ENDED, EventStatus.CANCELLED)
@@ -248,7 +254,7 @@ class CapacityModel:
 
 
 @dataclass(frozen=True, slots=True)
-class Count:
+class ObservedSeatCounts:
     """The seat counts that a client read, which reflect all commands before the log offset `offset`."""
 
     event: str
@@ -262,7 +268,7 @@ class Count:
 def check_seats(
     facts: Iterable[NumberedFact],
     continued: Mapping[str, int] | None = None,
-    counts: Iterable[Count] = (),
+    counts: Iterable[ObservedSeatCounts] = (),
 ) -> Iterator[str]:
     """Check the capacity rules for the facts of one partition, and the seat counts that clients read.
 
@@ -280,17 +286,17 @@ def check_seats(
             kinds.add(numbered.fact.kind)
             event = numbered.fact.event
             yield from model.read(numbered)
-        promoted = bool(kinds & _PROMOTES)
-        if event and (promoted or kinds & _FREES):
+        promoted = bool(kinds & _PROMOTION_FACTS)
+        if event and (promoted or kinds & _SEAT_FREEING_FACTS):
             where = f"after the decision at {numbered.partition}/{offset}"
-            for violation in model.left_waiting(event):
+            for violation in model.missed_promotions(event):
                 if not promoted:
                     yield f"{where} {violation}"
                 elif continued is not None and continued.get(event, -1) <= offset:
                     yield f"{where} no continuation follows, and {violation}"
     for count in pending_counts:
         yield from model.compare(count)
-    yield from model.left_waiting()
+    yield from model.missed_promotions()
 
 
 def _check_transition(
@@ -298,14 +304,14 @@ def _check_transition(
 ) -> Iterator[str]:
     """Check that this fact can follow the registration's previous state. A hold may end with its event."""
     if before is None:
-        yield from _check_beginning(fact, after)
+        yield from _check_initial_state(fact, after)
         return
     if after.version != before.version + 1:
         yield f"version {after.version} after {before.version}"
     if fact.reason == APPROVED:
         yield from _check_approval(fact, before, after)
     elif fact.reason == DRAWN or (before.status is _UNVERIFIED and after.status is not _UNVERIFIED):
-        yield from _check_entry(fact, before, after)
+        yield from _check_draw_entry(fact, before, after)
     else:
         yield from _check_change(fact, before, after, now_ms, ends_ms)
 
@@ -327,8 +333,8 @@ def _check_change(
         is_late_payment = before.status is RegistrationStatus.EXPIRED and fact.reason == LATE_PAYMENT
         if not (was_held or is_late_payment) or after.status is not _CONFIRMED:
             yield f"from {before.status} to {after.status}: only a hold is confirmed"
-    elif fact.kind in _AT_DOOR:
-        yield from _check_door(fact, before, after)
+    elif fact.kind in _CHECK_IN_FACTS:
+        yield from _check_check_in(fact, before, after)
     elif after.status is not before.status:
         transferred_all = fact.kind is FactKind.REGISTRATION_TRANSFERRED and not after.tickets()
         must_verify_new_address = (fact.reason, before.status, after.status) == (
@@ -345,7 +351,7 @@ def _check_change(
         yield f"{deadline_ms - now_ms} ms before its deadline"
 
 
-def _check_beginning(fact: Fact, after: Registration) -> Iterator[str]:
+def _check_initial_state(fact: Fact, after: Registration) -> Iterator[str]:
     is_unpaid_transfer = fact.kind is FactKind.REGISTRATION_RECEIVED and after.status is _HELD
     expected_status = after.status if is_unpaid_transfer else _INITIAL_STATUS.get(fact.kind)
     if after.status is not expected_status or after.version != 1:
@@ -363,7 +369,7 @@ def _check_approval(fact: Fact, before: Registration, after: Registration) -> It
         yield f"it is {after.status} with arrival {after.arrival}, after {before.arrival}"
 
 
-def _check_entry(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
+def _check_draw_entry(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
     """Check the status of a draw entry after it is verified or drawn. `draws.py` checks the order."""
     expected_before = _ENTERED if fact.reason == DRAWN else _UNVERIFIED
     expected_after = (
@@ -373,7 +379,7 @@ def _check_entry(fact: Fact, before: Registration, after: Registration) -> Itera
         yield f"from {before.status} to {after.status}"
 
 
-def _check_door(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
+def _check_check_in(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
     """Check that a check-in raises the ticket's count by one, and that an undo lowers it."""
     if before.status is not _CONFIRMED:
         yield f"a ticket of a {before.status} registration was scanned"
@@ -392,7 +398,7 @@ def _check_ins(ticket: Ticket) -> int:
     return sum(visits.times for visits in ticket.visits or ()) or int(ticket.checked_in_ms is not None)
 
 
-def _check_lists(model: _EventModel, fact: Fact, after: Registration) -> Iterator[str]:
+def _check_check_in_limits(model: _EventModel, fact: Fact, after: Registration) -> Iterator[str]:
     """Check that nobody comes in more often than a check-in list allows."""
     for ticket in after.seats if fact.kind is FactKind.SEAT_CHECKED_IN else ():
         for visits in ticket.visits or ():
@@ -403,7 +409,7 @@ def _check_lists(model: _EventModel, fact: Fact, after: Registration) -> Iterato
                 yield f"seat {ticket.number} came {visits.times} times to {check_in_list.key!r}"
 
 
-def _check_turn(
+def _check_seat_priority(
     model: _EventModel, fact: Fact, before: Registration | None, after: Registration
 ) -> Iterator[str]:
     """Check that a registration gets only seats that are free and that no earlier party has a claim to."""
@@ -418,8 +424,8 @@ def _check_turn(
         wanted = model.need(after)
         if (
             model.fits(wanted)
-            and not model.is_reserved(wanted)
-            and _overtaken(model, wanted, drawn_arrival) is None
+            and not model.is_reserved_for_draw(wanted)
+            and _waiter_with_priority(model, wanted, drawn_arrival) is None
         ):
             yield f"must wait for {wanted}, although that is free"
     if not need:
@@ -430,12 +436,12 @@ def _check_turn(
         return
     if not model.fits(need):
         yield f"gets {need}; taken {model.taken} of {model.capacity}"
-    if model.is_reserved(need) and fact.reason != DRAWN:
+    if model.is_reserved_for_draw(need) and fact.reason != DRAWN:
         yield f"gets {need} outside the draw, after it has closed"
-    if model.is_reserved(need) and after.is_listed():
+    if model.is_reserved_for_draw(need) and after.is_listed():
         return
-    if fact.kind not in _PROMOTES:
-        overtaken = _overtaken(model, need, drawn_arrival)
+    if fact.kind not in _PROMOTION_FACTS:
+        overtaken = _waiter_with_priority(model, need, drawn_arrival)
         if overtaken is not None:
             yield f"a newcomer gets seats, while {overtaken} waits for them"
         return
@@ -451,7 +457,7 @@ def _check_turn(
             return
 
 
-def _overtaken(model: _EventModel, need: _Need, drawn_arrival: int | None) -> str | None:
+def _waiter_with_priority(model: _EventModel, need: _Need, drawn_arrival: int | None) -> str | None:
     """Return a waiting registration that has priority over a newcomer for these seats, if any.
 
     An entry drawn with the arrival number `drawn_arrival` yields only to earlier parties that fit.
@@ -461,12 +467,12 @@ def _overtaken(model: _EventModel, need: _Need, drawn_arrival: int | None) -> st
         if drawn_arrival is not None:
             if other.arrival < drawn_arrival and _overlap(other.need, need) and model.fits(other.need):
                 return other.registration
-        elif model.rules < Since.WAITLIST_BY_POOL:
+        elif model.rules_version < Since.WAITLIST_BY_POOL:
             if _overlap(other.need, need) if strict else model.fits(other.need):
                 return other.registration
         elif _overlap(other.need, need) and (
-            (strict and _is_short(model, other.need, need))
-            or (model.fits(other.need) and not _is_behind(model, other))
+            (strict and _shares_insufficient_pool(model, other.need, need))
+            or (model.fits(other.need) and not _is_blocked_by_earlier_party(model, other))
         ):
             return other.registration
     return None
@@ -510,7 +516,7 @@ def _apply(
 
 def _uses_capacity(ticket: Ticket) -> bool:
     """Return whether a ticket uses capacity while its registration is held or confirmed."""
-    return ticket.active and (ticket.addon is UNSET or ticket.addon.status in _WITH_PLACE)
+    return ticket.active and (ticket.addon is UNSET or ticket.addon.status in _SEATED_ADDON_STATUSES)
 
 
 def _is_strict(model: _EventModel) -> bool:
@@ -518,7 +524,7 @@ def _is_strict(model: _EventModel) -> bool:
     return waitlist is not None and waitlist.mode is WaitlistMode.STRICT
 
 
-def _is_behind(model: _EventModel, waiter: _Waiter) -> bool:
+def _is_blocked_by_earlier_party(model: _EventModel, waiter: _Waiter) -> bool:
     """Return whether, on a strict waitlist, an earlier party has a claim to one of the waiter's pools.
 
     From `Since.WAITLIST_BY_POOL` on, a party claims only the pools that have too few seats for it.
@@ -527,14 +533,14 @@ def _is_behind(model: _EventModel, waiter: _Waiter) -> bool:
         other.arrival < waiter.arrival
         and (
             _overlap(other.need, waiter.need)
-            if model.rules < Since.WAITLIST_BY_POOL
-            else _is_short(model, other.need, waiter.need)
+            if model.rules_version < Since.WAITLIST_BY_POOL
+            else _shares_insufficient_pool(model, other.need, waiter.need)
         )
         for other in model.waiting.values()
     )
 
 
-def _is_short(model: _EventModel, earlier_need: _Need, need: _Need) -> bool:
+def _shares_insufficient_pool(model: _EventModel, earlier_need: _Need, need: _Need) -> bool:
     """Return whether a pool in both needs has too few free seats for `earlier_need`."""
     return any(
         model.capacity.get(pool, 0) - model.taken[pool] < earlier_need[pool]

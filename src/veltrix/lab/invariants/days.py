@@ -36,7 +36,7 @@ class _Refund:
 
     buyers: set[str]
     """The registrations that had bought the day."""
-    due: set[str]
+    to_reduce: set[str]
     """The buyers whose price must be reduced, which excludes free tickets."""
     reduced: set[str] = field(default_factory=set)
     """The buyers whose price has been reduced."""
@@ -52,11 +52,11 @@ class _Course:
     """The refunds by day key."""
     reminded: set[tuple[str, str]] = field(default_factory=set)
     """The (day key, start time) pairs for which a reminder was sent."""
-    holders: dict[_Change, dict[str, str]] = field(default_factory=dict)
+    recipients: dict[_Change, dict[str, str]] = field(default_factory=dict)
     """For each change, the people to notify, by registration id."""
-    bought: dict[str, set[str]] = field(default_factory=dict)
+    purchased_days: dict[str, set[str]] = field(default_factory=dict)
     """For each registration, the days that were still ahead at its purchase."""
-    giver: str = ""
+    transfer_source: str = ""
     """The id of the registration from which a ticket was last transferred."""
 
 
@@ -95,14 +95,18 @@ def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterat
         return
     active = [registration for registration in course.registrations.values() if registration.status in ACTIVE]
     if day.cancelled:  # notices of its earlier moves are no longer required
-        course.holders = {
-            change: people for change, people in course.holders.items() if change.day != day.key
+        course.recipients = {
+            change: people for change, people in course.recipients.items() if change.day != day.key
         }
-    course.holders[_change_of(numbered)] = {registration.id: registration.person for registration in active}
+    course.recipients[_change_of(numbered)] = {
+        registration.id: registration.person for registration in active
+    }
     if fact.kind is FactKind.EVENT_DAY_MOVED:  # a day moved back to a former time is reminded again
         course.reminded = {(key, start) for key, start in course.reminded if key != day.key}
     elif day.refund is not None:
-        buyers = {registration for registration, day_keys in course.bought.items() if day.key in day_keys}
+        buyers = {
+            registration for registration, day_keys in course.purchased_days.items() if day.key in day_keys
+        }
         due = {registration for registration in buyers if _has_price(course.registrations[registration])}
         course.refunds[day.key] = _Refund(buyers, due)
 
@@ -115,21 +119,23 @@ def _read_registration(course: _Course, numbered: NumberedFact, after: Registrat
     fact, before = numbered.fact, course.registrations.get(after.id)
     course.registrations[after.id] = after
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
-        course.giver = after.id
+        course.transfer_source = after.id
     if fact.kind is FactKind.REGISTRATION_RECEIVED:
-        course.bought[after.id] = course.bought[course.giver]
+        course.purchased_days[after.id] = course.purchased_days[course.transfer_source]
     elif before is None:
-        course.bought[after.id] = {day.key for day in course.event.spec.coming_days(numbered.log_time_ms)}
-    for holders in course.holders.values():
+        course.purchased_days[after.id] = {
+            day.key for day in course.event.spec.coming_days(numbered.log_time_ms)
+        }
+    for holders in course.recipients.values():
         if after.status not in ACTIVE or holders.get(after.id) != after.person:
             holders.pop(after.id, None)
     for refund in course.refunds.values():
         if fact.kind is FactKind.REGISTRATION_RECEIVED:
-            for registrations in (refund.buyers, refund.due, refund.reduced):
-                if course.giver in registrations:
+            for registrations in (refund.buyers, refund.to_reduce, refund.reduced):
+                if course.transfer_source in registrations:
                     registrations.add(after.id)
         if after.tickets() and not _has_price(after):
-            refund.due.discard(after.id)
+            refund.to_reduce.discard(after.id)
     if before is not None and (day_keys := _refunded_days(after)[len(_refunded_days(before)) :]):
         yield from _wrong_reductions(course, day_keys, before, after)
 
@@ -143,7 +149,7 @@ def _wrong_reductions(
         ticket.number for ticket in after.tickets() if ticket.category != ticket_types.get(ticket.number)
     }
     prices = [ticket.price_minor for ticket in before.tickets() if ticket.number not in retyped_tickets]
-    paid_days = len(course.bought[after.id]) - len(_refunded_days(before))
+    paid_days = len(course.purchased_days[after.id]) - len(_refunded_days(before))
     for key in day_keys:
         refund = course.refunds.get(key)
         if refund is None or after.id not in refund.buyers:
@@ -161,7 +167,7 @@ def _wrong_reductions(
 def _missed_reductions(course: _Course) -> Iterator[str]:
     """Report registrations that were never reduced for a refunded day, unless the event is cancelled."""
     for key, refund in course.refunds.items() if course.event.status is not EventStatus.CANCELLED else ():
-        for registration in sorted(refund.due - refund.reduced):
+        for registration in sorted(refund.to_reduce - refund.reduced):
             if course.registrations[registration].status in ACTIVE:
                 yield f"{registration} was never reduced for {key}"
 
@@ -191,7 +197,7 @@ def _wrong_notices(
     for event, course in courses.items():
         if course.event.status is EventStatus.CANCELLED:
             continue
-        for change, holders in course.holders.items():
+        for change, holders in course.recipients.items():
             for registration, person in holders.items():
                 counts = notice_counts[event, change, person]
                 if not counts or counts[registration] > 1:

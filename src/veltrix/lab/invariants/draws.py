@@ -19,7 +19,7 @@ from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import DRAWN, ERASURE, FactKind, NumberedFact
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus
 from veltrix.ops.draw_audit import DrawAudit, SignatureCheck
-from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
+from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE
 from veltrix.ports.notification.notices import Notice
 
 
@@ -32,7 +32,7 @@ def check_draws(facts: Iterable[NumberedFact], is_valid_signature: SignatureChec
 
 
 @dataclass(frozen=True, slots=True)
-class FixedList:
+class ClosedEntryList:
     """A draw's entry list at closing: the text of the published `file`, and the registrations by id."""
 
     file: str
@@ -54,11 +54,11 @@ def _hash(*parts: bytes) -> bytes:
     return sha256(b"".join(parts)).digest()
 
 
-def fixed_lists(facts: Iterable[NumberedFact]) -> dict[str, FixedList]:
+def closed_entry_lists(facts: Iterable[NumberedFact]) -> dict[str, ClosedEntryList]:
     """Return the entry list of each closed draw, by event id."""
     latest: dict[str, dict[str, Registration]] = defaultdict(dict)
     entered_ms: dict[str, int] = {}
-    lists: dict[str, FixedList] = {}
+    lists: dict[str, ClosedEntryList] = {}
     for numbered in facts:
         fact = numbered.fact
         if fact.registration is not None:
@@ -80,7 +80,7 @@ def fixed_lists(facts: Iterable[NumberedFact]) -> dict[str, FixedList]:
             file, draw = _list_file(fact.event_after.spec, orders, entries), fact.event_after.draw
             if draw and draw.removals:  # the audit checks their sum
                 file = f"removed {','.join(str(draw.removals[removal]) for removal in Removal)}\n{file}"
-            lists[fact.event] = FixedList(file, entries)
+            lists[fact.event] = ClosedEntryList(file, entries)
     return lists
 
 
@@ -105,7 +105,7 @@ def _list_file(spec: EventSpec, orders: Iterable[Registration], entries: Mapping
 
 
 def check_places(
-    facts: Iterable[NumberedFact], lists: Mapping[str, FixedList], signature_of: Callable[[int], str]
+    facts: Iterable[NumberedFact], lists: Mapping[str, ClosedEntryList], signature_of: Callable[[int], str]
 ) -> Iterator[str]:
     """Check each entry's rank (`place`). `signature_of` returns the signature of a beacon round."""
     places: dict[str, int] = {}
@@ -136,7 +136,7 @@ def _deciding_round(draw: DrawProgress) -> int:
 
 
 def check_winners(
-    facts: Iterable[NumberedFact], entry_list: FixedList, draw: DrawProgress, results: str
+    facts: Iterable[NumberedFact], entry_list: ClosedEntryList, draw: DrawProgress, results: str
 ) -> Iterator[str]:
     """Check that the winners match the published files, and get what they had requested at closing."""
     decided = {
@@ -182,7 +182,9 @@ def check_result_notices(facts: Sequence[NumberedFact], notices: Iterable[Notice
     sent: Counter[tuple[int, int, str]] = Counter()
     for notice in notices:
         # Delayed notices are stored under the partition number `FOLLOW_UPS - partition`.
-        partition = FOLLOW_UPS - notice.partition if notice.is_delayed_result else notice.partition
+        partition = (
+            FOLLOW_UP_PARTITION_BASE - notice.partition if notice.is_delayed_result else notice.partition
+        )
         sent[partition, notice.seq, notice.recipient] += 1
     erased = {
         numbered.fact.registration.id

@@ -109,7 +109,7 @@ class Attempt:
     detail: str = ""
     settled_ns: int | None = None
     """When the decision arrived, if it was fetched after a 202."""
-    tried: int = 0
+    previous_attempts: int = 0
     """The number of earlier attempts of the same request."""
     retried: bool = False
     """Whether another attempt followed."""
@@ -143,12 +143,12 @@ class EventRules:
     """Whether orders are first held, and can expire."""
     exclusive: bool = False
     """Whether only this run changed the event, so that the history explains every change."""
-    where_short: bool = True
+    blocks_only_insufficient_pools: bool = True
     """Whether, on a strict waitlist, a party blocks only the pools that have too few seats for it."""
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class ExportedRegistration:
     """A registration in the export."""
 
     id: str
@@ -178,7 +178,7 @@ class CommandAttempts:
 
     first: Attempt
     attempts: list[Attempt]
-    decided: Attempt | None = None
+    decided_attempt: Attempt | None = None
 
 
 @dataclass(frozen=True)
@@ -187,7 +187,7 @@ class History:
 
     rules: EventRules
     attempts: tuple[Attempt, ...]
-    ledger: tuple[Row, ...] | None = None
+    ledger: tuple[ExportedRegistration, ...] | None = None
     pools: tuple[PoolRow, ...] | None = None
     changed: frozenset[str] = frozenset()
     """The ids of registrations that gave up seats without a recorded cancellation."""
@@ -207,8 +207,8 @@ class History:
             if command is None:
                 command = commands[attempt.key] = CommandAttempts(attempt, [])
             command.attempts.append(attempt)
-            if command.decided is None and attempt.answer is not None:
-                command.decided = attempt
+            if command.decided_attempt is None and attempt.answer is not None:
+                command.decided_attempt = attempt
         return commands
 
 

@@ -2,8 +2,8 @@
 
 Commands are read from a partitioned log. For each log offset the ledger stores one decision, with the
 resulting facts (state changes), which are numbered by `seq` and then published by a relay. A partition's
-`Head` holds its positions, its owner, and the owner's term (a fencing token). The checks do not use the code
-that makes the decisions, so they do not repeat its mistakes.
+`PartitionHead` holds its positions, its owner, and the owner's term (a fencing token). The checks do not use
+the code that makes the decisions, so they do not repeat its mistakes.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from veltrix.domain.commands import KIND_OF, AdoptRules, ContinuePromotions, Cor
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.domain.rules_versions import Since
-from veltrix.ports.ledger import Head, Term
+from veltrix.ports.ledger import PartitionHead, Term
 
-_ADOPT: Final = KIND_OF[AdoptRules]
-_CONTINUE: Final = KIND_OF[ContinuePromotions]
-_CORRECT: Final = KIND_OF[CorrectTime]
+_ADOPT_RULES: Final = KIND_OF[AdoptRules]
+_CONTINUE_PROMOTIONS: Final = KIND_OF[ContinuePromotions]
+_CORRECT_TIME: Final = KIND_OF[CorrectTime]
 _REPEATED: Final = (Outcome.DUPLICATE, Outcome.KEY_REUSED)
 
 
@@ -31,7 +31,7 @@ class PartitionRecords:
     partition: int
     decisions: Sequence[Decision]
     facts: Sequence[NumberedFact]
-    first: int = 0
+    first_offset: int = 0
 
 
 def check_partition(records: PartitionRecords) -> Iterator[str]:
@@ -46,7 +46,7 @@ def check_partition(records: PartitionRecords) -> Iterator[str]:
 
 def check_offsets(records: PartitionRecords) -> Iterator[str]:
     """Check that each offset has exactly one decision, in log order."""
-    for index, decision in enumerate(records.decisions, records.first):
+    for index, decision in enumerate(records.decisions, records.first_offset):
         if decision.offset != index:
             where = f"partition {records.partition}"
             yield f"{where}: offset {decision.offset} found instead of {index}"
@@ -78,7 +78,7 @@ def check_log_time(records: PartitionRecords) -> Iterator[str]:
     """Check that log time goes backward only in a time correction."""
     last_ms = 0
     for decision in records.decisions:
-        corrected = decision.kind == _CORRECT and decision.outcome not in _REPEATED
+        corrected = decision.kind == _CORRECT_TIME and decision.outcome not in _REPEATED
         if decision.log_time_ms < last_ms and not corrected:
             back_ms = last_ms - decision.log_time_ms
             where = f"partition {records.partition} offset {decision.offset}"
@@ -96,7 +96,7 @@ def check_rules_versions(records: PartitionRecords) -> Iterator[str]:
                 f"{decision.rules_version} after {version}, and no command says so"
             )
         version = decision.rules_version
-        adopting = decision.kind == _ADOPT and decision.outcome is Outcome.ACCEPTED
+        adopting = decision.kind == _ADOPT_RULES and decision.outcome is Outcome.ACCEPTED
 
 
 def check_fact_sequence(records: PartitionRecords) -> Iterator[str]:
@@ -125,7 +125,11 @@ def check_fact_sequence(records: PartitionRecords) -> Iterator[str]:
 
 def last_continuations(records: PartitionRecords) -> dict[str, int]:
     """Return the last offset at which each event's promotions were continued."""
-    return {decision.event: decision.offset for decision in records.decisions if decision.kind == _CONTINUE}
+    return {
+        decision.event: decision.offset
+        for decision in records.decisions
+        if decision.kind == _CONTINUE_PROMOTIONS
+    }
 
 
 def check_none_quarantined(records: PartitionRecords) -> Iterator[str]:
@@ -151,14 +155,14 @@ class Pool:
 class LedgerMonitor:
     """Follows a ledger write by write. Each method yields the violations that the write caused."""
 
-    first: int = 0
+    first_offset: int = 0
     """The log offset at which partitions begin."""
-    heads: dict[int, Head] = field(default_factory=dict)
+    heads: dict[int, PartitionHead] = field(default_factory=dict)
     ceilings: dict[tuple[str, str], int] = field(default_factory=dict)
     announced: dict[int, tuple[int, int]] = field(default_factory=dict)
     """By partition: the last answered offset and the last published fact."""
 
-    def head(self, head: Head, decisions: int, facts: int) -> Iterator[str]:
+    def check_head(self, head: PartitionHead, decisions: int, facts: int) -> Iterator[str]:
         """Check a partition's position against the number of its decisions and facts."""
         where = f"partition {head.partition}"
         before = self.heads.get(head.partition)
@@ -175,14 +179,14 @@ class LedgerMonitor:
                 old, new = getattr(before, name), getattr(head, name)
                 if new < old:
                     yield f"{where}: {name} went back from {old} to {new}"
-        if decisions != head.next_offset - self.first:
+        if decisions != head.next_offset - self.first_offset:
             yield f"{where}: {decisions} decisions at offset {head.next_offset}: not one transaction"
         if facts != head.next_seq - 1:
             yield f"{where}: {facts} facts at sequence {head.next_seq}: not one transaction"
         if head.relayed_seq >= head.next_seq:
             yield f"{where}: facts are published up to {head.relayed_seq}, and {head.next_seq - 1} exist"
 
-    def pools(self, pools: Iterable[Pool]) -> Iterator[str]:
+    def check_pools(self, pools: Iterable[Pool]) -> Iterator[str]:
         """Check that no pool exceeds its ceiling, and that no ceiling was raised to hide overselling."""
         for pool in pools:
             key = pool.event, pool.key
@@ -195,13 +199,13 @@ class LedgerMonitor:
             elif pool.ceiling != allowed:
                 yield f"pool {pool.key} of {pool.event}: its ceiling is {pool.ceiling}, not {allowed}"
 
-    def committed(self, partition: int, term: Term) -> Iterator[str]:
+    def check_commit(self, partition: int, term: Term) -> Iterator[str]:
         """Check that a batch was written under the newest term."""
         head = self.heads.get(partition)
         if head is not None and term != head.term:
             yield f"partition {partition}: a batch was written under {term}, while {head.term} owns it"
 
-    def published(self, partition: int, seq: int) -> Iterator[str]:
+    def check_publication(self, partition: int, seq: int) -> Iterator[str]:
         """Check that a published fact is committed."""
         head = self.heads.get(partition)
         offset, last_seq = self.announced.get(partition, (-1, 0))
@@ -210,7 +214,7 @@ class LedgerMonitor:
             committed_seq = 0 if head is None else head.next_seq - 1
             yield f"partition {partition}: fact {seq} was published, {committed_seq} are committed"
 
-    def replied(self, partition: int, offset: int) -> Iterator[str]:
+    def check_reply(self, partition: int, offset: int) -> Iterator[str]:
         """Check that an answered command is committed."""
         head = self.heads.get(partition)
         last_offset, seq = self.announced.get(partition, (-1, 0))
@@ -221,7 +225,7 @@ class LedgerMonitor:
                 f"partition {partition}: offset {offset} was answered, decided is what is below {end_offset}"
             )
 
-    def failed_over(self, heads: Iterable[Head], pools: Iterable[Pool]) -> Iterator[str]:
+    def check_failover(self, heads: Iterable[PartitionHead], pools: Iterable[Pool]) -> Iterator[str]:
         """Check that a new primary has everything that was answered or published."""
         self.heads = {head.partition: head for head in heads}
         self.ceilings = {(pool.event, pool.key): pool.ceiling for pool in pools}
@@ -232,7 +236,7 @@ class LedgerMonitor:
             if head is None or seq >= head.next_seq:
                 yield f"partition {partition}: fact {seq} was published, and a failover lost it"
 
-    def relayed(self, partition: int, seq: int, published: int) -> Iterator[str]:
+    def check_relay_position(self, partition: int, seq: int, published: int) -> Iterator[str]:
         """Check that the relay's position is not ahead of the topic."""
         if seq > published:
             yield f"partition {partition}: marked as published up to {seq}, the topic has {published}"

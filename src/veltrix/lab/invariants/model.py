@@ -71,7 +71,7 @@ class _Model:
                 if all(self.free[pool] >= seats for pool, seats in waiting_need):
                     return True
             elif any(
-                pool in need and (self.free[pool] < seats or not self.rules.where_short)
+                pool in need and (self.free[pool] < seats or not self.rules.blocks_only_insufficient_pools)
                 for pool, seats in waiting_need
             ):
                 return True
@@ -121,7 +121,7 @@ def is_complete(history: History) -> bool:
             for attempt in history.attempts
             if attempt.kind is not Kind.OTHER_BODY
         )
-        and all(command.decided is not None for command in history.commands.values())
+        and all(command.decided_attempt is not None for command in history.commands.values())
     )
 
 

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.accounts.account import Pot
-from veltrix.domain.accounts.journal import BEYOND_ACCOUNT
+from veltrix.domain.accounts.journal import POTS_OUTSIDE_ACCOUNT
 from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import received_id
@@ -25,7 +25,7 @@ from veltrix.domain.orders.registration import SEATED, Registration, Source
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.rules_versions import Since
 
-KEEPS_SEATS: Final = 6
+NEARLY_PAID_RULES_VERSION: Final = 6
 """The first version of the business rules in which a nearly paid registration does not expire, and unpaid
 tickets can be transferred.
 """
@@ -36,7 +36,7 @@ _NEARLY_PAID_SHARE: Final = 0.9
 class _ReplayState:
     """The latest state of each event and registration, rebuilt from the facts."""
 
-    rules: int = 1
+    rules_version: int = 1
     events: dict[str, EventSpec] = field(default_factory=dict)
     registrations: dict[str, Registration] = field(default_factory=dict)
 
@@ -52,7 +52,7 @@ def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> I
         change_minor = 0
         for numbered in decision_facts:
             fact, after = numbered.fact, numbered.fact.registration
-            state.rules = fact.rules_version or state.rules
+            state.rules_version = fact.rules_version or state.rules_version
             if fact.event_after is not None:
                 state.events[fact.event] = fact.event_after.spec
             if after is None or fact.kind is FactKind.REGISTRATION_REFUSED:
@@ -72,7 +72,7 @@ def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> I
                 f"the decision at {decision_facts[0].partition}/{offset} recorded {recorded.get(offset, 0)}, "
                 f"and people have {change_minor} more"
             )
-        if state.rules >= KEEPS_SEATS:
+        if state.rules_version >= NEARLY_PAID_RULES_VERSION:
             yield from _check_transfer_owners([numbered.fact for numbered in decision_facts])
 
 
@@ -127,7 +127,7 @@ def _check_balance(state: _ReplayState, fact: Fact, before: Registration | None)
         or (before is not None and before.is_test_mode)
     ):
         return ""
-    external_pots, change_minor = BEYOND_ACCOUNT, _paid_minor(after) - _paid_minor(before)
+    external_pots, change_minor = POTS_OUTSIDE_ACCOUNT, _paid_minor(after) - _paid_minor(before)
     journal_change_minor = sum(
         entry.amount_minor * ((entry.from_pot in external_pots) - (entry.to_pot in external_pots))
         for entry in fact.entries
@@ -141,7 +141,10 @@ def _check_balance(state: _ReplayState, fact: Fact, before: Registration | None)
 
 def _check_expiry(state: _ReplayState, numbered: NumberedFact, before: Registration | None) -> str:
     """Return a violation if an almost fully paid registration expired before the event began."""
-    if state.rules < KEEPS_SEATS or numbered.fact.kind is not FactKind.REGISTRATION_EXPIRED:
+    if (
+        state.rules_version < NEARLY_PAID_RULES_VERSION
+        or numbered.fact.kind is not FactKind.REGISTRATION_EXPIRED
+    ):
         return ""
     if before is None or numbered.log_time_ms >= state.events[numbered.fact.event].starts_ms():
         return ""

@@ -16,8 +16,8 @@ from veltrix.domain import limits
 from veltrix.domain.facts import Fact, NumberedFact
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import addressees, buyer_notices, delays_payment_request, fan_out
-from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
-from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus, Result
+from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE
+from veltrix.ports.notification.notices import ClaimedNotice, Notice, NoticeStatus, Result
 
 FINAL_NOTICE_STATUSES: Final = frozenset(
     {NoticeStatus.ACCEPTED, NoticeStatus.REFUSED, NoticeStatus.SUPPRESSED, NoticeStatus.DEAD}
@@ -36,7 +36,7 @@ class NoticeState:
     status: NoticeStatus
     attempts: int
     detail: str = ""
-    unknown: int | None = None
+    unknown_outcomes: int | None = None
     """The number of attempts whose outcome is unknown, or None if that was not tracked."""
 
 
@@ -49,10 +49,10 @@ def wrong_notice_counts(
     for state in states:
         notice, partition = state.notice, state.notice.partition
         if notice.is_delayed_request:
-            partition = FOLLOW_UPS - partition
+            partition = FOLLOW_UP_PARTITION_BASE - partition
             delayed.add((partition, notice.seq))
         elif notice.is_delayed_result:
-            partition = FOLLOW_UPS - partition
+            partition = FOLLOW_UP_PARTITION_BASE - partition
         elif partition < 0:  # a reminder to pay, or from an admin action
             continue
         counts_by_fact[partition, notice.seq][notice.recipient, notice.channel] += 1  # type: ignore[index]  # a pair
@@ -95,7 +95,7 @@ def unfinished_notices(states: Iterable[NoticeState]) -> Iterator[str]:
     """Report notices that are unfinished or were given up at the end of a run."""
     for state in states:
         is_delayed = state.notice.is_delayed_request or state.notice.is_delayed_result
-        is_reminder = state.notice.partition <= FOLLOW_UPS and not is_delayed
+        is_reminder = state.notice.partition <= FOLLOW_UP_PARTITION_BASE and not is_delayed
         if is_reminder and state.status is NoticeStatus.PENDING:
             continue  # it is due later
         if state.status not in FINAL_NOTICE_STATUSES:
@@ -126,7 +126,7 @@ def stale_results(
 
 
 def early_claims(
-    claimed: Iterable[Claimed], leases: Mapping[str, tuple[int, float]], now_s: float
+    claimed: Iterable[ClaimedNotice], leases: Mapping[str, tuple[int, float]], now_s: float
 ) -> Iterator[str]:
     """Report notices that were reclaimed before another process's lease had expired.
 
@@ -153,8 +153,11 @@ def wrong_deliveries(states: Iterable[NoticeState], arrived: Mapping[str, int]) 
             yield f"notice {notice} is accepted and never arrived"
         if deliveries > state.attempts:
             yield f"notice {notice} arrived {deliveries} times in {state.attempts} attempts"
-        elif state.unknown is not None and deliveries > 1 + state.unknown:
-            yield f"notice {notice} arrived {deliveries} times, and {state.unknown} outcomes are unknown"
+        elif state.unknown_outcomes is not None and deliveries > 1 + state.unknown_outcomes:
+            yield (
+                f"notice {notice} arrived {deliveries} times, and "
+                f"{state.unknown_outcomes} outcomes are unknown"
+            )
     for notice in sorted(arrived.keys() - known):
         yield f"a message of notice {notice} arrived, which does not exist"
 

@@ -30,7 +30,7 @@ from veltrix.domain.rules.bridge.accounts import account_of
 
 _ANY_EVENT: Final = EventSpec("", Text("", {}), "UTC", "", "", (), ())
 """A placeholder event. Accounts take only VAT rates from their event, and these checks ignore VAT."""
-_KEEPS_MONEY: Final = frozenset({RegistrationStatus.CONFIRMED, RegistrationStatus.CANCELLED})
+_MAY_HOLD_MONEY: Final = frozenset({RegistrationStatus.CONFIRMED, RegistrationStatus.CANCELLED})
 """The statuses in which a registration may hold money. After a cancellation, the organizer decides."""
 _NEARLY_PAID_SHARE: Final = 0.9
 """The share of the price that lets a buyer keep the ticket until the organizer decides."""
@@ -43,7 +43,7 @@ class PaymentAtProvider:
     payment: str
     paid_minor: int
     refunded_minor: int
-    failed: bool = False
+    refund_failed: bool = False
 
 
 def late_payments(facts: Iterable[NumberedFact]) -> set[tuple[str, str]]:
@@ -125,7 +125,7 @@ def check_online(
         if record.refunded_minor > record.paid_minor:
             yield f"{record.refunded_minor} of {record.payment} went back, and {record.paid_minor} was paid"
         at_provider[record.payment] += record.paid_minor - record.refunded_minor
-        if record.failed:
+        if record.refund_failed:
             failed_refunds.add(record.payment)
     owners: dict[str, list[tuple[Registration, int]]] = defaultdict(list)
     for registration in all_registrations:
@@ -145,7 +145,7 @@ def check_online(
             is_rebooked_to_cancelled_event = (
                 _was_rebooked(registration) and registration.event in cancelled_events
             )
-            if amount_minor > 0 and status not in _KEEPS_MONEY and not is_rebooked_to_cancelled_event:
+            if amount_minor > 0 and status not in _MAY_HOLD_MONEY and not is_rebooked_to_cancelled_event:
                 yield f"{amount_minor} of {payment} was paid for {registration.id}, which is {status}"
             if amount_minor > 0 and (registration.id, payment) in late:
                 yield f"{amount_minor} of {payment} came when {registration.id} had no tickets, and is kept"

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.passes import has_visit, pass_ids, state_of, visits_of
+from veltrix.domain.passes import consumes_visit, pass_ids, pass_state, total_visits
 
 
 def check_passes(facts: Iterable[NumberedFact]) -> Iterator[str]:
@@ -33,19 +33,19 @@ def check_passes(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if current is None:
             continue
         latest[current.id] = current
-        if current.card and len(current.card.uses) > (bought := visits_of(specs[current.event], current)):
+        if current.card and len(current.card.uses) > (bought := total_visits(specs[current.event], current)):
             yield f"{current.id}: {len(current.card.uses)} visits are used, and {bought} were bought"
     orders_by_visit: dict[str, list[Registration]] = defaultdict(list)
     for registration in latest.values():
         if (
             registration.visit
-            and has_visit(registration)
+            and consumes_visit(registration)
             and registration.status is not RegistrationStatus.REFUSED
         ):
             orders_by_visit[registration.visit.id].append(registration)
     passes_by_visit: dict[str, list[Registration]] = defaultdict(list)
     for visit_pass in latest.values():
-        for use in state_of(visit_pass).uses:
+        for use in pass_state(visit_pass).uses:
             passes_by_visit[use.id].append(visit_pass)
             if not orders_by_visit[use.id] and use.event not in cancelled:
                 yield f"{visit_pass.id}: the visit {use.id} is gone, and nobody has a seat for it"

@@ -20,7 +20,7 @@ from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.seats.hall import parse_hall
 
 
-class ReservedSeatLaws:
+class ReservedSeatChecker:
     """Follows the facts of one event, which has a seating plan throughout."""
 
     def __init__(self, spec: EventSpec) -> None:
@@ -31,7 +31,7 @@ class ReservedSeatLaws:
 
     def _read_plan(self, spec: EventSpec) -> None:
         self._hall = hall = parse_hall(spec.hall or "")
-        self._pool_by_seat = {key: seat.pool for key, seat in hall.spots.items() if seat.is_for_sale}
+        self._pool_by_seat = {key: seat.pool for key, seat in hall.seats.items() if seat.is_for_sale}
         self._pool_by_type = {
             ticket_type.key: pool
             for ticket_type in spec.categories
@@ -39,12 +39,12 @@ class ReservedSeatLaws:
             if pool in hall.capacities
         }
 
-    def follow(self, fact: Fact, command: Command | None) -> Iterator[str]:
+    def apply_fact(self, fact: Fact, command: Command | None) -> Iterator[str]:
         """Apply a fact and yield its violations. `command` caused the fact, and is None if it was refused."""
         if fact.event_after is not None:
             self._read_plan(fact.event_after.spec)
         elif fact.registration is not None:
-            yield from self._follow_order(fact, fact.registration, command)
+            yield from self._apply_order(fact, fact.registration, command)
         for seat, ticket in self._ticket_by_seat.items():
             if self._pool_by_seat.get(seat, "") != self._pool_by_type.get(ticket.category):
                 yield f"ticket {ticket.number} has no spot of its pool, but {seat}"
@@ -60,7 +60,7 @@ class ReservedSeatLaws:
         tickets = order.active_tickets() if order and order.status in SEATED else []
         return [ticket for ticket in tickets if ticket.spot or ticket.category in self._pool_by_type]
 
-    def _follow_order(self, fact: Fact, after: Registration, command: Command | None) -> Iterator[str]:
+    def _apply_order(self, fact: Fact, after: Registration, command: Command | None) -> Iterator[str]:
         before, self._orders[after.id] = self._orders.get(after.id), after
         old_seats, tickets = (
             {ticket.number: str(ticket.spot) for ticket in self._tickets(before)},

@@ -67,7 +67,9 @@ def unaccounted_money(
     }
 
 
-def concealed_money(differences: Mapping[str, int], listed: Iterable[Mapping[str, Any]]) -> Iterator[str]:
+def unreported_differences(
+    differences: Mapping[str, int], listed: Iterable[Mapping[str, Any]]
+) -> Iterator[str]:
     """Check that every difference is in the organizer's list of unaccounted payments."""
     listed_minor = Counter[str]()
     for item in listed:

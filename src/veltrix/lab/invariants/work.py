@@ -39,7 +39,7 @@ def unfinished_jobs(jobs: Mapping[str, Job]) -> Iterator[str]:
             yield f"the job {job_id} ({job.kind}) is done after {job.done} of {job.total} items"
 
 
-def half_bookings(registrations: Iterable[Registration]) -> Iterator[str]:
+def partial_bookings(registrations: Iterable[Registration]) -> Iterator[str]:
     """Report bookings with only some occurrences active. Assumes that nobody cancels single occurrences."""
     bookings = defaultdict[str, list[bool]](list)
     for registration in registrations:

@@ -209,14 +209,14 @@ class HttpClient:
         target: Target,
         api_key: str | None = None,
         timeout_s: float = 60.0,
-        also: tuple[Target, ...] = (),
+        other_targets: tuple[Target, ...] = (),
         patience_s: float = 0.0,
     ) -> None:
         self.target = target
         self.api_key = api_key
         self.timeout_s = timeout_s
         self._patience_s = patience_s
-        self._targets = deque((target, *also))
+        self._targets = deque((target, *other_targets))
         self._connection: Connection | None = None
         self._pending_response: asyncio.Future[Response] | None = None
 
@@ -269,12 +269,12 @@ class HttpClient:
         if self._connection is None or not self._connection.alive:
             try:
                 async with asyncio.timeout(self.timeout_s):
-                    self._connection = await open_connection(self.target, Connection(self._done))
+                    self._connection = await open_connection(self.target, Connection(self._on_response))
             except OSError as error:  # includes TimeoutError
                 raise ClientError(f"no server at {self.target.base}: {error}") from None
         return self._connection
 
-    def _done(self, connection: Connection, status: int, body: bytes, received_ns: int) -> None:
+    def _on_response(self, connection: Connection, status: int, body: bytes, received_ns: int) -> None:
         del received_ns
         if self._pending_response is None or self._pending_response.done():
             return
@@ -286,7 +286,9 @@ class HttpClient:
             self._pending_response.set_result(Response(status, connection.headers(), body))
 
 
-FILES_SPARE: Final = 100  # for standard streams, libraries, the event loop and the export connection
+RESERVED_FILE_DESCRIPTORS: Final = (
+    100  # for standard streams, libraries, the event loop and the export connection
+)
 CONNECTING_AT_ONCE: Final = 128  # fits the listen backlog, even where the system caps it at 128
 _TRANSIENT: Final = frozenset({errno.ECONNREFUSED, errno.ECONNRESET, errno.ETIMEDOUT, errno.EAGAIN})
 _NO_FILES: Final = frozenset({errno.EMFILE, errno.ENFILE})
@@ -298,7 +300,7 @@ LOCAL_PORTS: Final = "local ports"
 
 def connections_allowed(wanted: int, file_limit: int | None) -> int:
     """Return how many of the wanted connections fit the open-file limit."""
-    return wanted if file_limit is None else max(1, min(wanted, file_limit - FILES_SPARE))
+    return wanted if file_limit is None else max(1, min(wanted, file_limit - RESERVED_FILE_DESCRIPTORS))
 
 
 @dataclass(slots=True)

@@ -18,7 +18,7 @@ from rich.console import Console
 
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
 from veltrix.lab.invariants.answers import Finding, check
-from veltrix.lab.invariants.history import History, PoolRow, Row
+from veltrix.lab.invariants.history import ExportedRegistration, History, PoolRow
 from veltrix.lab.load.client import (
     OPEN_FILE_LIMIT,
     ClientError,
@@ -32,7 +32,7 @@ from veltrix.lab.load.client import (
 )
 from veltrix.lab.load.event import (
     LoadEvent,
-    event_in,
+    event_id_in_path,
     find_event,
     publish_event,
     read_ledger,
@@ -75,7 +75,7 @@ def print_unusable(error: Exception, options: LoadOptions, console: Console) -> 
 
 
 async def execute(
-    options: LoadOptions, progress: ProgressListener | None = None, together: asyncio.Barrier | None = None
+    options: LoadOptions, progress: ProgressListener | None = None, barrier: asyncio.Barrier | None = None
 ) -> LoadReport:
     """Run the load test on the current event loop. Raises `ClientError` if it cannot start.
 
@@ -83,15 +83,15 @@ async def execute(
     """
     progress = progress or NoProgress()
     target = Target.of(options.url)
-    targets = [target, *(Target.of(url) for url in options.also)]
+    targets = [target, *(Target.of(url) for url in options.other_urls)]
     tag = options.run_tag or secrets.token_hex(_TAG_BYTES)
     http = HttpClient(target, options.api_key, options.timeout_s, tuple(targets[1:]), options.patience_s)
     try:
         load_event = await load_event_of(options, target, http, tag)
-        run = await _run(options, targets, load_event, tag, progress, together or asyncio.Barrier(1))
+        run = await _run(options, targets, load_event, tag, progress, barrier or asyncio.Barrier(1))
         ledger, pools, read_errors = None, None, list[str]()
         try:
-            ledger, pools = await _read_back(options, http, load_event, run.scripts, progress)
+            ledger, pools = await _read_final_state(options, http, load_event, run.scripts, progress)
         except ClientError as error:  # still report the measurements so far
             read_errors.append(f"the ledger could not be compared: {error}")
     finally:
@@ -104,7 +104,7 @@ async def execute(
         findings = (*findings, Finding.of("unread", read_errors))
     progress.reached(3)
     if options.spools:
-        mail_problems = await wait_for_mails(history, options.spools, progress, options.telling_s)
+        mail_problems = await wait_for_mails(history, options.spools, progress, options.mail_timeout_s)
         findings = (*findings, Finding.of("untold", mail_problems))
     return LoadReport(
         options=options,
@@ -115,10 +115,10 @@ async def execute(
         connections=run.connections,
         connecting_s=run.connecting_s,
         reopened=run.reopened,
-        repeated=run.repeated,
-        followed=run.followed,
+        retries=run.retries,
+        polls=run.polls,
         cpu_us_per_request=run.cpu_s / max(1, len(attempts)) * 1e6,
-        reduced=run.reduced,
+        reduction_note=run.reduction_note,
         began_unix_s=time.time() - (time.monotonic_ns() - attempts[0].sent_ns) / 1e9 if attempts else 0.0,
         scripts=tuple(run.scripts),
         history=history,
@@ -131,7 +131,7 @@ async def load_event_of(
     options: LoadOptions, target: Target, http: HttpClient, tag: str, payment: Payment | None = None
 ) -> LoadEvent:
     """Return the event that the URL names, or else publish one."""
-    event = event_in(target.path)
+    event = event_id_in_path(target.path)
     if event is not None:
         return await find_event(http, event)
     if options.api_key is None:
@@ -149,9 +149,9 @@ class _Run:
         self.scripts = scripts
         self.connections = 0
         self.connecting_s = 0.0
-        self.reopened = self.repeated = self.followed = 0
+        self.reopened = self.retries = self.polls = 0
         self.cpu_s = 0.0
-        self.reduced = ""
+        self.reduction_note = ""
 
 
 async def _run(
@@ -182,7 +182,7 @@ async def _run(
         wanted = len(opened.connections) - spares
         if schedule is None:
             del run.scripts[wanted:]
-        run.reduced = f"{wanted:,}, {opened.stopped_by or OPEN_FILE_LIMIT}"
+        run.reduction_note = f"{wanted:,}, {opened.stopped_by or OPEN_FILE_LIMIT}"
     run.connections = len(opened.connections)
     try:
         await barrier.wait()
@@ -195,7 +195,7 @@ async def _run(
 
 def _spare_connection_count(scripts: list[Script], connections: int, options: LoadOptions) -> int:
     """Return how many extra connections are needed to send duplicate requests in parallel."""
-    duplicates = sum(1 for script in scripts if script.twin is not None)
+    duplicates = sum(1 for script in scripts if script.duplicate is not None)
     return min(duplicates, 1 + round(2 * options.mix.duplicates * connections)) if duplicates else 0
 
 
@@ -226,7 +226,7 @@ async def _run_timed_phase(
             connection.lost = None
             connection.abort()
     counts = runner.counts
-    run.reopened, run.repeated, run.followed = counts.reopened, counts.repeated, counts.followed
+    run.reopened, run.retries, run.polls = counts.reopened, counts.retries, counts.polls
     progress.reached(runner.counts.people_done)
 
 
@@ -236,13 +236,13 @@ async def _report_progress(runner: Runner, progress: ProgressListener) -> None:
         progress.reached(runner.counts.people_done)
 
 
-async def _read_back(
+async def _read_final_state(
     options: LoadOptions,
     http: HttpClient,
     load_event: LoadEvent,
     scripts: list[Script],
     progress: ProgressListener,
-) -> tuple[tuple[Row, ...] | None, tuple[PoolRow, ...] | None]:
+) -> tuple[tuple[ExportedRegistration, ...] | None, tuple[PoolRow, ...] | None]:
     """Fetch missing decisions, then read the ledger and the matching pools."""
     progress.phase("checking", total=3)
     await _fetch_pending_decisions(options, http.target, scripts)

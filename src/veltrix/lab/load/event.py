@@ -18,7 +18,7 @@ from urllib.parse import quote, urlsplit
 
 import msgspec
 
-from veltrix.lab.invariants.history import Attempt, EventRules, ObservedTicket, PoolRow, Row
+from veltrix.lab.invariants.history import Attempt, EventRules, ExportedRegistration, ObservedTicket, PoolRow
 from veltrix.lab.load.client import ClientError, HttpClient, Response
 from veltrix.lab.load.options import LoadOptions, Payment
 
@@ -42,7 +42,7 @@ class LoadEvent:
     seats_per_registration: int
     form_version: int = 1
     answers: tuple[tuple[str, object], ...] = ()
-    seat_answers: tuple[tuple[str, object], ...] = ()
+    ticket_answers: tuple[tuple[str, object], ...] = ()
     """The answers to the required questions that are asked for each ticket."""
     url: str = ""
 
@@ -51,7 +51,7 @@ class LoadEvent:
         return urlsplit(self.url).path
 
 
-def event_in(path: str) -> str | None:
+def event_id_in_path(path: str) -> str | None:
     """Return the event in a URL's path, if there is one."""
     match = _EVENT_PATH.fullmatch(path)
     return match[1] if match else None
@@ -99,12 +99,12 @@ async def _unlist(http: HttpClient, event: str) -> None:
 
 async def find_event(http: HttpClient, event: str) -> LoadEvent:
     """Return a published event."""
-    return _load_event(
+    return _parse_event(
         _event_of(_json_or_raise(await http.request("GET", f"/v1/events/{quote(event, safe='')}")))
     )
 
 
-async def read_ledger(http: HttpClient, event: str) -> tuple[Row, ...]:
+async def read_ledger(http: HttpClient, event: str) -> tuple[ExportedRegistration, ...]:
     """Return every registration of the event. Needs a key with the scope "read"."""
     response = await http.request("GET", f"/v1/events/{event}/export?by=registration&format=ndjson")
     if response.status != 200:
@@ -176,7 +176,7 @@ def _ticket_type_body(key: str, title: str, pools: list[str], price_minor: int) 
     }
 
 
-def _load_event(event: dict[str, Any]) -> LoadEvent:
+def _parse_event(event: dict[str, Any]) -> LoadEvent:
     waitlist = event.get("waitlist")
     form = event.get("form") or {}
     questions = [question for question in form.get("questions") or () if question.get("required")]
@@ -200,7 +200,7 @@ def _load_event(event: dict[str, Any]) -> LoadEvent:
             for question in questions
             if question not in ticket_questions
         ),
-        seat_answers=tuple((question["key"], _sample_answer(question)) for question in ticket_questions),
+        ticket_answers=tuple((question["key"], _sample_answer(question)) for question in ticket_questions),
         url=str(event.get("url") or f"/e/{event['id']}"),
     )
 
@@ -218,9 +218,9 @@ def _text(value: object) -> str:
     return str(value or "")
 
 
-def _row(row: dict[str, Any]) -> Row:
+def _row(row: dict[str, Any]) -> ExportedRegistration:
     contact = row.get("contact") or {}
-    return Row(
+    return ExportedRegistration(
         id=row["id"],
         arrival=str(row.get("arrival", "")),
         status=row["status"],

@@ -20,13 +20,13 @@ from veltrix.lab.invariants.history import History, Kind
 from veltrix.lab.load.client import ClientError, HttpClient
 from veltrix.lab.load.progress import ProgressListener
 
-_SAMPLE: Final = re.compile(rb'^veltrix_notices\{status="(\w+)"\} ([0-9.e+]+)$', re.MULTILINE)
+_NOTICE_METRIC: Final = re.compile(rb'^veltrix_notices\{status="(\w+)"\} ([0-9.e+]+)$', re.MULTILINE)
 _TO: Final = re.compile(rb"^To:((?:.|\r?\n[ \t])*)", re.MULTILINE)
 _ADDRESS: Final = re.compile(rb"<?([^\s<>,;]+@[^\s<>,;]+?)>?\s*$")
 _HEAD_BYTES: Final = 2048
 _POLL_S: Final = 0.25
 _SETTLED_POLLS: Final = 3
-_OPEN: Final = ("pending", "attempting", "unknown")
+_UNFINISHED_STATUSES: Final = ("pending", "attempting", "unknown")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,8 +37,8 @@ class ExpectedMails:
     an answer may have had an effect.
     """
 
-    least: int
-    most: int
+    minimum: int
+    maximum: int
 
 
 def expected_mails(history: History) -> dict[str, ExpectedMails]:
@@ -46,10 +46,12 @@ def expected_mails(history: History) -> dict[str, ExpectedMails]:
     status = {row.id: row.status for row in history.ledger or ()}
     expected: dict[str, ExpectedMails] = {}
     for command in history.commands.values():
-        answer = command.decided.answer if command.decided is not None else None
-        before = expected.get(person_of(command.first.email), ExpectedMails(0, 0))
+        answer = command.decided_attempt.answer if command.decided_attempt is not None else None
+        before = expected.get(canonical_address(command.first.email), ExpectedMails(0, 0))
         if answer is None:  # unknown outcome: at most a waitlist mail and a promotion mail
-            expected[person_of(command.first.email)] = ExpectedMails(before.least, before.most + 2)
+            expected[canonical_address(command.first.email)] = ExpectedMails(
+                before.minimum, before.maximum + 2
+            )
             continue
         if answer.refusal:
             continue
@@ -58,8 +60,8 @@ def expected_mails(history: History) -> dict[str, ExpectedMails]:
             final_status = status.get(answer.registration)
             minimum += final_status in ("confirmed", "held")
             maximum += final_status != "waitlisted"
-        expected[person_of(command.first.email)] = ExpectedMails(
-            before.least + minimum, before.most + maximum
+        expected[canonical_address(command.first.email)] = ExpectedMails(
+            before.minimum + minimum, before.maximum + maximum
         )
     return expected
 
@@ -75,7 +77,7 @@ async def wait_for_notices(
         counts = await notice_counts(http)
         accepted = counts.get("accepted", 0)
         progress.reached(min(accepted, minimum))
-        is_idle = accepted >= minimum and not any(counts.get(status) for status in _OPEN)
+        is_idle = accepted >= minimum and not any(counts.get(status) for status in _UNFINISHED_STATUSES)
         stable_polls = stable_polls + 1 if is_idle and accepted == previously_accepted else 0
         previously_accepted = accepted
         if stable_polls == _SETTLED_POLLS or time.monotonic() > deadline_s:
@@ -88,7 +90,7 @@ async def notice_counts(http: HttpClient) -> dict[str, int]:
     response = await http.request("GET", "/metrics")
     if response.status != 200:
         raise ClientError(f"/metrics answered {response.status}")
-    return {status.decode(): round(float(value)) for status, value in _SAMPLE.findall(response.body)}
+    return {status.decode(): round(float(value)) for status, value in _NOTICE_METRIC.findall(response.body)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,17 +104,17 @@ class SpooledMail:
     last_unix_s: float
 
     @classmethod
-    def read(cls, *spools: Path, known: dict[str, str] | None = None) -> SpooledMail:
+    def read(cls, *spools: Path, address_cache: dict[str, str] | None = None) -> SpooledMail:
         """Read the spools. `address_cache` holds the addresses of files that were read before."""
-        known = {} if known is None else known
+        address_cache = {} if address_cache is None else address_cache
         last_unix_s = 0.0
         for path in (path for spool in spools for path in spool.glob("*.eml")):
-            if path.name not in known:
-                known[path.name] = address_of(path)
+            if path.name not in address_cache:
+                address_cache[path.name] = address_of(path)
             last_unix_s = max(last_unix_s, path.stat().st_mtime)
-        return cls(Counter(known.values()), last_unix_s)
+        return cls(Counter(address_cache.values()), last_unix_s)
 
-    def of(self, people: Container[str]) -> SpooledMail:
+    def sent_to(self, people: Container[str]) -> SpooledMail:
         """Return only the mail to these people."""
         counts = {address: count for address, count in self.by_address.items() if address in people}
         return SpooledMail(Counter(counts), self.last_unix_s)
@@ -122,24 +124,28 @@ async def wait_for_mails(
     history: History, spools: tuple[Path, ...], progress: ProgressListener, timeout_s: float
 ) -> list[str]:
     """Wait until everybody in this run has the expected mails. Return what is wrong at the end."""
-    people = {person_of(attempt.email) for attempt in history.attempts}
+    people = {canonical_address(attempt.email) for attempt in history.attempts}
     expected_by_address = expected_mails(history)
     progress.phase("telling", len(expected_by_address))
     address_cache: dict[str, str] = {}
     deadline_s = time.monotonic() + timeout_s
     while True:
-        spooled = SpooledMail.read(*spools, known=address_cache).of(people)
+        spooled = SpooledMail.read(*spools, address_cache=address_cache).sent_to(people)
         notified = sum(
-            spooled.by_address[email] >= expected.least for email, expected in expected_by_address.items()
+            spooled.by_address[email] >= expected.minimum for email, expected in expected_by_address.items()
         )
         progress.reached(notified)
         if notified == len(expected_by_address) or time.monotonic() > deadline_s:
             await asyncio.sleep(_POLL_S)  # give surplus mails time to arrive
-            return list(wrong_mail_counts(history, SpooledMail.read(*spools, known=address_cache).of(people)))
+            return list(
+                wrong_mail_counts(
+                    history, SpooledMail.read(*spools, address_cache=address_cache).sent_to(people)
+                )
+            )
         await asyncio.sleep(_POLL_S)
 
 
-def person_of(email: str) -> str:
+def canonical_address(email: str) -> str:
     """Return the canonical form of an address; empty for erased people."""
     return canonical_email(email) or email
 
@@ -150,12 +156,12 @@ def address_of(path: Path) -> str:
         head = file.read(_HEAD_BYTES)
     to = _TO.search(head)
     match = _ADDRESS.search(to[1].rstrip()) if to else None
-    return person_of(match[1].decode(errors="replace")) if match else ""
+    return canonical_address(match[1].decode(errors="replace")) if match else ""
 
 
 def mails_of(spool: Path, email: str) -> list[Path]:
     """Return the mails to an address, oldest first."""
-    wanted = person_of(email)
+    wanted = canonical_address(email)
     paths = [path for path in spool.glob("*.eml") if address_of(path) == wanted]
     return sorted(paths, key=lambda path: path.stat().st_mtime_ns)
 
@@ -165,8 +171,8 @@ def wrong_mail_counts(history: History, spooled: SpooledMail) -> Iterator[str]:
     expected_by_address = expected_mails(history)
     for email, expected in sorted(expected_by_address.items()):
         received = spooled.by_address[email]
-        if not expected.least <= received <= expected.most:
-            yield f"{email} was sent {received} mails instead of {expected.least}"
+        if not expected.minimum <= received <= expected.maximum:
+            yield f"{email} was sent {received} mails instead of {expected.minimum}"
     if history.rules.exclusive:
         for email in sorted(spooled.by_address.keys() - expected_by_address.keys()):
             yield f"{email} was sent mail without a reason"

@@ -67,7 +67,7 @@ class LoadOptions:
 
     url: str
     """The server's base URL, where a new event is published, or an event's URL (`…/v1/events/evt_…`)."""
-    also: tuple[str, ...] = ()
+    other_urls: tuple[str, ...] = ()
     """Additional URLs of the same cluster, over which connections are spread."""
     patience_s: float = 0.0
     """How long clients poll after a 202, and retry after a lost connection, a timeout, a 429 or a 503.
@@ -76,7 +76,7 @@ class LoadOptions:
     """
     spools: tuple[Path, ...] = ()
     """The directories to which the notification processes write mails. If given, mails are checked too."""
-    telling_s: float = 60.0
+    mail_timeout_s: float = 60.0
     """How long to wait for the expected mails."""
     api_key: str | None = None
     """The key for publishing and exporting. Without it, responses are only checked against each other."""

@@ -87,17 +87,19 @@ class Person:
     party: tuple[str, ...] = ()
 
 
-def _pairs(names: str) -> tuple[tuple[str, str], ...]:
+def _parse_names(names: str) -> tuple[tuple[str, str], ...]:
     pairs = (name.partition("/") for name in names.split())
     return tuple((native, latin or native.lower()) for native, _, latin in pairs)
 
 
-_PARSED: Final = [(locale, _pairs(given), _pairs(family)) for locale, (given, family) in _NAMES.items()]
+_NAMES_BY_LOCALE: Final = [
+    (locale, _parse_names(given), _parse_names(family)) for locale, (given, family) in _NAMES.items()
+]
 
 
 def draw_person(random: Random, number: int, tag: str, seats: int) -> Person:
     """Generate a random person with `seats - 1` companions. `tag` and `number` make the address unique."""
-    locale, given_names, family_names = random.choice(_PARSED)
+    locale, given_names, family_names = random.choice(_NAMES_BY_LOCALE)
     given, given_latin = random.choice(given_names)
     family, family_latin = random.choice(family_names)
     companions = tuple(_full_name(locale, random.choice(given_names)[0], family) for _ in range(seats - 1))
@@ -138,16 +140,16 @@ class Request:
     timed_out: bool = False
     target: str = ""
     impatient: bool = False
-    first_ns: int = 0
+    first_sent_ns: int = 0
     """When the first attempt was sent; 0 in the first attempt itself."""
-    tried: int = 0
+    previous_attempts: int = 0
     retry: Request | None = None
     """The next attempt of the same request."""
-    follows: Request | None = None
+    polls_for: Request | None = None
     """For a poll after a 202: the original request, whose `decided_…` fields receive the result."""
 
     @property
-    def last(self) -> Request:
+    def last_attempt(self) -> Request:
         """The last attempt of this request."""
         request = self
         while request.retry is not None:
@@ -155,9 +157,9 @@ class Request:
         return request
 
     @property
-    def final(self) -> tuple[int, bytes]:
+    def final_response(self) -> tuple[int, bytes]:
         """The status and body of the last attempt's response, or of the result fetched after its 202."""
-        last = self.last
+        last = self.last_attempt
         return (last.decided_status, last.decided_body) if last.decided_status else (last.status, last.body)
 
 
@@ -166,15 +168,17 @@ class Script:
     """One person's requests. `duplicate` repeats the first step concurrently on a second connection."""
 
     steps: list[Request]
-    twin: Request | None = None
-    next: int = 0
+    duplicate: Request | None = None
+    next_step: int = 0
     """The index of the next step to send."""
-    open: int = field(default=0)
+    pending_requests: int = field(default=0)
     """The number of requests that await a response."""
 
     def requests(self) -> Iterator[Request]:
         """Return all requests in the order in which they may be sent, each followed by its retries."""
-        for step in self.steps if self.twin is None else [self.steps[0], self.twin, *self.steps[1:]]:
+        for step in (
+            self.steps if self.duplicate is None else [self.steps[0], self.duplicate, *self.steps[1:]]
+        ):
             request: Request | None = step
             while request is not None:
                 yield request
@@ -190,7 +194,7 @@ class Planner:
         self._target = target
         self._tag = tag
         self._random = Random(f"{options.seed}/people")  # noqa: S311 - must be reproducible
-        self._keys = Random(f"{options.seed}/{tag}/keys")  # noqa: S311 - keys of made-up people
+        self._key_random = Random(f"{options.seed}/{tag}/keys")  # noqa: S311 - keys of made-up people
         self._impatience_random = Random(f"{options.seed}/moods")  # noqa: S311 - likewise
         self._path = f"/v1/events/{load_event.rules.event}/registrations"
         weights = options.mix.party_weights[: load_event.seats_per_registration]
@@ -217,7 +221,7 @@ class Planner:
         )
         script = Script([first])
         if duplicate_roll < mix.duplicates:
-            script.twin = self._repeat_as(Kind.DUPLICATE, first)
+            script.duplicate = self._repeat_as(Kind.DUPLICATE, first)
         if retry_roll < mix.retries:
             script.steps.append(self._repeat_as(Kind.RETRY, first))
         if other_body_roll < mix.other_bodies:
@@ -242,7 +246,7 @@ class Planner:
         return self._standard_type
 
     def _key(self) -> str:
-        return f"{self._keys.getrandbits(128):032x}"
+        return f"{self._key_random.getrandbits(128):032x}"
 
     def _repeat_as(self, kind: Kind, first: Request) -> Request:
         repeat = Request(
@@ -276,8 +280,8 @@ class Planner:
             ticket: dict[str, Any] = {"category": ticket_type}
             if name is not None:
                 ticket["attendee"] = {"name": name}
-            if self._load_event.seat_answers:
-                ticket["answers"] = dict(self._load_event.seat_answers)
+            if self._load_event.ticket_answers:
+                ticket["answers"] = dict(self._load_event.ticket_answers)
             tickets.append(ticket)
         body: dict[str, Any] = {
             "contact": {"name": person.name, "email": person.email, "locale": person.locale},

@@ -30,7 +30,7 @@ class LocalPlatform:
     data: Path
     log: Path
     process: subprocess.Popen[bytes]
-    started_s: float
+    startup_s: float
     """How long the server took to start."""
     program: Sequence[str] = ()
     environment: Mapping[str, str] = field(default_factory=dict)
@@ -71,7 +71,7 @@ class LocalPlatform:
         except BaseException:
             platform.stop()
             raise
-        platform.started_s = time.monotonic() - began_s
+        platform.startup_s = time.monotonic() - began_s
         return platform
 
     @property

@@ -136,7 +136,9 @@ def _span_s(first_ns: int, attempts: Iterable[Attempt]) -> float:
 
 
 def _lateness(attempts: tuple[Attempt, ...], late_ms: float) -> Lateness | None:
-    first_attempts = [attempt for attempt in attempts if not attempt.tried]  # retries are not scheduled
+    first_attempts = [
+        attempt for attempt in attempts if not attempt.previous_attempts
+    ]  # retries are not scheduled
     delays_ns = [
         attempt.sent_ns - attempt.intended_ns for attempt in first_attempts if attempt.intended_ns is not None
     ]
@@ -186,12 +188,12 @@ class LoadReport:
     connections: int
     connecting_s: float
     reopened: int
-    repeated: int
+    retries: int
     """The number of retries with the same idempotency key."""
-    followed: int
+    polls: int
     """The number of polls after a 202."""
     cpu_us_per_request: float
-    reduced: str
+    reduction_note: str
     """A note if a system limit reduced the size of the run, otherwise empty."""
     began_unix_s: float
     """When the first request was sent."""
@@ -207,7 +209,7 @@ class LoadReport:
         INVALID."""
         tolerated = {"unanswered"} if self.options.tolerate_unanswered else set()
         failed = [finding for finding in self.findings if finding.breaches and finding.check not in tolerated]
-        note = f"reduced: {self.reduced}" if self.reduced else ""
+        note = f"reduced: {self.reduction_note}" if self.reduction_note else ""
         if failed:
             reason = ", ".join(f"{finding.check} ({finding.breaches:,})" for finding in failed)
             return Verdict("FAIL", reason, note)
@@ -271,7 +273,7 @@ def _label(finding: Finding) -> str:
 
 def _title(report: LoadReport) -> str:
     loop = "open loop" if report.options.open_loop else "closed loop"
-    suffix = f" and {len(report.options.also)} more" if report.options.also else ""
+    suffix = f" and {len(report.options.other_urls)} more" if report.options.other_urls else ""
     return f"{report.title} at {report.base_url}{suffix}, {loop}, seed {report.options.seed}"
 
 
@@ -288,10 +290,10 @@ def _summary_rows(report: LoadReport) -> Iterator[tuple[str, str]]:
     yield "generator CPU/request", f"{report.cpu_us_per_request:.0f} µs"
     if report.reopened:
         yield "connections reopened", f"{report.reopened:,}"
-    if report.repeated:
-        yield "retries, same key", f"{report.repeated:,}"
-    if report.followed:
-        yield "polls after a 202", f"{report.followed:,}"
+    if report.retries:
+        yield "retries, same key", f"{report.retries:,}"
+    if report.polls:
+        yield "polls after a 202", f"{report.polls:,}"
     if report.history.ledger is None:
         yield "ledger", "not read"
 
@@ -341,8 +343,8 @@ def as_json(report: LoadReport) -> dict[str, Any]:
         "people": report.people,
         "connections": report.connections,
         "connections_reopened": report.reopened,
-        "requests_repeated": report.repeated,
-        "looks_after_202": report.followed,
+        "requests_repeated": report.retries,
+        "looks_after_202": report.polls,
         "connecting_s": report.connecting_s,
         "registering_s": figures.registering_s,
         "registrations_per_s": figures.registering_rate_per_s,

@@ -23,12 +23,12 @@ from veltrix.lab.invariants.history import Attempt, Body, Kind, Outcome, read_an
 from veltrix.lab.load.client import Connection, Target, open_connection, request_bytes
 from veltrix.lab.load.plan import Request, Script, cancel_bytes
 
-_SLICE: Final = 200  # requests to write before yielding to the event loop
+_BATCH_SIZE: Final = 200  # requests to write before yielding to the event loop
 _SWEEP_S: Final = 0.1
 _TICK_MIN_S: Final = 0.001  # the event loop's timer resolution; a shorter delay would busy-wait
 _REOPEN_PAUSE_S: Final = 0.05
 _REOPEN_PAUSE_MAX_S: Final = 1.0
-_OPENING_MAX_S: Final = 3.0  # an unreachable host never responds
+_CONNECT_TIMEOUT_S: Final = 3.0  # an unreachable host never responds
 _CONNECTIONS_SCANNED_MAX: Final = 64
 
 
@@ -41,8 +41,8 @@ class Counts:
     sent: int = 0
     answered: int = 0
     reopened: int = 0
-    repeated: int = 0
-    followed: int = 0
+    retries: int = 0
+    polls: int = 0
 
 
 @contextmanager
@@ -77,10 +77,12 @@ class Runner:
         self._spares: deque[Connection] = deque(connections[:spares])
         self._free: deque[Connection] = deque(connections[spares:])
         self._spare_set = set(connections[:spares])
-        self._live = set(connections)
+        self._open_connections = set(connections)
         # Scripts waiting for a connection, each with a request to resend or None for its next step.
-        self._ready: deque[tuple[Script, Request | None]] = deque()
-        self._twins: deque[Script] = deque()  # scripts whose duplicate waits for a spare connection
+        self._waiting_scripts: deque[tuple[Script, Request | None]] = deque()
+        self._waiting_duplicates: deque[Script] = (
+            deque()
+        )  # scripts whose duplicate waits for a spare connection
         self._outstanding: deque[tuple[int, Connection, Request]] = deque()
         self._schedule: deque[int] | None = None
         self._timeout_ns = round(timeout_s * 1e9)
@@ -95,7 +97,7 @@ class Runner:
 
     def connections(self) -> list[Connection]:
         """Return the connections that are open now."""
-        return list(self._live)
+        return list(self._open_connections)
 
     async def run_closed_loop(self, concurrency: int) -> None:
         """Run `concurrency` people at a time, the next as soon as one is done."""
@@ -123,10 +125,10 @@ class Runner:
             await asyncio.gather(*reopening, return_exceptions=True)
 
     def _launch(self, remaining: int) -> None:
-        for _ in range(min(remaining, _SLICE)):
+        for _ in range(min(remaining, _BATCH_SIZE)):
             self._start_next()
-        if remaining > _SLICE:
-            self._loop.call_soon(self._launch, remaining - _SLICE)
+        if remaining > _BATCH_SIZE:
+            self._loop.call_soon(self._launch, remaining - _BATCH_SIZE)
 
     def _start_next(self) -> None:
         script = next(self._scripts, None)
@@ -137,15 +139,15 @@ class Runner:
         """Start the scripts whose scheduled time has come, and schedule the next call."""
         schedule, now_ns = self._schedule, time.monotonic_ns()
         assert schedule is not None
-        for _ in range(_SLICE):
+        for _ in range(_BATCH_SIZE):
             if not schedule:
                 return
             if schedule[0] > now_ns:
                 break
             script = next(self._scripts)
             script.steps[0].intended_ns = schedule.popleft()
-            if script.twin is not None:
-                script.twin.intended_ns = script.steps[0].intended_ns
+            if script.duplicate is not None:
+                script.duplicate.intended_ns = script.steps[0].intended_ns
             self._proceed(script)
         if schedule:
             pause_s = max(_TICK_MIN_S, (schedule[0] - now_ns) / 1e9)
@@ -158,7 +160,7 @@ class Runner:
             if connection.alive:
                 self._step(script, connection)
                 return
-        self._ready.append((script, None))
+        self._waiting_scripts.append((script, None))
         self._abandon_if_disconnected()
 
     def _resend(self, script: Script, request: Request, failed_target: Target | None) -> None:
@@ -173,26 +175,26 @@ class Runner:
             if connection.alive:
                 self._send(connection, script, request)
                 return
-        self._ready.append((script, request))
+        self._waiting_scripts.append((script, request))
         self._abandon_if_disconnected()
 
     def _step(self, script: Script, connection: Connection) -> None:
-        request = script.steps[script.next]
-        script.next += 1
-        script.open += 1
+        request = script.steps[script.next_step]
+        script.next_step += 1
+        script.pending_requests += 1
         self._send(connection, script, request)
-        if script.next == 1 and script.twin is not None:
-            script.open += 1
-            self._send_twin(script)
+        if script.next_step == 1 and script.duplicate is not None:
+            script.pending_requests += 1
+            self._send_duplicate(script)
 
-    def _send_twin(self, script: Script) -> None:
+    def _send_duplicate(self, script: Script) -> None:
         while self._spares:
             spare = self._spares.popleft()
             if spare.alive:
-                assert script.twin is not None
-                self._send(spare, script, script.twin)
+                assert script.duplicate is not None
+                self._send(spare, script, script.duplicate)
                 return
-        self._twins.append(script)
+        self._waiting_duplicates.append(script)
         self._abandon_if_disconnected()
 
     def _send(self, connection: Connection, script: Script, request: Request) -> None:
@@ -205,14 +207,14 @@ class Runner:
     def _on_response(self, connection: Connection, status: int, body: bytes, received_ns: int) -> None:
         script, request = connection.call
         connection.call = None
-        original = request.follows
+        original = request.polls_for
         if original is None:
             request.received_ns, request.status, request.body = received_ns, status, body
             if status == 202:
                 request.location = connection.headers().get("location", "")
             self.counts.answered += bool(status)
         if self._retry_policy.patience_s:
-            retry = self._retry_policy.next(request, status, received_ns)
+            retry = self._retry_policy.next_request(request, status, received_ns)
             if retry is not None:
                 self._schedule_retry(script, *retry, connection)
                 return
@@ -225,23 +227,23 @@ class Runner:
         self, script: Script, pause_s: float, request: Request, connection: Connection
     ) -> None:
         """Schedule a retry or a poll. The person's script waits for it."""
-        self.counts.repeated += request.follows is None
-        self.counts.followed += request.follows is not None
-        failed_target = connection.peer if request.follows is None else None
+        self.counts.retries += request.polls_for is None
+        self.counts.polls += request.polls_for is not None
+        failed_target = connection.peer if request.polls_for is None else None
         self._loop.call_later(pause_s, self._resend, script, request, failed_target)
         if connection.alive:
             self._release(connection, spare=connection in self._spare_set)
 
     def _advance(self, script: Script, connection: Connection) -> None:
         """Once no request of the script is pending, send its next step or finish the script."""
-        script.open -= 1
+        script.pending_requests -= 1
         spare = connection in self._spare_set
-        if script.open == 0 and self._prepare_next(script):
+        if script.pending_requests == 0 and self._prepare_next(script):
             if not spare and connection.alive:
                 self._step(script, connection)
                 return
             self._proceed(script)
-        elif script.open == 0:
+        elif script.pending_requests == 0:
             self._finish_script()
         if connection.alive:
             self._release(connection, spare=spare)
@@ -249,10 +251,10 @@ class Runner:
     def _release(self, connection: Connection, *, spare: bool) -> None:
         if spare:
             self._spares.append(connection)
-            if self._twins:
-                self._send_twin(self._twins.popleft())
-        elif self._ready:
-            script, request = self._ready.popleft()
+            if self._waiting_duplicates:
+                self._send_duplicate(self._waiting_duplicates.popleft())
+        elif self._waiting_scripts:
+            script, request = self._waiting_scripts.popleft()
             if request is None:
                 self._step(script, connection)
             else:
@@ -267,20 +269,20 @@ class Runner:
         registered.
         """
         steps = script.steps
-        while script.next < len(steps):
-            request, first = steps[script.next], steps[0]
+        while script.next_step < len(steps):
+            request, first = steps[script.next_step], steps[0]
             if not is_decided(first):
-                script.next = len(steps)
+                script.next_step = len(steps)
                 return False
             if request.kind is not Kind.CANCEL:
                 return True
             link = link_in(first)
             if link is not None:
-                _, answer, _ = read_answer(*first.final)
+                _, answer, _ = read_answer(*first.final_response)
                 request.target = answer.registration if answer is not None else ""
                 request.payload = cancel_bytes(self._targets[0], link, request.key, self._retry_policy.wait_s)
                 return True
-            script.next += 1
+            script.next_step += 1
         return False
 
     def _finish_script(self) -> None:
@@ -307,7 +309,7 @@ class Runner:
 
     def _on_connection_lost(self, connection: Connection) -> None:
         """Replace a lost connection, so that the number of people stays the same."""
-        self._live.discard(connection)
+        self._open_connections.discard(connection)
         if self._finished.done():
             return
         spare = connection in self._spare_set
@@ -323,7 +325,7 @@ class Runner:
         while True:
             connection = Connection(self._on_response, self._on_connection_lost)
             try:
-                async with asyncio.timeout(_OPENING_MAX_S):
+                async with asyncio.timeout(_CONNECT_TIMEOUT_S):
                     await open_connection(self._targets[target_index % len(self._targets)], connection)
                 break
             except (OSError, TimeoutError):
@@ -332,7 +334,7 @@ class Runner:
                 target_index += 1
                 await asyncio.sleep(pause_s)
                 pause_s = min(2 * pause_s, _REOPEN_PAUSE_MAX_S)
-        self._live.add(connection)
+        self._open_connections.add(connection)
         self.counts.reopened += 1
         if spare:
             self._spare_set.add(connection)
@@ -343,28 +345,28 @@ class Runner:
         self._abandon_if_disconnected()
 
     def _abandon_if_disconnected(self) -> None:
-        if not self._live and not self._reopening and not self._finished.done():
+        if not self._open_connections and not self._reopening and not self._finished.done():
             self._loop.call_soon(self._abandon_remaining)
 
     def _abandon_remaining(self) -> None:
         """End the run when no connection is left and none can be opened. Remaining requests stay
         unanswered."""
         now_ns = time.monotonic_ns()
-        while self._ready or self._twins:
-            if self._twins:
-                script = self._twins.popleft()
-                assert script.twin is not None
-                script.twin.sent_ns = now_ns
-                script.open -= 1
+        while self._waiting_scripts or self._waiting_duplicates:
+            if self._waiting_duplicates:
+                script = self._waiting_duplicates.popleft()
+                assert script.duplicate is not None
+                script.duplicate.sent_ns = now_ns
+                script.pending_requests -= 1
             else:
-                script, request = self._ready.popleft()
+                script, request = self._waiting_scripts.popleft()
                 if request is None:
-                    script.steps[script.next].sent_ns = now_ns
+                    script.steps[script.next_step].sent_ns = now_ns
                 else:
                     request.sent_ns = now_ns
-                    script.open -= 1
-                script.next = len(script.steps)
-            if script.open == 0:
+                    script.pending_requests -= 1
+                script.next_step = len(script.steps)
+            if script.pending_requests == 0:
                 self._finish_script()
 
 
@@ -373,7 +375,7 @@ _decoder = msgspec.json.Decoder(Body)
 
 def link_in(request: Request) -> str | None:
     """Return the link of the registration that this request created, if any."""
-    status, body = request.final
+    status, body = request.final_response
     if status not in (200, 201):
         return None
     try:
@@ -384,7 +386,7 @@ def link_in(request: Request) -> str | None:
 
 def is_decided(request: Request) -> bool:
     """Return whether the server accepted or refused the request, which consumes its idempotency key."""
-    return read_answer(*request.final)[0] in (Outcome.ACCEPTED, Outcome.REFUSED)
+    return read_answer(*request.final_response)[0] in (Outcome.ACCEPTED, Outcome.REFUSED)
 
 
 def location_in(request: Request) -> str:
@@ -431,7 +433,7 @@ def _attempt(number: int, request: Request) -> Attempt:
         target=request.target if request.kind is Kind.CANCEL else "",
         detail=detail,
         settled_ns=request.decided_ns,
-        tried=request.tried,
+        previous_attempts=request.previous_attempts,
         retried=request.retry is not None,
         impatient=request.impatient,
     )
@@ -440,8 +442,8 @@ def _attempt(number: int, request: Request) -> Attempt:
 _RETRY_STATUSES: Final = frozenset({0, 429, 500, 502, 503, 504})  # 0: the connection ended without an answer
 _PAUSE_MIN_S: Final = 0.05
 _PAUSE_MAX_S: Final = 1.0
-_FOLLOW_PAUSE_S: Final = 0.25
-_FOLLOW_WAIT_MAX_S: Final = 10
+_POLL_PAUSE_S: Final = 0.25
+_POLL_WAIT_MAX_S: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -452,16 +454,16 @@ class RetryPolicy:
     patience_s: float
     wait_s: int
 
-    def next(self, request: Request, status: int, now_ns: int) -> tuple[float, Request] | None:
+    def next_request(self, request: Request, status: int, now_ns: int) -> tuple[float, Request] | None:
         """Return the pause and the next request to send, or None to stop."""
-        if now_ns - (request.first_ns or request.sent_ns) > self.patience_s * 1e9:
+        if now_ns - (request.first_sent_ns or request.sent_ns) > self.patience_s * 1e9:
             return None
-        original = request.follows or request
-        if status == 202 or (request.follows is not None and status in _RETRY_STATUSES):
+        original = request.polls_for or request
+        if status == 202 or (request.polls_for is not None and status in _RETRY_STATUSES):
             poll = self._poll_request(original)
             if poll is not None:
-                return (0.0 if request.follows is None else _FOLLOW_PAUSE_S), poll
-        if request.follows is None and status in _RETRY_STATUSES:
+                return (0.0 if request.polls_for is None else _POLL_PAUSE_S), poll
+        if request.polls_for is None and status in _RETRY_STATUSES:
             return self._retry_request(original)
         return None
 
@@ -470,18 +472,18 @@ class RetryPolicy:
         if not location.path.startswith("/"):
             return None
         path = location.path + (f"?{location.query}" if location.query else "")
-        wait_s = max(1, min(self.wait_s, _FOLLOW_WAIT_MAX_S))
+        wait_s = max(1, min(self.wait_s, _POLL_WAIT_MAX_S))
         payload = request_bytes(self.target, "GET", path, {"Prefer": f"wait={wait_s}"})
         poll = _copy_without_result(original)
-        poll.payload, poll.follows = payload, original
+        poll.payload, poll.polls_for = payload, original
         return poll
 
     def _retry_request(self, original: Request) -> tuple[float, Request]:
         """Return a backoff pause and a copy of the request with the same idempotency key."""
         retry = _copy_without_result(original)
-        retry.tried = original.tried + 1
+        retry.previous_attempts = original.previous_attempts + 1
         original.retry = retry
-        return min(_PAUSE_MAX_S, _PAUSE_MIN_S * 2**original.tried), retry
+        return min(_PAUSE_MAX_S, _PAUSE_MIN_S * 2**original.previous_attempts), retry
 
 
 def _copy_without_result(request: Request) -> Request:
@@ -497,5 +499,5 @@ def _copy_without_result(request: Request) -> Request:
         intended_ns=request.sent_ns if request.intended_ns is None else request.intended_ns,
         target=request.target,
         impatient=request.impatient,
-        first_ns=request.first_ns or request.sent_ns,
+        first_sent_ns=request.first_sent_ns or request.sent_ns,
     )

@@ -22,8 +22,8 @@ from veltrix.lab.rehearsal.shop import PRICE_MINOR, REFUND_PERCENT, Shop
 
 _CAPACITY: Final = 10_000
 _COURSE_OCCURRENCES: Final = 4
-_BEFORE_FAULT: Final = 8
-_ARRIVAL_S: Final = 10.0
+_BUYERS_BEFORE_FAULT: Final = 8
+_ARRIVAL_INTERVAL_S: Final = 10.0
 
 
 @dataclass(slots=True)
@@ -49,9 +49,9 @@ class Buyers:
     def __init__(self, shop: Shop, provider: Provider) -> None:
         self._shop = shop
         self._provider = provider
-        self._offers: list[list[str]] = []
+        self._event_choices: list[list[str]] = []
         self._numbers = count()
-        self._tag = secrets.token_hex(3)
+        self._run_tag = secrets.token_hex(3)
         self._tasks: list[asyncio.Task[None]] = []
         self.all: list[Buyer] = []
 
@@ -59,8 +59,8 @@ class Buyers:
         """Open the events, and take the first buyers up to their last step."""
         shop = self._shop
         course = await shop.open_series(_COURSE_OCCURRENCES, _CAPACITY, only_together=True)
-        self._offers = [[await shop.open_event(_CAPACITY)], course]
-        await asyncio.gather(*(self._begin(self._new_buyer()) for _ in range(_BEFORE_FAULT)))
+        self._event_choices = [[await shop.open_event(_CAPACITY)], course]
+        await asyncio.gather(*(self._begin(self._new_buyer()) for _ in range(_BUYERS_BEFORE_FAULT)))
 
     async def run_for(self, duration_s: float) -> None:
         """Let the first buyers finish, and start new buyers for `duration_s`."""
@@ -68,7 +68,7 @@ class Buyers:
         end_s = time.monotonic() + duration_s
         while (left_s := end_s - time.monotonic()) > 0:
             self._tasks.append(asyncio.create_task(self._buy(self._new_buyer())))
-            await asyncio.sleep(min(left_s, _ARRIVAL_S))
+            await asyncio.sleep(min(left_s, _ARRIVAL_INTERVAL_S))
 
     async def violations(self) -> list[str]:
         """Wait until everybody has their tickets or their refund, and describe what is still wrong."""
@@ -82,7 +82,7 @@ class Buyers:
             return not mismatches
 
         with suppress(ClientError):
-            await self._shop.until(is_settled, failure="")
+            await self._shop.poll_until(is_settled, failure="")
         return [*failures, *mismatches]
 
     async def close(self) -> None:
@@ -92,10 +92,10 @@ class Buyers:
 
     def _new_buyer(self) -> Buyer:
         number = next(self._numbers)
-        round_number, choice_index = divmod(number, len(self._offers))
+        round_number, choice_index = divmod(number, len(self._event_choices))
         buyer = Buyer(
-            f"buyer{number}.{self._tag}@example.org",
-            self._offers[choice_index],
+            f"buyer{number}.{self._run_tag}@example.org",
+            self._event_choices[choice_index],
             cancels=round_number % 2 == 1,
         )
         self.all.append(buyer)
@@ -111,7 +111,7 @@ class Buyers:
         buyer.page_url = await self._shop.open_checkout(buyer.links[0])
         if buyer.cancels:
             await self._provider.pay(buyer.page_url)
-            await self._shop.until_all("confirmed", buyer.links)
+            await self._shop.wait_for_status("confirmed", buyer.links)
 
     async def _finish(self, buyer: Buyer) -> None:
         if not buyer.cancels:

@@ -50,14 +50,14 @@ class FaultContext:
     provider: Provider | None = None
     victims: list[Node] = field(default_factory=list)
     """The nodes that the fault affects."""
-    sidelined: list[Node] = field(default_factory=list)
+    displaced_deciders: list[Node] = field(default_factory=list)
     """Deciders that stay alive while others take over. The rehearsal checks that they write nothing more."""
     host: str = ""
     """The test host that network faults affect. `gather_leaders` chooses it."""
     slowdowns: ExitStack = field(default_factory=ExitStack)
     """The active CPU and disk slowdowns. Closing the stack ends them."""
 
-    def decider(self) -> Node:
+    def busiest_decider(self) -> Node:
         """Return the process that decides most of the partitions under load."""
         partition_counts = Counter(filter(None, map(self.offsets.decider_of, self.partitions)))
         name = partition_counts.most_common(1)[0][0] if partition_counts else ""
@@ -73,11 +73,11 @@ class FaultContext:
             raise ClusterError(f"{kind.value} has no leader")
         return node
 
-    def broker(self) -> Node:
+    def busiest_broker(self) -> Node:
         """Return the broker that leads most of the partitions under load."""
         leaders = partition_leaders(self.cluster, self.partitions)
         number = Counter(leaders).most_common(1)[0][0] if leaders else 1
-        return next(node for node in self.cluster.plan.of(Kind.KAFKA) if node.number == number)
+        return next(node for node in self.cluster.plan.nodes_of(Kind.KAFKA) if node.number == number)
 
     def kill(self, *nodes: Node) -> None:
         """Kill nodes at once."""
@@ -98,22 +98,22 @@ class Fault:
     measure: Measure
     goal_s: float | None
     """The limit for the time that `measure` names."""
-    hold_s: float
+    duration_s: float
     inject: Callable[[FaultContext], None]
     heal: Callable[[FaultContext], None]
     prepare: Callable[[FaultContext], None] | None = None
-    hosts: bool = False
+    needs_test_hosts: bool = False
     """Whether the fault needs a cluster with test hosts (network namespaces)."""
-    ha: bool = False
+    needs_ha: bool = False
     """Whether the fault needs the high-availability profile."""
-    buyers: bool = False
+    with_buyers: bool = False
     """Whether to add buyers who pay and cancel.
 
     This also lowers the rate of free registrations, which would otherwise pile up for minutes.
     """
-    lasts: bool = False
+    recovers_only_when_healed: bool = False
     """Whether the cluster cannot fail over, and so recovers only when the fault ends."""
-    is_total: bool = False
+    is_total_outage: bool = False
     """Whether no process can serve a page, in which case no browsers are simulated."""
 
 
@@ -142,19 +142,19 @@ def _start_again(context: FaultContext) -> None:
 
 
 def _kill_decider(context: FaultContext) -> None:
-    context.kill(context.decider())
+    context.kill(context.busiest_decider())
 
 
 def _stop_decider(context: FaultContext) -> None:
-    node = context.decider()
+    node = context.busiest_decider()
     context.victims.append(node)
     context.cluster.stop([node])
 
 
 def _pause_decider(context: FaultContext) -> None:
-    node = context.decider()
+    node = context.busiest_decider()
     context.victims.append(node)
-    context.sidelined.append(node)
+    context.displaced_deciders.append(node)
     context.cluster.pause([node])
 
 
@@ -163,9 +163,9 @@ def _resume(context: FaultContext) -> None:
 
 
 def _throttle_decider(context: FaultContext) -> None:
-    node = context.decider()
+    node = context.busiest_decider()
     context.victims.append(node)
-    context.sidelined.append(node)
+    context.displaced_deciders.append(node)
     context.slowdowns.enter_context(throttled(context.cluster.processes(node)))
 
 
@@ -184,11 +184,11 @@ def _delay_host(context: FaultContext) -> None:
 
 
 def _kill_registration(context: FaultContext) -> None:
-    context.kill(context.cluster.plan.of(Kind.REGISTRATION)[0])
+    context.kill(context.cluster.plan.nodes_of(Kind.REGISTRATION)[0])
 
 
 def _kill_broker(context: FaultContext) -> None:
-    context.kill(context.broker())
+    context.kill(context.busiest_broker())
 
 
 def _kill_postmaster(context: FaultContext) -> None:
@@ -206,15 +206,15 @@ def _kill_etcd_leader(context: FaultContext) -> None:
 
 
 def _kill_etcd_leader_and_decider(context: FaultContext) -> None:
-    context.kill(context.leader(Kind.ETCD), context.decider())
+    context.kill(context.leader(Kind.ETCD), context.busiest_decider())
 
 
 def _kill_etcd(context: FaultContext) -> None:
-    context.kill(*context.cluster.plan.of(Kind.ETCD))
+    context.kill(*context.cluster.plan.nodes_of(Kind.ETCD))
 
 
 def _kill_processing(context: FaultContext) -> None:
-    context.kill(*context.cluster.plan.of(Kind.PROCESSING))
+    context.kill(*context.cluster.plan.nodes_of(Kind.PROCESSING))
 
 
 def _set_provider(*, is_down: bool) -> Callable[[FaultContext], None]:
@@ -235,8 +235,8 @@ def _start_everything(context: FaultContext) -> None:
 
 def _cut(direction: Direction) -> Callable[[FaultContext], None]:
     def cut(context: FaultContext) -> None:
-        context.victims = context.cluster.plan.named(context.host)
-        context.sidelined = [node for node in context.victims if node.kind is Kind.PROCESSING]
+        context.victims = context.cluster.plan.nodes_matching(context.host)
+        context.displaced_deciders = [node for node in context.victims if node.kind is Kind.PROCESSING]
         context.cluster.cut(context.host, direction)
 
     return cut
@@ -253,11 +253,11 @@ def gather_leaders(context: FaultContext) -> None:
     """
     cluster = context.cluster
     context.host = context.leader(Kind.KAFKA).host
-    _move(context, Kind.ETCD, _move_etcd)
-    _move(context, Kind.POSTGRES, _switch_over)
+    _move_leader_to_host(context, Kind.ETCD, _move_etcd)
+    _move_leader_to_host(context, Kind.POSTGRES, _switch_over)
     engine_nodes = [
         node
-        for node in cluster.plan.named(context.host)
+        for node in cluster.plan.nodes_matching(context.host)
         if node.kind in (Kind.ETCD, Kind.POSTGRES, Kind.KAFKA)
     ]
     for node in engine_nodes:
@@ -265,8 +265,10 @@ def gather_leaders(context: FaultContext) -> None:
             raise ClusterError(f"the leader of {node.kind.value} could not be moved to {context.host}")
 
 
-def _move(context: FaultContext, kind: Kind, move_leader: Callable[[FaultContext, Node, Node], None]) -> None:
-    target = next(node for node in context.cluster.plan.of(kind) if node.host == context.host)
+def _move_leader_to_host(
+    context: FaultContext, kind: Kind, move_leader: Callable[[FaultContext, Node, Node], None]
+) -> None:
+    target = next(node for node in context.cluster.plan.nodes_of(kind) if node.host == context.host)
     deadline_s = time.monotonic() + _LEADER_MOVE_TIMEOUT_S
     while time.monotonic() < deadline_s:
         leader = context.cluster.leader_of(kind)
@@ -278,7 +280,7 @@ def _move(context: FaultContext, kind: Kind, move_leader: Callable[[FaultContext
 
 
 def _move_etcd(context: FaultContext, leader: Node, target: Node) -> None:
-    etcdctl = [*context.cluster.launcher.with_etcdctl(leader), "etcdctl"]
+    etcdctl = [*context.cluster.launcher.etcdctl_prefix(leader), "etcdctl"]
     members = subprocess.run([*etcdctl, "member", "list"], capture_output=True, text=True, check=False).stdout
     for line in members.splitlines():
         member_id, _, name, *_ = line.split(", ")
@@ -302,7 +304,7 @@ def _switch_over(context: FaultContext, leader: Node, target: Node) -> None:
         raise ClusterError(f"{leader.name} did not switch over: {error}") from error
 
 
-_ONE_WAY: Final = "deciding again in ≤ 25 s"
+_ONE_WAY_CUT_GOAL: Final = "deciding again in ≤ 25 s"
 
 FAULTS: Final[tuple[Fault, ...]] = (
     Fault(
@@ -311,7 +313,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "none",
         Measure.DECIDING,
         goal_s=None,
-        hold_s=10.0,
+        duration_s=10.0,
         inject=_do_nothing,
         heal=_do_nothing,
     ),
@@ -321,7 +323,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "deciding again in ≤ 3 s",
         Measure.DECIDING,
         goal_s=3.0,
-        hold_s=10.0,
+        duration_s=10.0,
         inject=_kill_decider,
         heal=_start_again,
     ),
@@ -331,7 +333,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "handed over in ≤ 1 s",
         Measure.DECIDING,
         goal_s=1.0,
-        hold_s=10.0,
+        duration_s=10.0,
         inject=_stop_decider,
         heal=_start_again,
     ),
@@ -341,7 +343,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "another decides; it is fenced",
         Measure.DECIDING,
         goal_s=3.0,
-        hold_s=10.0,
+        duration_s=10.0,
         inject=_pause_decider,
         heal=_resume,
     ),
@@ -351,7 +353,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "handed over in ≤ 5 s",
         Measure.HAND_OVER,
         goal_s=5.0,
-        hold_s=12.0,
+        duration_s=12.0,
         inject=_throttle_decider,
         heal=_end_slowdowns,
     ),
@@ -361,10 +363,10 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "intake goes on",
         Measure.INTAKE,
         goal_s=1.0,
-        hold_s=10.0,
+        duration_s=10.0,
         inject=_kill_registration,
         heal=_start_again,
-        ha=True,
+        needs_ha=True,
     ),
     Fault(
         "kafka-leader-kill",
@@ -372,10 +374,10 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "appends again in ≤ 4 s",
         Measure.INTAKE,
         goal_s=4.0,
-        hold_s=10.0,
+        duration_s=10.0,
         inject=_kill_broker,
         heal=_start_again,
-        ha=True,
+        needs_ha=True,
     ),
     Fault(
         "postgres-primary-kill",
@@ -383,7 +385,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "deciding again in ≤ 4 s; intake goes on",
         Measure.DECIDING,
         goal_s=4.0,
-        hold_s=10.0,
+        duration_s=10.0,
         inject=_kill_postmaster,
         heal=_start_again,
     ),
@@ -393,10 +395,10 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "deciding again in ≤ 22 s; intake goes on",
         Measure.DECIDING,
         goal_s=22.0,
-        hold_s=30.0,
+        duration_s=30.0,
         inject=_kill_primary,
         heal=_start_again,
-        ha=True,
+        needs_ha=True,
     ),
     Fault(
         "etcd-leader-kill",
@@ -404,10 +406,10 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "no visible pause in deciding",
         Measure.DECIDING,
         goal_s=1.0,
-        hold_s=10.0,
+        duration_s=10.0,
         inject=_kill_etcd_leader,
         heal=_start_again,
-        ha=True,
+        needs_ha=True,
     ),
     Fault(
         "etcd-leader-and-processing-kill",
@@ -415,10 +417,10 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "deciding again in ≤ 4.5 s",
         Measure.DECIDING,
         goal_s=4.5,
-        hold_s=10.0,
+        duration_s=10.0,
         inject=_kill_etcd_leader_and_decider,
         heal=_start_again,
-        ha=True,
+        needs_ha=True,
     ),
     Fault(
         "etcd-down",
@@ -426,7 +428,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "deciding goes on",
         Measure.DECIDING,
         goal_s=1.0,
-        hold_s=30.0,
+        duration_s=30.0,
         inject=_kill_etcd,
         heal=_start_again,
     ),
@@ -436,12 +438,12 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "no partition moves",
         Measure.HAND_OVER,
         goal_s=0.0,
-        hold_s=10.0,
+        duration_s=10.0,
         inject=_slow_primary_disk,
         heal=_end_slowdowns,
-        hosts=True,
-        ha=True,
-        lasts=True,
+        needs_test_hosts=True,
+        needs_ha=True,
+        recovers_only_when_healed=True,
     ),
     Fault(
         "host-cut",
@@ -449,38 +451,38 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "deciding again in ≤ 25 s",
         Measure.DECIDING,
         goal_s=25.0,
-        hold_s=35.0,
+        duration_s=35.0,
         inject=_cut(Direction.BOTH),
         heal=_heal_network,
         prepare=gather_leaders,
-        hosts=True,
-        ha=True,
+        needs_test_hosts=True,
+        needs_ha=True,
     ),
     Fault(
         "host-deaf",
         "drop that host's incoming packets",
-        _ONE_WAY,
+        _ONE_WAY_CUT_GOAL,
         Measure.DECIDING,
         goal_s=25.0,
-        hold_s=35.0,
+        duration_s=35.0,
         inject=_cut(Direction.TO),
         heal=_heal_network,
         prepare=gather_leaders,
-        hosts=True,
-        ha=True,
+        needs_test_hosts=True,
+        needs_ha=True,
     ),
     Fault(
         "host-mute",
         "drop that host's outgoing packets",
-        _ONE_WAY,
+        _ONE_WAY_CUT_GOAL,
         Measure.DECIDING,
         goal_s=25.0,
-        hold_s=35.0,
+        duration_s=35.0,
         inject=_cut(Direction.FROM),
         heal=_heal_network,
         prepare=gather_leaders,
-        hosts=True,
-        ha=True,
+        needs_test_hosts=True,
+        needs_ha=True,
     ),
     Fault(
         "host-slow",
@@ -488,13 +490,13 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "no partition moves",
         Measure.HAND_OVER,
         goal_s=0.0,
-        hold_s=10.0,
+        duration_s=10.0,
         inject=_delay_host,
         heal=_heal_network,
         prepare=gather_leaders,
-        hosts=True,
-        ha=True,
-        lasts=True,
+        needs_test_hosts=True,
+        needs_ha=True,
+        recovers_only_when_healed=True,
     ),
     Fault(
         "processing-down",
@@ -502,7 +504,7 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "intake goes on; the backlog is decided in order",
         Measure.INTAKE,
         goal_s=1.0,
-        hold_s=30.0,
+        duration_s=30.0,
         inject=_kill_processing,
         heal=_start_again,
     ),
@@ -512,10 +514,10 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "intake goes on; what was begun is finished",
         Measure.INTAKE,
         goal_s=1.0,
-        hold_s=420.0,
+        duration_s=420.0,
         inject=_kill_processing,
         heal=_start_again,
-        buyers=True,
+        with_buyers=True,
     ),
     Fault(
         "provider-down",
@@ -523,11 +525,11 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "deciding goes on; tickets and refunds follow",
         Measure.DECIDING,
         goal_s=1.0,
-        hold_s=360.0,
+        duration_s=360.0,
         inject=_set_provider(is_down=True),
         heal=_set_provider(is_down=False),
-        buyers=True,
-        lasts=True,
+        with_buyers=True,
+        recovers_only_when_healed=True,
     ),
     Fault(
         "everything-kill",
@@ -535,10 +537,10 @@ FAULTS: Final[tuple[Fault, ...]] = (
         "continues where it was",
         Measure.DECIDING,
         goal_s=None,
-        hold_s=1.0,
+        duration_s=1.0,
         inject=_kill_everything,
         heal=_start_everything,
-        is_total=True,
+        is_total_outage=True,
     ),
 )
-BY_NAME: Final = {fault.name: fault for fault in FAULTS}
+FAULTS_BY_NAME: Final = {fault.name: fault for fault in FAULTS}

@@ -20,36 +20,36 @@ _TAKEOVER_MESSAGE: Final = "partition_taken"
 
 
 @dataclass(slots=True)
-class Moments:
+class RehearsalTimeline:
     """The timeline of a rehearsal, in monotonic seconds."""
 
-    struck_s: float = 0.0
-    done_s: float = 0.0
-    healing_s: float = 0.0
-    healed_s: float = 0.0
-    settled_s: float = 0.0
+    injection_started_s: float = 0.0
+    injection_ended_s: float = 0.0
+    healing_started_s: float = 0.0
+    healing_ended_s: float = 0.0
+    payments_checked_s: float = 0.0
     """When the check of the buyers' payments ended."""
     ready_s: float = 0.0
     """When the wait for all nodes to be ready ended."""
-    absent: str = ""
+    restart_error: str = ""
     """An error message if some nodes did not come back."""
-    logs: dict[str, int] = field(default_factory=dict)
+    log_sizes: dict[str, int] = field(default_factory=dict)
     """The size in bytes of each processing node's log file when the fault began."""
 
     def record_log_sizes(self, cluster: LocalCluster) -> None:
         """Record the current log size of each processing node."""
-        for node in cluster.plan.of(Kind.PROCESSING):
+        for node in cluster.plan.nodes_of(Kind.PROCESSING):
             path = cluster.registry.log(node.name)
-            self.logs[node.name] = path.stat().st_size if path.exists() else 0
+            self.log_sizes[node.name] = path.stat().st_size if path.exists() else 0
 
 
-def fencing_evidence(context: FaultContext, timeline: Moments) -> tuple[list[str], list[str]]:
+def fencing_evidence(context: FaultContext, timeline: RehearsalTimeline) -> tuple[list[str], list[str]]:
     """Return evidence that the paused, slowed or isolated processes were fenced, and any violations."""
     evidence: list[str] = []
     violations: list[str] = []
-    for node in context.sidelined:
-        sample = context.offsets.first_after(node.name, timeline.healing_s)
-        entries = entries_of(context.cluster, node.name, timeline.logs.get(node.name, 0))
+    for node in context.displaced_deciders:
+        sample = context.offsets.first_after(node.name, timeline.healing_started_s)
+        entries = read_log_entries(context.cluster, node.name, timeline.log_sizes.get(node.name, 0))
         step_downs = [entry for entry in entries if entry.get("message") in _STEP_DOWN_MESSAGES]
         fenced_count = sum(entry["message"] == "fenced" for entry in step_downs)
         new_owners, takeover_offsets = _takeovers(context, timeline, node.name)
@@ -63,7 +63,7 @@ def fencing_evidence(context: FaultContext, timeline: Moments) -> tuple[list[str
             continue
         for partition, takeover_offset in sorted(takeover_offsets.items()):
             position = sample.offsets.get(partition)
-            if position is None or _takes_back(entries, partition):
+            if position is None or _reacquired_partition(entries, partition):
                 continue
             if position > takeover_offset:
                 violations.append(
@@ -76,14 +76,16 @@ def fencing_evidence(context: FaultContext, timeline: Moments) -> tuple[list[str
     return evidence, violations
 
 
-def _takeovers(context: FaultContext, timeline: Moments, name: str) -> tuple[set[str], dict[int, int]]:
+def _takeovers(
+    context: FaultContext, timeline: RehearsalTimeline, name: str
+) -> tuple[set[str], dict[int, int]]:
     """Return the other nodes that took over partitions since the fault, and each first takeover offset."""
     new_owners: set[str] = set()
     takeover_offsets: dict[int, int] = {}
     for other in context.offsets.nodes:
         if other.name == name:
             continue
-        for entry in entries_of(context.cluster, other.name, timeline.logs.get(other.name, 0)):
+        for entry in read_log_entries(context.cluster, other.name, timeline.log_sizes.get(other.name, 0)):
             if entry.get("message") == _TAKEOVER_MESSAGE:
                 new_owners.add(other.name)
                 partition, offset = int(str(entry["partition"])), int(str(entry["next_offset"]))
@@ -91,13 +93,13 @@ def _takeovers(context: FaultContext, timeline: Moments, name: str) -> tuple[set
     return new_owners, takeover_offsets
 
 
-def _takes_back(entries: list[dict[str, object]], partition: int) -> bool:
+def _reacquired_partition(entries: list[dict[str, object]], partition: int) -> bool:
     return any(
         entry.get("message") == _TAKEOVER_MESSAGE and entry.get("partition") == partition for entry in entries
     )
 
 
-def entries_of(cluster: LocalCluster, name: str, start: int) -> list[dict[str, object]]:
+def read_log_entries(cluster: LocalCluster, name: str, start: int) -> list[dict[str, object]]:
     """Return the log entries of a process after the first `start` bytes."""
     try:
         with cluster.registry.log(name).open("rb") as log:

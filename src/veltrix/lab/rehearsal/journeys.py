@@ -16,7 +16,7 @@ from veltrix.lab.load.progress import ProgressListener
 from veltrix.lab.rehearsal.stage import Stage
 
 _CAPACITY: Final = 100_000
-_AT_PROVIDER_S: Final = 2.0
+_TIME_ON_PAYMENT_PAGE_S: Final = 2.0
 _BROWSER_TIMEOUT_S: Final = 90.0
 
 
@@ -27,11 +27,13 @@ async def browse(
     url = stage.url
     if is_paid:
         url += f"/e/{await stage.shop().open_event(_CAPACITY, payment={'online': {}})}"
-    load = replace(load, url=url, also=(), capacity=_CAPACITY, mix=SINGLES_ONLY, timeout_s=_BROWSER_TIMEOUT_S)
+    load = replace(
+        load, url=url, other_urls=(), capacity=_CAPACITY, mix=SINGLES_ONLY, timeout_s=_BROWSER_TIMEOUT_S
+    )
     webhooks: list[asyncio.Task[None]] = []
 
     async def pay(page_url: str) -> str:
-        await asyncio.sleep(_AT_PROVIDER_S)
+        await asyncio.sleep(_TIME_ON_PAYMENT_PAGE_S)
         webhooks.append(asyncio.create_task(stage.provider.pay(page_url)))
         return stage.provider.checkout_at(page_url).form["success_url"]
 

@@ -21,7 +21,7 @@ from veltrix.ops.cluster_files.topology import Node
 STALL_MIN_S: Final = 0.25
 SCRAPE_INTERVAL_S: Final = 0.25
 _SCRAPE_TIMEOUT_S: Final = 0.5
-_SAMPLE: Final = re.compile(
+_METRIC_LINE: Final = re.compile(
     rb'^veltrix_(next_offset\{partition="(\d+)"\}|fenced_total|terms_held) ([0-9.e+]+)$', re.MULTILINE
 )
 
@@ -87,9 +87,9 @@ class MetricsSample:
     at_s: float
     offsets: Mapping[int, int]
     """The next log offset to process, by partition."""
-    fenced: int
+    fenced_count: int
     """How often the node was fenced off by a partition's newer owner."""
-    owned: int
+    owned_partitions: int
     """The number of partitions that the node owns."""
 
 
@@ -148,7 +148,7 @@ class OffsetWatcher:
                 times_s.append(at_s)
         return times_s
 
-    def pause_of(self, partition: int, from_s: float, until_s: float) -> float:
+    def longest_pause_s(self, partition: int, from_s: float, until_s: float) -> float:
         """Return the longest time without progress that began before `until_s`, counted from `from_s`."""
         progress_s = self.progress_times(partition)
         gaps = (
@@ -164,7 +164,7 @@ class OffsetWatcher:
             after.at_s - from_s
             for samples in self.samples.values()
             for before, after in pairwise(samples)
-            if after.owned > before.owned and from_s < after.at_s < until_s
+            if after.owned_partitions > before.owned_partitions and from_s < after.at_s < until_s
         )
         return max(gains_s, default=0.0)
 
@@ -177,7 +177,7 @@ def read_sample(page: bytes) -> MetricsSample:
     """Read a sample from a metrics page."""
     offsets: dict[int, int] = {}
     numbers = {b"fenced_total": 0, b"terms_held": 0}
-    for name, partition, value in _SAMPLE.findall(page):
+    for name, partition, value in _METRIC_LINE.findall(page):
         if partition:
             offsets[int(partition)] = round(float(value))
         else:

@@ -27,25 +27,25 @@ from veltrix.lab.load.report import LoadReport
 from veltrix.lab.rehearsal.buyers import Buyers
 from veltrix.lab.rehearsal.commands import audit
 from veltrix.lab.rehearsal.faults import Fault, FaultContext, Measure
-from veltrix.lab.rehearsal.fencing import Moments, fencing_evidence
+from veltrix.lab.rehearsal.fencing import RehearsalTimeline, fencing_evidence
 from veltrix.lab.rehearsal.journeys import browse, longest_wait_s, wait_after_s
 from veltrix.lab.rehearsal.measures import OffsetWatcher, acceptance_times, decision_times, longest_stall
-from veltrix.lab.rehearsal.report import CHECKS, MONEY, NO_TICKET, Result
+from veltrix.lab.rehearsal.report import CHECKS, MONEY_CHECK, NO_TICKET_CHECK, Result
 from veltrix.lab.rehearsal.stage import PATIENCE_S, Stage
 from veltrix.ops.cluster_files.topology import Kind
 
-READY_S: Final = 240.0
+READY_TIMEOUT_S: Final = 240.0
 _READY_RETRY_S: Final = 2.0
 _POLL_S: Final = 0.1
 _REQUEST_TIMEOUT_S: Final = 8.0
-_WAIT_S: Final = 4
+_DECISION_WAIT_S: Final = 4
 _MAIL_TIMEOUT_S: Final = 120.0
 _CONNECTIONS_MIN: Final = 30
-_RATE_WITH_BUYERS: Final = 0.05
+_RATE_FACTOR_WITH_BUYERS: Final = 0.05
 """The factor that reduces the load during long outages, in which `Buyers` test payments."""
 _BROWSER_SHARE: Final = 0.125
-_EXAMPLES: Final = 10
-_MIX: Final = Mix(impatient=0.35)
+_EXAMPLES_MAX: Final = 10
+_REQUEST_MIX: Final = Mix(impatient=0.35)
 """The request mix. Impatient clients send `Prefer: wait=0`, so their responses measure intake alone."""
 
 StatusCallback = Callable[[str], None]
@@ -60,9 +60,9 @@ class Rehearsal:
 
     rate_per_s: float = 40.0
     events: int = 6
-    warm_s: float = 5.0
-    after_s: float = 5.0
-    hold_share: float = 1.0
+    warm_up_s: float = 5.0
+    cool_down_s: float = 5.0
+    fault_duration_factor: float = 1.0
     """The factor by which the fault's standard duration is multiplied."""
     seed: int = 1
 
@@ -96,20 +96,20 @@ async def rehearse(
     cluster = stage.cluster
     report_status("waiting until all is ready")
     await _wait_until_ready(cluster)
-    context = FaultContext(cluster, (), OffsetWatcher(cluster.plan.of(Kind.PROCESSING)), stage.provider)
+    context = FaultContext(cluster, (), OffsetWatcher(cluster.plan.nodes_of(Kind.PROCESSING)), stage.provider)
     if fault.prepare is not None:
         report_status("setting the scene")
         await asyncio.to_thread(fault.prepare, context)
         await _wait_until_ready(cluster)
-    fault, buyers = replace(fault, hold_s=fault.hold_s * rehearsal.hold_share), None
+    fault, buyers = replace(fault, duration_s=fault.duration_s * rehearsal.fault_duration_factor), None
     try:
-        if fault.buyers:
+        if fault.with_buyers:
             report_status("selling the first tickets")
-            rehearsal = replace(rehearsal, rate_per_s=rehearsal.rate_per_s * _RATE_WITH_BUYERS)
-            buyers = Buyers(stage.shop(fault.hold_s + PATIENCE_S), stage.provider)
+            rehearsal = replace(rehearsal, rate_per_s=rehearsal.rate_per_s * _RATE_FACTOR_WITH_BUYERS)
+            buyers = Buyers(stage.shop(fault.duration_s + PATIENCE_S), stage.provider)
             await buyers.prepare()
         with context.slowdowns:
-            return await _under_load(stage, context, fault, rehearsal, report_status, buyers)
+            return await _rehearse_under_load(stage, context, fault, rehearsal, report_status, buyers)
     except ClientError as error:
         raise ClusterError(f"the load could not go on: {error}") from error
     finally:
@@ -117,7 +117,7 @@ async def rehearse(
             await buyers.close()
 
 
-async def _under_load(
+async def _rehearse_under_load(
     stage: Stage,
     context: FaultContext,
     fault: Fault,
@@ -127,39 +127,41 @@ async def _under_load(
 ) -> Result:
     cluster, offsets, started = context.cluster, context.offsets, _StartCounter()
     watcher = asyncio.create_task(offsets.watch())
-    loads = [asyncio.create_task(execute(options, started)) for options in _loads(stage, fault, rehearsal)]
+    loads = [
+        asyncio.create_task(execute(options, started)) for options in _load_options(stage, fault, rehearsal)
+    ]
     browsing = replace(rehearsal, rate_per_s=rehearsal.rate_per_s * _BROWSER_SHARE, events=2)
     browser_loads = [
         asyncio.create_task(browse(stage, options, started, is_paid=is_paid))
-        for options, is_paid in zip(_loads(stage, fault, browsing), (False, True), strict=True)
-        if not fault.is_total
+        for options, is_paid in zip(_load_options(stage, fault, browsing), (False, True), strict=True)
+        if not fault.is_total_outage
     ]
-    timeline, money_violations = Moments(), list[str]()
+    timeline, money_violations = RehearsalTimeline(), list[str]()
     try:
         await started.wait_for([*loads, *browser_loads])
         report_status("load runs")
-        await asyncio.sleep(rehearsal.warm_s)
+        await asyncio.sleep(rehearsal.warm_up_s)
         context.partitions = _busy_partitions(offsets)
         timeline.record_log_sizes(cluster)
-        timeline.struck_s = time.monotonic()
+        timeline.injection_started_s = time.monotonic()
         await asyncio.to_thread(fault.inject, context)
-        timeline.done_s = time.monotonic()
+        timeline.injection_ended_s = time.monotonic()
         report_status(
             f"struck: {', '.join(node.name for node in context.victims) or context.host or fault.description}"
         )
-        await (asyncio.sleep(fault.hold_s) if buyers is None else buyers.run_for(fault.hold_s))
-        timeline.healing_s = time.monotonic()
+        await (asyncio.sleep(fault.duration_s) if buyers is None else buyers.run_for(fault.duration_s))
+        timeline.healing_started_s = time.monotonic()
         await asyncio.to_thread(fault.heal, context)
-        timeline.healed_s = time.monotonic()
+        timeline.healing_ended_s = time.monotonic()
         report_status("healed; waiting until everybody is answered and told")
         if buyers is not None:
             money_violations = await buyers.violations()
-            timeline.settled_s = time.monotonic()
+            timeline.payments_checked_s = time.monotonic()
         reports, browser_reports = await asyncio.gather(*loads), await asyncio.gather(*browser_loads)
         try:
             await _wait_until_ready(cluster, after_fault=True)
         except ClusterError as error:
-            timeline.absent = f"not all came back: {error}".partition("\n")[0]
+            timeline.restart_error = f"not all came back: {error}".partition("\n")[0]
         timeline.ready_s = time.monotonic()
     finally:
         for task in (*loads, *browser_loads, watcher):
@@ -173,18 +175,18 @@ async def _under_load(
     return replace(
         result,
         buyers=len(buyers.all),
-        settled_after_s=timeline.settled_s - timeline.healed_s,
-        checks=result.checks | {MONEY: len(money_violations)},
-        examples=(*money_violations, *result.examples)[:_EXAMPLES],
+        settled_after_s=timeline.payments_checked_s - timeline.healing_ended_s,
+        checks=result.checks | {MONEY_CHECK: len(money_violations)},
+        examples=(*money_violations, *result.examples)[:_EXAMPLES_MAX],
     )
 
 
-def _loads(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[LoadOptions]:
-    cluster, fault_duration_s = stage.cluster, fault.hold_s
-    urls = [f"http://{node.endpoint('http')}" for node in cluster.plan.of(Kind.REGISTRATION)]
+def _load_options(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[LoadOptions]:
+    cluster, fault_duration_s = stage.cluster, fault.duration_s
+    urls = [f"http://{node.endpoint('http')}" for node in cluster.plan.nodes_of(Kind.REGISTRATION)]
     mail_directories = tuple({cluster.directory / "spool"})
     rate_per_s = rehearsal.rate_per_s / rehearsal.events
-    duration_s = rehearsal.warm_s + fault_duration_s + rehearsal.after_s
+    duration_s = rehearsal.warm_up_s + fault_duration_s + rehearsal.cool_down_s
     people = rate_per_s * duration_s
     # Enough connections for everybody who waits during the fault, first for a 202 and then by polling.
     connections = max(_CONNECTIONS_MIN, ceil(2 * rate_per_s * (fault_duration_s + 10)))
@@ -192,8 +194,8 @@ def _loads(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[LoadOpt
         first_url, *other_urls = urls[number % len(urls) :] + urls[: number % len(urls)]
         yield LoadOptions(
             url=first_url,
-            also=tuple(other_urls),
-            api_key=stage.key,
+            other_urls=tuple(other_urls),
+            api_key=stage.api_key,
             registrants=connections,
             rate_per_s=rate_per_s,
             duration_s=duration_s,
@@ -202,12 +204,12 @@ def _loads(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[LoadOpt
             capacity=round(people * 0.8),
             waitlist=round(people * 0.4),
             title=f"Rehearsal of {fault.name}",
-            mix=_MIX,
+            mix=_REQUEST_MIX,
             timeout_s=_REQUEST_TIMEOUT_S,
-            wait_s=_WAIT_S,
+            wait_s=_DECISION_WAIT_S,
             patience_s=fault_duration_s + PATIENCE_S,
             spools=mail_directories,
-            telling_s=_MAIL_TIMEOUT_S,
+            mail_timeout_s=_MAIL_TIMEOUT_S,
         )
 
 
@@ -225,12 +227,12 @@ def _busy_partitions(offsets: OffsetWatcher) -> list[int]:
 async def _wait_until_ready(cluster: LocalCluster, *, after_fault: bool = False) -> None:
     """Restart any stopped nodes, and wait until all nodes are ready."""
     nodes = cluster.plan.nodes
-    deadline_s = time.monotonic() + READY_S
+    deadline_s = time.monotonic() + READY_TIMEOUT_S
     while True:
         with suppress(ClusterError):
             await asyncio.to_thread(cluster.start, nodes)
         try:
-            await asyncio.to_thread(cluster.wait_ready, nodes, lambda *_: None, READY_S / 4)
+            await asyncio.to_thread(cluster.wait_ready, nodes, lambda *_: None, READY_TIMEOUT_S / 4)
         except ClusterError:
             if time.monotonic() > deadline_s:
                 raise
@@ -244,24 +246,24 @@ async def _wait_until_ready(cluster: LocalCluster, *, after_fault: bool = False)
 def _evaluate(
     fault: Fault,
     context: FaultContext,
-    timeline: Moments,
+    timeline: RehearsalTimeline,
     reports: Sequence[LoadReport],
     browser_reports: Sequence[BrowserReport],
     audit_report: dict[str, Any],
 ) -> Result:
     histories = [report.history for report in reports]
-    from_s, until_s = timeline.struck_s, timeline.healing_s
+    from_s, until_s = timeline.injection_started_s, timeline.healing_started_s
     if fault.goal_s is None:
-        until_s = timeline.healed_s
+        until_s = timeline.healing_ended_s
     decision_stalls_s = [longest_stall(decision_times(history), from_s, until_s) for history in histories]
     intake_stalls_s = [longest_stall(acceptance_times(history), from_s, until_s) for history in histories]
     offset_stalls_s = [
-        context.offsets.pause_of(partition, from_s, until_s) for partition in context.partitions
+        context.offsets.longest_pause_s(partition, from_s, until_s) for partition in context.partitions
     ]
     violation_counts = dict.fromkeys(CHECKS, 0)
     examples: list[str] = []
     visits = [visit for report in browser_reports for visit in report.visits]
-    violation_counts[NO_TICKET] = sum(visit.result is not Seen.TICKET for visit in visits)
+    violation_counts[NO_TICKET_CHECK] = sum(visit.result is not Seen.TICKET for visit in visits)
     for report in [*reports, *(report.orders for report in browser_reports)]:
         for finding in report.findings:
             violation_counts[finding.check] += finding.breaches
@@ -270,14 +272,16 @@ def _evaluate(
         (done_s for history in histories for _, done_s in decision_times(history)), default=from_s
     )
     evidence, violations = fencing_evidence(context, timeline)
-    violations += [timeline.absent] if timeline.absent else []
+    violations += [timeline.restart_error] if timeline.restart_error else []
     hand_over_s = context.offsets.hand_over_s(from_s, until_s)
     recovery_s = hand_over_s if fault.measure is Measure.HAND_OVER else max(decision_stalls_s)
     return Result(
         fault=fault.name,
         journeys=len(visits),
         longest_wait_s=longest_wait_s(visits),
-        after_recovery_s=wait_after_s(visits, timeline.healed_s if fault.lasts else from_s + recovery_s),
+        after_recovery_s=wait_after_s(
+            visits, timeline.healing_ended_s if fault.recovers_only_when_healed else from_s + recovery_s
+        ),
         hand_over_s=hand_over_s,
         deciding_s=max(decision_stalls_s, default=0.0),
         intake_s=max(intake_stalls_s, default=0.0),
@@ -285,14 +289,14 @@ def _evaluate(
         measure=fault.measure,
         goal_s=fault.goal_s,
         stalled_events=sum(pause_s > 0 for pause_s in decision_stalls_s),
-        answered_after_s=max(0.0, last_decision_s - timeline.healed_s),
-        ready_after_s=timeline.ready_s - timeline.healed_s,
+        answered_after_s=max(0.0, last_decision_s - timeline.healing_ended_s),
+        ready_after_s=timeline.ready_s - timeline.healing_ended_s,
         people=sum(report.people for report in reports),
         commands=sum(len(history.commands) for history in histories),
-        repeated=sum(report.repeated for report in reports),
-        followed=sum(report.followed for report in reports),
+        repeated=sum(report.retries for report in reports),
+        followed=sum(report.polls for report in reports),
         checks=violation_counts,
-        examples=tuple([*examples, *violations][:_EXAMPLES]),
+        examples=tuple([*examples, *violations][:_EXAMPLES_MAX]),
         audit=str(audit_report.get("verdict", "no verdict")),
         audit_reason=str(audit_report.get("reason", "")),
         victims=tuple(node.name for node in context.victims),

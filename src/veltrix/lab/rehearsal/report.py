@@ -19,23 +19,31 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from veltrix.lab.rehearsal.faults import BY_NAME, FAULTS, Measure
+from veltrix.lab.rehearsal.faults import FAULTS, FAULTS_BY_NAME, Measure
 
 RESULTS_FILE: Final = "rehearsed.jsonl"
-MONEY: Final = "wrong money"
-NO_TICKET: Final = "without a ticket"
-_NOTICED: Final = ("error pages", "lost")
+MONEY_CHECK: Final = "wrong money"
+NO_TICKET_CHECK: Final = "without a ticket"
+_USER_VISIBLE_CHECKS: Final = ("error pages", "lost")
 CHECKS: Final = (
-    *_NOTICED, "doubled", "out of order", "oversold", "unanswered", "untold", "untrue", "unread", NO_TICKET,
-    MONEY,
-)  # fmt: skip
+    *_USER_VISIBLE_CHECKS,
+    "doubled",
+    "out of order",
+    "oversold",
+    "unanswered",
+    "untold",
+    "untrue",
+    "unread",
+    NO_TICKET_CHECK,
+    MONEY_CHECK,
+)
 """The names of the checks. "untold" counts missing or surplus mails, "untrue" pages that showed a wrong
 result, and "unread" exports that failed and so could not be verified.
 """
 _AFTER_RECOVERY_GOAL_S: Final = 5.0
 _STYLES: Final = {"PASS": "green", "SLOW": "yellow", "FAIL": "red"}
-BEGIN: Final = "<!-- rehearsed: written by veltrix cluster rehearse -->"
-END: Final = "<!-- end of rehearsed -->"
+BEGIN_MARKER: Final = "<!-- rehearsed: written by veltrix cluster rehearse -->"
+END_MARKER: Final = "<!-- end of rehearsed -->"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -122,7 +130,7 @@ class Row:
     fault: str
     results: Sequence[Result]
 
-    def spread(self, name: str) -> str:
+    def format_min_median_max(self, name: str) -> str:
         """Format the minimum, median and maximum of the result field `name`."""
         values = sorted(getattr(result, name) for result in self.results if not result.error)
         if not values:
@@ -138,7 +146,7 @@ class Row:
 
     def user_impact_cells(self) -> list[str]:
         """Return error pages, lost orders, the longest wait for a ticket, and the longest after recovery."""
-        error_pages, lost = (str(self.count(check)) for check in _NOTICED)
+        error_pages, lost = (str(self.count(check)) for check in _USER_VISIBLE_CHECKS)
         if not any(result.journeys for result in self.results):
             return ["-", lost, "-", "-"]
         longest_s = max(result.longest_wait_s for result in self.results)
@@ -161,7 +169,7 @@ class Row:
         return next(word for word in ("FAIL", "SLOW", "PASS") if word in verdicts)
 
 
-def rows_of(results: Iterable[Result]) -> list[Row]:
+def group_by_fault(results: Iterable[Result]) -> list[Row]:
     """Group results by fault, in the order of the faults."""
     results = list(results)
     rows = [Row(fault.name, [result for result in results if result.fault == fault.name]) for fault in FAULTS]
@@ -197,9 +205,9 @@ def print_table(results: Sequence[Result], console: Console) -> None:
     table.add_column("fault", overflow="fold")
     for name in ("n", "took", "goal", "error\npages", "lost", "longest\nwait", "after\nrecovery", "verdict"):
         table.add_column(name, justify="right", no_wrap=True)
-    rows = rows_of(results)
+    rows = group_by_fault(results)
     for row in rows:
-        goal_s = BY_NAME[row.fault].goal_s
+        goal_s = FAULTS_BY_NAME[row.fault].goal_s
         table.add_row(
             row.fault,
             str(len(row.results)),
@@ -228,26 +236,27 @@ def markdown(results: Sequence[Result], remark: str) -> str:
         f"{sum(result.journeys for result in results):,} browsers."
     )
     lines = [
-        BEGIN,
+        BEGIN_MARKER,
         textwrap.fill(caption, 120, break_on_hyphens=False),
         "",
         f"| {' | '.join(columns)} |",
         "|---" * len(columns) + "|",
     ]
-    for row in rows_of(results):
-        fault = BY_NAME[row.fault]
+    for row in group_by_fault(results):
+        fault = FAULTS_BY_NAME[row.fault]
         lines.append(
-            f"| {fault.description} | {fault.goal} | {len(row.results)} | {row.spread('deciding_s')} "
+            f"| {fault.description} | {fault.goal} | {len(row.results)} | "
+            f"{row.format_min_median_max('deciding_s')} "
             f"| {row.pause_s:.1f} | {' | '.join(row.user_impact_cells())} | {row.violations or row.verdict} |"
         )
-    return "\n".join([*lines, END])
+    return "\n".join([*lines, END_MARKER])
 
 
 def write_markdown(path: Path, text: str) -> None:
     """Write between the markers of an existing page, or create the page."""
     page = path.read_text(encoding="utf-8") if path.exists() else ""
-    before, begin, rest = page.partition(BEGIN)
-    _, end, after = rest.partition(END)
+    before, begin, rest = page.partition(BEGIN_MARKER)
+    _, end, after = rest.partition(END_MARKER)
     path.write_text(f"{before}{text}{after}" if begin and end else text + "\n", encoding="utf-8")
 
 

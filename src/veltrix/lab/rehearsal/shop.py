@@ -23,10 +23,10 @@ from veltrix.lab.load.client import ClientError
 
 PRICE_MINOR: Final = 2000
 REFUND_PERCENT: Final = 80
-_REQUEST_S: Final = 75.0
-_RETRY_S: Final = 2.0
-_RETRIED: Final = (HTTPStatus.ACCEPTED, HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE)
-_ACCOUNT: Final = {"account_holder": "Rehearsal", "iban": "DE89370400440532013000", "days": 14}
+_REQUEST_TIMEOUT_S: Final = 75.0
+_RETRY_INTERVAL_S: Final = 2.0
+_RETRIED_STATUSES: Final = (HTTPStatus.ACCEPTED, HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE)
+_BANK_ACCOUNT: Final = {"account_holder": "Rehearsal", "iban": "DE89370400440532013000", "days": 14}
 _SELLER: Final = {
     "name": "Rehearsal",
     "street": "Example Street 1",
@@ -49,18 +49,18 @@ class Shop:
     def __init__(self, client: httpx2.AsyncClient, urls: Sequence[str], key: str, patience_s: float) -> None:
         self._client = client
         self._urls = cycle(urls)
-        self._key = key
+        self._api_key = key
         self.patience_s = patience_s
 
     async def send(
         self, method: str, path: str, body: Json | None = None, *, public: bool = False, key: str = ""
     ) -> httpx2.Response:
         """Send a request once. `key` is its Idempotency-Key."""
-        headers = {} if public else {"authorization": f"Bearer {self._key}"}
+        headers = {} if public else {"authorization": f"Bearer {self._api_key}"}
         if method != "GET":
             headers["idempotency-key"] = key or secrets.token_hex(16)
         url = next(self._urls) + path
-        return await self._client.request(method, url, json=body, headers=headers, timeout=_REQUEST_S)
+        return await self._client.request(method, url, json=body, headers=headers, timeout=_REQUEST_TIMEOUT_S)
 
     async def send_until_decided(
         self, method: str, path: str, body: Json | None = None, *, public: bool = False, key: str = ""
@@ -76,10 +76,10 @@ class Shop:
                 response = await self.send(method, path, body, public=public, key=key)
             except httpx2.TransportError:
                 return None
-            is_pending = response.status_code in _RETRIED or b'"state":"taking"' in response.content
+            is_pending = response.status_code in _RETRIED_STATUSES or b'"state":"taking"' in response.content
             return None if is_pending else response
 
-        return await self.until(attempt, f"{method} {path} was not decided")
+        return await self.poll_until(attempt, f"{method} {path} was not decided")
 
     async def call(self, method: str, path: str, body: Json | None = None, *, public: bool = False) -> Json:
         """Send a request that must succeed, and return its JSON body."""
@@ -88,13 +88,13 @@ class Shop:
             raise ClientError(f"{method} {path}: {response.status_code} {response.text[:300]}")
         return dict(response.json()) if response.content else {}
 
-    async def until(self, attempt: Callable[[], Awaitable[T | None]], failure: str) -> T:
+    async def poll_until(self, attempt: Callable[[], Awaitable[T | None]], failure: str) -> T:
         """Repeat `attempt` and return its first truthy result. `failure` begins the timeout's message."""
         deadline_s = time.monotonic() + self.patience_s
         while not (result := await attempt()):
             if time.monotonic() > deadline_s:
                 raise ClientError(f"{failure} within {self.patience_s:.0f} s")
-            await asyncio.sleep(_RETRY_S)
+            await asyncio.sleep(_RETRY_INTERVAL_S)
         return result
 
     async def connect_stripe(self, api_key: str, signing_secret: str) -> None:
@@ -118,7 +118,7 @@ class Shop:
                 {"key": "ticket", "title": "Ticket", "pools": ["seats"], "price": price, "tax_percent": 19}
             ],
             "refund_steps": [{"hours": 24, "percent": REFUND_PERCENT}],
-            "payment": {"online": {}, "transfer": _ACCOUNT},
+            "payment": {"online": {}, "transfer": _BANK_ACCOUNT},
         }
         event = str((await self.call("POST", "/v1/events", spec | changes))["id"])
         await self.call("POST", f"/v1/events/{event}/open")
@@ -136,7 +136,7 @@ class Shop:
             statuses = [(await self.call("GET", f"/v1/events/{event}"))["status"] for event in events]
             return events if statuses == ["open"] * occurrences else None
 
-        return await self.until(open_events, "the series did not open")
+        return await self.poll_until(open_events, "the series did not open")
 
     async def request_order(self, events: Sequence[str], email: str, **options: object) -> httpx2.Response:
         """Ask for one ticket of each event: a registration for one, and a booking for several."""
@@ -164,7 +164,7 @@ class Shop:
             path = f"/v1/registrations/{link}/online-payments"
             return (await self.call("POST", path, public=True)).get("url")
 
-        return await self.until(page_url, "no payment page opened")
+        return await self.poll_until(page_url, "no payment page opened")
 
     async def registration(self, link: str) -> Mapping[str, Any]:
         result = await self.call("GET", f"/v1/registrations/{link}", public=True)
@@ -177,8 +177,8 @@ class Shop:
         """Return the total paid for these registrations, minus refunds."""
         return sum([(await self.registration(link))["payment"]["paid_minor"] for link in links])
 
-    async def until_all(self, status: str, links: Sequence[str]) -> None:
+    async def wait_for_status(self, status: str, links: Sequence[str]) -> None:
         async def have_status() -> bool:
             return set(await self.statuses(links)) == {status}
 
-        await self.until(have_status, f"not all tickets were {status}")
+        await self.poll_until(have_status, f"not all tickets were {status}")

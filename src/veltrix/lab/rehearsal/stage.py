@@ -31,18 +31,18 @@ class Stage:
 
     cluster: LocalCluster
     url: str
-    key: str
+    api_key: str
     provider: Provider
     client: httpx2.AsyncClient
 
     def shop(self, patience_s: float = PATIENCE_S) -> Shop:
-        return Shop(self.client, [self.url], self.key, patience_s)
+        return Shop(self.client, [self.url], self.api_key, patience_s)
 
 
 @asynccontextmanager
-async def staged(cluster: LocalCluster) -> AsyncIterator[Stage]:
+async def set_up_stage(cluster: LocalCluster) -> AsyncIterator[Stage]:
     """Yield a `Stage`. The registration nodes are restarted to use it, and again on exit."""
-    nodes = cluster.plan.of(Kind.REGISTRATION)
+    nodes = cluster.plan.nodes_of(Kind.REGISTRATION)
     async with AsyncExitStack() as stack:
         url = stack.enter_context(_load_balancer(cluster))
         client = await stack.enter_async_context(httpx2.AsyncClient(trust_env=False))
@@ -69,7 +69,7 @@ async def staged(cluster: LocalCluster) -> AsyncIterator[Stage]:
 def _load_balancer(cluster: LocalCluster) -> Iterator[str]:
     """Run HAProxy with production's health checks and timeouts, and yield its URL."""
     address = f"{LOOPBACK}:{free_ports(1)[0]}"
-    servers = [f"{node.name} {node.endpoint('http')}" for node in cluster.plan.of(Kind.REGISTRATION)]
+    servers = [f"{node.name} {node.endpoint('http')}" for node in cluster.plan.nodes_of(Kind.REGISTRATION)]
     configuration = cluster.directory / "run" / "haproxy.cfg"
     configuration.write_text(
         TEMPLATES.get_template("balancer.cfg.j2").render(address=address, servers=servers), encoding="utf-8"

@@ -15,8 +15,8 @@ from veltrix.domain.draws.protocol import round_at
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.system import Clock
 
-SILENT_SHARE: Final = 0.1
-RESPONSE_S: Final = 0.3
+TIMEOUT_PROBABILITY: Final = 0.1
+RESPONSE_MAX_S: Final = 0.3
 
 
 def signature_of(round_number: int) -> str:
@@ -38,8 +38,8 @@ class SimBeacon:
 
     async def latest_round(self) -> int:
         latest = round_at(self._clock.now_ms() - 1000 * self.late_s)
-        times_out = self._random.random() < SILENT_SHARE
-        await asyncio.sleep(limits.BEACON_TIMEOUT_S if times_out else self._random.uniform(0, RESPONSE_S))
+        times_out = self._random.random() < TIMEOUT_PROBABILITY
+        await asyncio.sleep(limits.BEACON_TIMEOUT_S if times_out else self._random.uniform(0, RESPONSE_MAX_S))
         if times_out:
             raise Unavailable("the beacon does not answer")
         return latest

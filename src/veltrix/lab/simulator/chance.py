@@ -18,7 +18,7 @@ _INCREMENT: Final = 1_442_695_040_888_963_407
 """Knuth's 64-bit linear congruential generator (MMIX)."""
 
 
-class Dice:
+class LightRandom:
     """A random generator that is cheap to create: `Random` computes 624 numbers before it returns the
     first."""
 
@@ -49,7 +49,7 @@ class Dice:
         return -log(1.0 - self.random()) / rate
 
 
-class Chance:
+class RandomStreams:
     """Named streams of random numbers, all from one seed. The services use it as their port `Entropy`."""
 
     def __init__(self, seed: int, name: str = "") -> None:
@@ -61,13 +61,13 @@ class Chance:
         """Return the stream of that name, from its start."""
         return Random(f"{self.seed}/{self._name}/{name}")  # noqa: S311 - must be reproducible
 
-    def dice(self, name: str) -> Dice:
-        """Return a named stream as a `Dice`, for callers that draw only a few numbers."""
-        return Dice(f"{self.seed}/{self._name}/{name}")
+    def dice(self, name: str) -> LightRandom:
+        """Return a named stream as a `LightRandom`, for callers that draw only a few numbers."""
+        return LightRandom(f"{self.seed}/{self._name}/{name}")
 
-    def of(self, name: str) -> Chance:
+    def of(self, name: str) -> RandomStreams:
         """Return the streams of a component, independent of all others."""
-        return Chance(self.seed, f"{self._name}/{name}")
+        return RandomStreams(self.seed, f"{self._name}/{name}")
 
     def token(self, size: int) -> bytes:
         """Return `size` random bytes, as the port `Entropy` asks for."""

@@ -16,7 +16,7 @@ from math import inf
 from typing import Any, Final, NamedTuple, Self, cast
 
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
-from veltrix.commands.event_cache import PUBLIC, REGISTER
+from veltrix.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE
 from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.commands import (
     BeginRefund,
@@ -42,17 +42,17 @@ from veltrix.lab.invariants import answers
 from veltrix.lab.invariants.admission import check_admission, check_application_answers
 from veltrix.lab.invariants.answers import out_of_order
 from veltrix.lab.invariants.bookings import check_bookings
-from veltrix.lab.invariants.capacity import Count, check_seats
+from veltrix.lab.invariants.capacity import ObservedSeatCounts, check_seats
 from veltrix.lab.invariants.days import check_days
 from veltrix.lab.invariants.draws import (
-    FixedList,
+    ClosedEntryList,
     check_draws,
     check_places,
     check_result_notices,
     check_winners,
-    fixed_lists,
+    closed_entry_lists,
 )
-from veltrix.lab.invariants.history import EventRules, History, ObservedTicket, PoolRow, Row
+from veltrix.lab.invariants.history import EventRules, ExportedRegistration, History, ObservedTicket, PoolRow
 from veltrix.lab.invariants.invoices import (
     check_invoices,
     check_order_invoices,
@@ -71,25 +71,25 @@ from veltrix.lab.invariants.notices import (
 )
 from veltrix.lab.invariants.online import check_online, late_payments
 from veltrix.lab.invariants.passes import check_passes
-from veltrix.lab.invariants.reserved_seats import ReservedSeatLaws
+from veltrix.lab.invariants.reserved_seats import ReservedSeatChecker
 from veltrix.lab.invariants.slots import check_swaps
 from veltrix.lab.simulator.beacon import signature_of
 from veltrix.lab.simulator.cluster import SECRET, Cluster
 from veltrix.lab.simulator.draws import download
 from veltrix.lab.simulator.exchanges import (
     Exchange,
-    arrivals_of,
+    arrivals_by_partition,
     attempts_of,
     expand_imports,
     link_in,
-    registrations_of,
+    registration_requests_by_event,
 )
 from veltrix.lab.simulator.faults import UnreliableMailbox
 from veltrix.lab.simulator.observer import EngineObserver
 from veltrix.ops.audit import audit
 from veltrix.ops.journal_audit import JournalAudit, JournalReport
 from veltrix.ops.vault_audit import VaultAudit
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.queries import EventView
 
 _MODELLED_FACTS: Final = frozenset(
@@ -151,7 +151,7 @@ async def check_run(
         for number, partition in sorted(tables._tables.partitions.items())
     }
     run = FinishedRun(cluster, exchanges, mailbox, observer, partitions)
-    violations = [*observer.complaints, *cluster.loop.defects, *cluster.defects]
+    violations = [*observer.violations, *cluster.loop.defects, *cluster.defects]
     counts = seat_counts(exchanges)
     for records in partitions.values():
         violations += check_partition(records)
@@ -160,16 +160,16 @@ async def check_run(
         violations += check_invoices(records.facts)
         violations += check_money(records.facts, await _money_changes(run, records))
     transfers = _transferred_links(run)
-    violations += await _check_answers(run, transfers)
+    violations += await _check_responses(run, transfers)
     violations += lost_acknowledgements(run)
     violations += wrong_check_ins(run)
     violations += await readable_after_erasure(run)
     violations += await contacts_lost(run)
     violations += await _check_decryptable(cluster)
     violations += actions_of_former_holders(run, transfers)
-    for arrivals in arrivals_of(expand_imports(exchanges)).values():
+    for arrivals in arrivals_by_partition(expand_imports(exchanges)).values():
         violations += out_of_order(arrivals)
-    violations += wrong_reads(exchanges, partitions, observer.lost_s)
+    violations += wrong_reads(exchanges, partitions, observer.lossy_failovers_s)
     violations += _check_notices(run)
     if cluster.shop is not None:  # the run includes online payments
         facts = list(run.facts)
@@ -190,22 +190,22 @@ async def check_run(
             refunded,
             cancellation_offsets,
             excused,
-            confirmed_by_organizer=_confirmed_by_id(exchanges),
+            confirmed_by_organizer=_confirmed_by_organizer(exchanges),
         )
     if cluster.invitees:
         violations += await _check_courses(run)
-    if entry_lists := fixed_lists(run.facts):
+    if entry_lists := closed_entry_lists(run.facts):
         violations += await _check_draws(run, entry_lists)
     return [*violations, *await _check_reserved_seats(run), *await _audit(cluster)]
 
 
-def _confirmed_by_id(exchanges: Iterable[Exchange]) -> set[str]:
+def _confirmed_by_organizer(exchanges: Iterable[Exchange]) -> set[str]:
     """Return the registrations that an organizer asked to confirm, which uses the id instead of a link."""
     paths = (exchange.path for exchange in exchanges if exchange.path.startswith("/v1/registrations/reg_"))
     return {path.split("/")[3] for path in paths if path.endswith("/confirm")}
 
 
-async def _check_draws(run: FinishedRun, lists: Mapping[str, FixedList]) -> list[str]:
+async def _check_draws(run: FinishedRun, lists: Mapping[str, ClosedEntryList]) -> list[str]:
     """Check the draws (ticket lotteries) whose entry lists were closed."""
     facts = list(run.facts)
     notices = [entry.notice for entry in cast(Any, run.cluster.engines.notices).entries]
@@ -213,7 +213,7 @@ async def _check_draws(run: FinishedRun, lists: Mapping[str, FixedList]) -> list
         *check_draws(facts, lambda round_number, signature: signature == signature_of(round_number)),
         *check_places(facts, lists, signature_of),
         *check_result_notices(facts, notices),
-        *wrong_lists(run.exchanges, lists),
+        *wrong_entry_lists(run.exchanges, lists),
     ]
     for numbered in facts:
         event = numbered.fact.event_after
@@ -234,7 +234,7 @@ async def _check_draws(run: FinishedRun, lists: Mapping[str, FixedList]) -> list
     return violations
 
 
-def wrong_lists(exchanges: Sequence[Exchange], lists: Mapping[str, FixedList]) -> Iterator[str]:
+def wrong_entry_lists(exchanges: Sequence[Exchange], lists: Mapping[str, ClosedEntryList]) -> Iterator[str]:
     """Report mailboxes with several entries in a draw, and published lists that changed after closing."""
     emails = {
         entry.answer["registration"]["id"]: entry.body["contact"]["email"]
@@ -258,18 +258,18 @@ def wrong_lists(exchanges: Sequence[Exchange], lists: Mapping[str, FixedList]) -
 
 async def _check_reserved_seats(run: FinishedRun) -> list[str]:
     """Check the events with reserved seats."""
-    engines, checkers, violations = run.cluster.engines, dict[str, ReservedSeatLaws](), list[str]()
+    engines, checkers, violations = run.cluster.engines, dict[str, ReservedSeatChecker](), list[str]()
     for numbered in run.facts:
         fact = numbered.fact
         if fact.event in checkers:
             (record,) = await engines.log.read(numbered.partition, numbered.offset, max_records=1, wait_s=0)
             decision_and_fact = await engines.ledger.decision(numbered.command)
             is_refused = decision_and_fact is None or decision_and_fact[0].refusal is not None
-            violations += checkers[fact.event].follow(
+            violations += checkers[fact.event].apply_fact(
                 fact, None if is_refused else decode_command(record.value).body
             )
         elif fact.event_after is not None and fact.event_after.spec.hall:
-            checkers[fact.event] = ReservedSeatLaws(fact.event_after.spec)
+            checkers[fact.event] = ReservedSeatChecker(fact.event_after.spec)
     for event, checker in checkers.items():
         violations += checker.compare(await engines.ledger.taken_seats(event))
     return list(dict.fromkeys(violations))
@@ -382,7 +382,7 @@ async def _audit_journal(cluster: Cluster) -> JournalReport:
     return await journal_audit.run(cluster.clock.now_ms(), lambda done, total: None)
 
 
-async def _check_answers(run: FinishedRun, transfers: Mapping[str, int]) -> list[str]:
+async def _check_responses(run: FinishedRun, transfers: Mapping[str, int]) -> list[str]:
     """Check the answers event by event, with the functions that also check load tests on real platforms."""
     violations: list[str] = []
     cancels = [exchange for exchange in run.exchanges if exchange.cancelled_link]
@@ -390,7 +390,7 @@ async def _check_answers(run: FinishedRun, transfers: Mapping[str, int]) -> list
         cancel.key for cancel in cancels if cancel.status == 410 and cancel.cancelled_link in transfers
     }
     cancels = [exchange for exchange in cancels if exchange.key not in late_keys]
-    for event, requests in registrations_of(expand_imports(run.exchanges)).items():
+    for event, requests in registration_requests_by_event(expand_imports(run.exchanges)).items():
         view = await run.cluster.engines.ledger.event(event)
         if view is None:
             violations.append(f"event {event} is gone")
@@ -460,11 +460,11 @@ async def _history(
         strict=spec.waitlist is not None and spec.waitlist.mode.value == "strict",
         holds=spec.holds is not None,
         exclusive=kinds <= _MODELLED_FACTS and is_stable and len(versions) == 1,
-        where_short=min(versions) >= Since.WAITLIST_BY_POOL,
+        blocks_only_insufficient_pools=min(versions) >= Since.WAITLIST_BY_POOL,
     )
     rows, pools = None, None
     if kinds <= _COMPARABLE_FACTS and is_stable:
-        rows = tuple([await _row(run, registration) for registration in _final_registrations(facts)])
+        rows = tuple([await _export_row(run, registration) for registration in _final_registrations(facts)])
         pools = tuple(PoolRow(pool.key, pool.capacity, pool.taken, pool.free) for pool in view.pools)
     changed = frozenset(
         fact.fact.registration.id
@@ -495,7 +495,7 @@ def _final_registrations(facts: Sequence[NumberedFact]) -> list[Registration]:
     return list(last.values())
 
 
-async def _row(run: FinishedRun, registration: Registration) -> Row:
+async def _export_row(run: FinishedRun, registration: Registration) -> ExportedRegistration:
     """Return a registration as an export shows it, decrypted."""
     keys = await run.cluster.engines.vault.keys([registration.box.key_id])
     try:
@@ -503,7 +503,7 @@ async def _row(run: FinishedRun, registration: Registration) -> Row:
     except DecryptionError:
         person = None
     generation, offset = split_arrival(registration.arrival)
-    return Row(
+    return ExportedRegistration(
         registration.id,
         f"{generation}.{offset}",
         registration.status.value,
@@ -527,7 +527,7 @@ def lost_acknowledgements(run: FinishedRun) -> Iterator[str]:
         if exchange.event is not None and exchange.public:
             by_key[exchange.event, exchange.key].append(exchange)
     for (event, key), attempts in by_key.items():
-        command = command_id((organizers.get(event, ""), REGISTER, event, PUBLIC, key))
+        command = command_id((organizers.get(event, ""), REGISTER_ROUTE, event, PUBLIC_CREDENTIAL, key))
         for exchange in attempts:
             place = exchange.place if exchange.status == 202 else None
             stored = by_offset.get(place) if place is not None else None
@@ -543,7 +543,7 @@ def _appended_although_shed(
     """Report requests that were rejected as overload but appended anyway, unless retried in between."""
     appended_s = run.observer.appended_s[decision.partition, decision.offset]
     for index, exchange in enumerate(attempts):
-        if not exchange.shed:
+        if not exchange.was_shed:
             return
         if not any(
             other.sent_s <= appended_s for other in attempts[index + 1 :]
@@ -558,13 +558,13 @@ def wrong_check_ins(run: FinishedRun) -> Iterator[str]:
     """Report ticket scans, including retries, whose response contradicts the recorded decision."""
     facts_by_scan = {fact.fact.scan_id: fact for fact in run.facts if fact.fact.scan_id is not None}
     for exchange in run.exchanges:
-        if exchange.scan is None or exchange.status not in (200, 409):
+        if exchange.scan_id is None or exchange.status not in (200, 409):
             continue
-        fact = facts_by_scan.get(exchange.scan)
+        fact = facts_by_scan.get(exchange.scan_id)
         if exchange.status == 409 and fact is not None:
-            yield f"{exchange.scan} was refused as {exchange.answer['type']}, and let somebody in or out"
+            yield f"{exchange.scan_id} was refused as {exchange.answer['type']}, and let somebody in or out"
         elif exchange.status == 200 and (fact is None or exchange.place != (fact.partition, fact.offset)):
-            yield f"{exchange.scan} was answered as decided at {exchange.place}, not by itself"
+            yield f"{exchange.scan_id} was answered as decided at {exchange.place}, not by itself"
 
 
 class _Erasure(NamedTuple):
@@ -593,7 +593,7 @@ async def readable_after_erasure(run: FinishedRun) -> list[str]:
     Log records that were not yet visible when the erasure was requested are exempt.
     """
     violations: list[str] = []
-    visible_since_s = run.cluster.engines.log.shown_s
+    visible_since_s = run.cluster.engines.log.visible_since_s
     for erasure in _erasures(run.exchanges):
         if (partition := erasure.partition) is None:
             continue
@@ -625,7 +625,7 @@ async def contacts_lost(run: FinishedRun) -> list[str]:
         email, registration = request.body["contact"]["email"], request.answer["registration"]["id"]
         if (request.event, email) in erased or registration in transferred or rows[registration].corrected:
             continue
-        row = await _row(run, rows[registration])
+        row = await _export_row(run, rows[registration])
         if row.email != email:
             violations.append(f"{email} was not erased, and {registration} shows {row.email or 'nobody'}")
     return violations
@@ -659,7 +659,7 @@ def _check_notices(run: FinishedRun) -> list[str]:
             entry.status,
             run.observer.claims[entry.notice.id],
             entry.detail,
-            sum(attempt.outcome == Sent.UNKNOWN for attempt in entry.rows),
+            sum(attempt.outcome == SendOutcome.UNKNOWN for attempt in entry.attempt_history),
         )
         for entry in notices.entries
     ]
@@ -667,12 +667,16 @@ def _check_notices(run: FinishedRun) -> list[str]:
     violations += wrong_deliveries(states, run.mailbox.arrived)
     if provider := run.cluster.mail_provider:
         violations += lost_mails(states, provider.refused, provider.returned)
-    violations += [f"notice {notice} came again after it was over" for notice in run.mailbox.needless]
-    violations += [f"notice {notice} was sent by a claim that was over" for notice in run.mailbox.overdue]
+    violations += [
+        f"notice {notice} came again after it was over" for notice in run.mailbox.sent_after_final_result
+    ]
+    violations += [
+        f"notice {notice} was sent by a claim that was over" for notice in run.mailbox.sent_after_lease_expiry
+    ]
     return violations
 
 
-_SEATS: Final = "/seats"
+_SEAT_COUNTS_SUFFIX: Final = "/seats"
 
 
 def wrong_reads(
@@ -685,19 +689,25 @@ def wrong_reads(
     yield from wrong_receipts(exchanges, partitions)
 
 
-def seat_counts(exchanges: Iterable[Exchange]) -> dict[int, list[Count]]:
+def seat_counts(exchanges: Iterable[Exchange]) -> dict[int, list[ObservedSeatCounts]]:
     """Return the seat counts that clients read, by partition, for `check_seats` to compare with the facts."""
-    counts: dict[int, list[Count]] = defaultdict(list)
+    counts: dict[int, list[ObservedSeatCounts]] = defaultdict(list)
     for read in _seat_count_reads(exchanges):
         body, as_of = read.answer, read.answer["as_of"]
         numbers = {pool["key"]: (pool["capacity"], pool["taken"]) for pool in body["pools"]}
-        counts[as_of["partition"]].append(Count(body["event"], as_of["offset"], numbers, body["waiting"]))
+        counts[as_of["partition"]].append(
+            ObservedSeatCounts(body["event"], as_of["offset"], numbers, body["waiting"])
+        )
     return counts
 
 
 def _seat_count_reads(exchanges: Iterable[Exchange]) -> Iterator[Exchange]:
     for exchange in exchanges:
-        if exchange.method == "GET" and exchange.status == 200 and exchange.path.endswith(_SEATS):
+        if (
+            exchange.method == "GET"
+            and exchange.status == 200
+            and exchange.path.endswith(_SEAT_COUNTS_SUFFIX)
+        ):
             yield exchange
 
 
@@ -706,7 +716,7 @@ class _Observation(NamedTuple):
 
     number: int
     received_s: float
-    until_s: float
+    valid_until_s: float
 
     @classmethod
     def from_read(cls, read: Exchange, number: int, lost_s: Sequence[float]) -> Self:
@@ -716,10 +726,12 @@ class _Observation(NamedTuple):
         return cls(number, read.received_s, lost_s[next_loss] if next_loss < len(lost_s) else inf)
 
 
-def _newest(observed: Iterable[_Observation], read: Exchange) -> int:
+def _highest_observed(observed: Iterable[_Observation], read: Exchange) -> int:
     """Return the greatest number that was known before this read began and still valid when it ended."""
     ended_s = read.sent_s if read.received_s is None else read.received_s
-    known = (item.number for item in observed if item.received_s <= read.sent_s and item.until_s > ended_s)
+    known = (
+        item.number for item in observed if item.received_s <= read.sent_s and item.valid_until_s > ended_s
+    )
     return max(known, default=0)
 
 
@@ -732,7 +744,7 @@ def wrong_seat_counts(exchanges: Iterable[Exchange], lost_s: Sequence[float] = (
             if pool["free"] != max(0, pool["capacity"] - pool["taken"]):
                 yield f"{read.host} told {pool} of {body['event']} at {read.sent_s:.3f} s"
         reader = read.client, read.host, body["event"]
-        newest = _newest(observed[reader], read)
+        newest = _highest_observed(observed[reader], read)
         if as_of["offset"] < newest:
             yield f"{read.host} told seats as of {as_of['offset']} at {read.sent_s:.3f} s, after {newest}"
         observed[reader].append(_Observation.from_read(read, as_of["offset"], lost_s))
@@ -783,7 +795,7 @@ def wrong_registration_reads(exchanges: Sequence[Exchange], lost_s: Sequence[flo
             continue
         version = read.answer["registration"]["version"]
         scope = link if strong else f"{link} by {read.client} at {read.host}"
-        newest = _newest(observed[scope], read)
+        newest = _highest_observed(observed[scope], read)
         if version < newest:
             reader = "a strong read" if strong else read.host
             yield f"{reader} gave version {version} of {link} at {read.sent_s:.3f} s, after {newest}"

@@ -33,10 +33,15 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Registration
 from veltrix.lab.invariants.admission import Invitee
 from veltrix.lab.simulator.beacon import SimBeacon
-from veltrix.lab.simulator.chance import Chance
+from veltrix.lab.simulator.chance import RandomStreams
 from veltrix.lab.simulator.coordinator import Elections, SimCoordinator
-from veltrix.lab.simulator.engines import Engines, Remote, SimLedger, SimLog, SimNotices, SimVault
-from veltrix.lab.simulator.environment import NEWEST, Buggify, forbid_nondeterminism, releases
+from veltrix.lab.simulator.engines import Engines, RemoteAdapter, SimLedger, SimLog, SimNotices, SimVault
+from veltrix.lab.simulator.environment import (
+    NEWEST_RULES_VERSION,
+    Buggify,
+    forbid_nondeterminism,
+    simulate_releases,
+)
 from veltrix.lab.simulator.ledger import EngineLedger
 from veltrix.lab.simulator.log import LogEngine
 from veltrix.lab.simulator.loop import SimProcess, SimulatedLoop
@@ -61,10 +66,10 @@ from veltrix.server.service import RegistrationService
 from veltrix.server.wiring.foundation import Externals
 from veltrix.web.meters import NoMeters
 
-BEGAN_MS: Final = 1_800_000_000_000
+SIMULATION_START_MS: Final = 1_800_000_000_000
 ENGINES: Final = ("log", "ledger", "vault", "notices", "coordinator", "topics")
-RESTART_S: Final = 0.5
-STOP_S: Final = 3.0
+RESTART_DELAY_S: Final = 0.5
+STOP_TIMEOUT_S: Final = 3.0
 OLD_RELEASE: Final = 1
 """The release before a simulated rolling upgrade. It lacks the newest version of the business rules."""
 NEW_RELEASE: Final = 2
@@ -82,11 +87,11 @@ class SimClock:
 
     def __init__(self, loop: SimulatedLoop) -> None:
         self._loop = loop
-        self.wall_ms = 0
+        self.skew_ms = 0
 
     def now_ms(self) -> int:
         """Return milliseconds since the epoch, by this host's clock."""
-        return BEGAN_MS + self.wall_ms + int(self._loop.now_s * 1000)
+        return SIMULATION_START_MS + self.skew_ms + int(self._loop.now_s * 1000)
 
     def monotonic_s(self) -> float:
         """Return virtual seconds."""
@@ -111,8 +116,8 @@ class _ObservedNotices(MemoryNotices):
 
     def __init__(self, finished_ids: set[str], clock: Clock) -> None:
         super().__init__(clock=clock)
-        self._rows = tuple(name for name in vars(self) if name != "_clock")
-        self._over = finished_ids
+        self._state_attributes = tuple(name for name in vars(self) if name != "_clock")
+        self._finished_ids = finished_ids
         self.on_lost: Callable[[], None] = lambda: None
 
     @property
@@ -123,26 +128,26 @@ class _ObservedNotices(MemoryNotices):
     @property
     def open(self) -> bool:
         """Whether any notice may still be attempted."""
-        return any(entry.status in OPEN for entry in self._live.values())
+        return any(entry.status in OPEN for entry in self._open_entries.values())
 
     def make_due_by(self, latest_ms: int) -> None:
         """Make all retries due by `latest_ms`, as an operator does when the mail server works again."""
-        for entry in self._live.values():
+        for entry in self._open_entries.values():
             if entry.due_ms is not None:
                 entry.due_ms = min(entry.due_ms, latest_ms)
 
     def mark(self) -> dict[str, Any]:
         """Return a snapshot of all rows, which `lose_since` can restore."""
-        rows = {name: copy(getattr(self, name)) for name in self._rows}
+        rows = {name: copy(getattr(self, name)) for name in self._state_attributes}
         rows["_entries"] = entries = {name: copy(entry) for name, entry in self._entries.items()}
-        rows["_live"] = {name: entries[name] for name in self._live}
+        rows["_live"] = {name: entries[name] for name in self._open_entries}
         rows["_jobs"] = {place: copy(job) for place, job in self._jobs.items()}
-        return {**rows, "_finished_ids": set(self._over)}
+        return {**rows, "_finished_ids": set(self._finished_ids)}
 
     def lose_since(self, mark: dict[str, Any]) -> None:
         """Revert to the snapshot `mark`, as in a failover to a lagging standby."""
         finished_ids = mark.pop("_finished_ids")
-        self._over.intersection_update(finished_ids)
+        self._finished_ids.intersection_update(finished_ids)
         vars(self).update(mark)
         self.on_lost()
 
@@ -152,7 +157,7 @@ class _ObservedNotices(MemoryNotices):
         recorded = await super().finish(results)
         for result in results:
             if result.next_ms is None and fences_before[result.notice] == result.fence:
-                self._over.add(result.notice)
+                self._finished_ids.add(result.notice)
         return recorded
 
 
@@ -177,11 +182,11 @@ class Host:
 
     name: str
     kind: str
-    chance: Chance
+    chance: RandomStreams
     clock: SimClock
     process: SimProcess | None = None
     service: Any = None
-    starts: int = 0
+    start_count: int = 0
     release: int = OLD_RELEASE
     """The release that its next process runs."""
 
@@ -191,7 +196,7 @@ class Cluster:
     """The hosts, the engines behind the network, and the delivered mail."""
 
     loop: SimulatedLoop
-    chance: Chance
+    chance: RandomStreams
     partitions: int = 2
     hosts: dict[str, Host] = field(default_factory=dict)
     access: MemoryAccess = field(default_factory=MemoryAccess)
@@ -202,9 +207,9 @@ class Cluster:
     """Descriptions of bugs that were noticed while the simulation ran."""
     committed: list[tuple[int, Term]] = field(default_factory=list)
     """The partition and ownership term of each ledger commit, in order."""
-    over: set[str] = field(default_factory=set)
+    finished_notices: set[str] = field(default_factory=set)
     """The ids of the notices that have a final result."""
-    old: set[str] = field(default_factory=set)
+    old_release_hosts: set[str] = field(default_factory=set)
     """Hosts whose current process runs the old release."""
     channel: Any = None
     """The mail transport of the notification services."""
@@ -219,16 +224,20 @@ class Cluster:
     def __post_init__(self) -> None:
         loop = self.loop
         self.buggify = Buggify(self.chance.stream("difficulties"))
-        loop.environment += [forbid_nondeterminism, lambda: releases(self.old), self.buggify.installed]
+        loop.environment += [
+            forbid_nondeterminism,
+            lambda: simulate_releases(self.old_release_hosts),
+            self.buggify.installed,
+        ]
         self.network = Network(loop, self.chance.stream("network"))
-        servers = {name: Server(name, loop.begin(name)) for name in ENGINES}
+        servers = {name: Server(name, loop.start_process(name)) for name in ENGINES}
         clock = SimClock(loop)
         self.engines = Engines(
             self.network,
             LogEngine(self.partitions, clock, loop, servers["log"], self.chance.stream("log")),
             _ObservedLedger(self.committed, clock),
             MemoryVault(self.chance.of("vault")),
-            _ObservedNotices(self.over, clock),
+            _ObservedNotices(self.finished_notices, clock),
             servers,
             self.chance.stream("engines"),
         )
@@ -239,7 +248,7 @@ class Cluster:
         self._notification_config = NotificationConfig(
             "http://veltrix.example", "Veltrix <veltrix@example.org>", self.signer, self.partitions
         )
-        self._remote_settings = Remote(self.network, servers["notices"], self.notification_settings)
+        self._remote_settings = RemoteAdapter(self.network, servers["notices"], self.notification_settings)
         self.beacon = SimBeacon(clock, self.chance.stream("beacon"))
 
     def add(self, name: str, kind: str) -> Host:
@@ -251,9 +260,11 @@ class Cluster:
     def ensure_running(self, host: Host) -> SimProcess:
         """Return the host's process; start one if there is none, as a supervisor does."""
         if host.process is None:
-            host.starts += 1
-            (self.old.add if host.release == OLD_RELEASE else self.old.discard)(host.name)
-            host.process = self.loop.begin(host.name)
+            host.start_count += 1
+            (self.old_release_hosts.add if host.release == OLD_RELEASE else self.old_release_hosts.discard)(
+                host.name
+            )
+            host.process = self.loop.start_process(host.name)
             _ = self.loop.spawn(host.process, self._serve(host))
         return host.process
 
@@ -266,7 +277,7 @@ class Cluster:
     @property
     def upgraded(self) -> bool:
         """Whether every host runs the new release, or will after its next start."""
-        return not self.old and all(host.release == NEW_RELEASE for host in self.hosts.values())
+        return not self.old_release_hosts and all(host.release == NEW_RELEASE for host in self.hosts.values())
 
     @property
     def facts(self) -> list[NumberedFact]:
@@ -280,7 +291,7 @@ class Cluster:
 
     def rules_known(self) -> int:
         """Return the newest rules version that every host knows."""
-        return NEWEST if self.upgraded else NEWEST - 1
+        return NEWEST_RULES_VERSION if self.upgraded else NEWEST_RULES_VERSION - 1
 
     async def restart(self, host: Host) -> None:
         """Stop the host's service gracefully, within a time limit, and start it again."""
@@ -288,7 +299,7 @@ class Cluster:
         if process is not None and not process.paused and service is not None:
             stopping = self.loop.spawn(process, service.stop())
             try:
-                await asyncio.wait([stopping], timeout=STOP_S)
+                await asyncio.wait([stopping], timeout=STOP_TIMEOUT_S)
             finally:  # also if cancelled, or the stopped service would never be restarted
                 if host.process is process:
                     self.crash(host)
@@ -309,7 +320,7 @@ class Cluster:
                 raise
             else:
                 return
-            await asyncio.sleep(RESTART_S)
+            await asyncio.sleep(RESTART_DELAY_S)
 
     async def _start_service(self, host: Host) -> Any:
         service = await getattr(self, f"_{host.kind}")(host)
@@ -317,11 +328,11 @@ class Cluster:
         return service
 
     async def _registration(self, host: Host) -> RegistrationService:
-        replies = SimReplies(self.topic, f"{host.name}.{host.starts}")
+        replies = SimReplies(self.topic, f"{host.name}.{host.start_count}")
         externals = self.externals(host.clock, host.chance, replies)
         return RegistrationService(externals, Settings(key_block=200, keys_reserved_low=100))
 
-    def externals(self, clock: Clock, entropy: Chance, replies: Replies) -> Externals:
+    def externals(self, clock: Clock, entropy: RandomStreams, replies: Replies) -> Externals:
         """Return the external dependencies of a registration service."""
         engines, shop = self.engines, self.shop
         ports = Ports(
@@ -349,7 +360,7 @@ class Cluster:
                 destinations=_NotSimulated(),
                 secret_key=SECRET,
                 previews=TemplatePreviews(self._notification_config.mail_sender(), built_in_texts()),
-                carried_out=SimNotices(engines),
+                action_progress=SimNotices(engines),
                 mail_servers=_NotSimulated(),
             ),
             console=self.console,
@@ -359,7 +370,7 @@ class Cluster:
 
     async def _processing(self, host: Host) -> ProcessingService:
         engines = self.engines
-        coordinator = SimCoordinator(self.elections, f"{host.name}.{host.starts}", self.rules_known)
+        coordinator = SimCoordinator(self.elections, f"{host.name}.{host.start_count}", self.rules_known)
         return ProcessingService(
             SimLog(engines),
             SimLedger(engines),
@@ -412,9 +423,15 @@ class Cluster:
             else:
                 raw = b"" if body is None else msgspec.json.encode(body)
             self.network.send(
-                client, process, self._accept_request, host, _scope(method, path, raw, headers), raw, future
+                client,
+                process,
+                self._accept_request,
+                host,
+                _asgi_scope(method, path, raw, headers),
+                raw,
+                future,
             )
-        self.loop.call_on_timeout(future, self.loop.outside, patience_s, _settle)
+        self.loop.call_on_timeout(future, self.loop.outside, patience_s, _set_result_once)
         return await future
 
     def _accept_request(
@@ -455,10 +472,10 @@ class Cluster:
         decode = _DECODERS.get(headers.get(b"content-type", b""), msgspec.json.decode)
         retry_after_s = float(headers.get(b"retry-after", 0))
         response = SimResponse(start["status"], decode(body) if body else None, retry_after_s)
-        self.network.send(host.name, self.loop.outside, _settle, future, response)
+        self.network.send(host.name, self.loop.outside, _set_result_once, future, response)
 
 
-def _scope(method: str, path: str, raw: bytes, headers: dict[str, str]) -> dict[str, Any]:
+def _asgi_scope(method: str, path: str, raw: bytes, headers: dict[str, str]) -> dict[str, Any]:
     pairs = [(name.encode(), value.encode()) for name, value in headers.items()]
     if "content-type" not in headers:
         pairs.append((b"content-type", b"application/json"))
@@ -479,6 +496,6 @@ def _scope(method: str, path: str, raw: bytes, headers: dict[str, str]) -> dict[
     }
 
 
-def _settle(future: asyncio.Future[SimResponse | None], value: SimResponse | None = None) -> None:
+def _set_result_once(future: asyncio.Future[SimResponse | None], value: SimResponse | None = None) -> None:
     if not future.done():
         future.set_result(value)

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.exchanges import Exchange
 from veltrix.lab.simulator.workload import ask_until_answered
 
-TICKET_MINOR: Final = 10_000
-ADDON_MINOR: Final = 2_500
+TICKET_PRICE_MINOR: Final = 10_000
+ADDON_PRICE_MINOR: Final = 2_500
 WORKSHOPS: Final = ("rust", "cooking")
 """Workshops that run at the same time, so that a ticket can include at most one."""
 ADDONS: Final = (*WORKSHOPS, "party")
@@ -22,8 +22,8 @@ SPEAKER_CODE_USES: Final = 3
 """How often the speakers' code can be used."""
 CHECK_IN_LISTS: Final = ("door", "room", "bar")
 """Check-in lists: for everybody, for a workshop, and for two drinks."""
-CODES: Final = ("speakers", "friends", "wrong")
-TRANSFER: Final = {"account_holder": "Conference", "iban": "DE02120300000000202051", "days": 1}
+ACCESS_CODES: Final = ("speakers", "friends", "wrong")
+BANK_TRANSFER_SETTINGS: Final = {"account_holder": "Conference", "iban": "DE02120300000000202051", "days": 1}
 
 
 REFUND_POLICIES: Final[Sequence[list[dict[str, int]]]] = (
@@ -32,18 +32,18 @@ REFUND_POLICIES: Final[Sequence[list[dict[str, int]]]] = (
     [{"hours": 8_000, "percent": 100}, {"hours": 0, "percent": 30}],
 )
 """The refund terms that an event may have for cancelled tickets."""
-ONLINE: Final = {"online": {"minutes": 5, "waitlist_minutes": 10}}
+ONLINE_PAYMENT_SETTINGS: Final = {"online": {"minutes": 5, "waitlist_minutes": 10}}
 
 
-def conference(random: Dice, spec: dict[str, Any], *, online: bool) -> dict[str, Any]:
+def conference_spec(random: LightRandom, spec: dict[str, Any], *, online: bool) -> dict[str, Any]:
     """Return this event with workshops, a party, tickets for speakers, and perhaps payments."""
     payment: dict[str, Any] | None = random.choice(
-        [None, {"at_door": True}, {"transfer": TRANSFER | {"remind_days": 0}}]
+        [None, {"at_door": True}, {"transfer": BANK_TRANSFER_SETTINGS | {"remind_days": 0}}]
     )
     if online:
-        payment = ONLINE
-    ticket_price = {"amount_minor": TICKET_MINOR if payment else 0, "currency": "EUR"}
-    addon_price = {"amount_minor": ADDON_MINOR if payment else 0, "currency": "EUR"}
+        payment = ONLINE_PAYMENT_SETTINGS
+    ticket_price = {"amount_minor": TICKET_PRICE_MINOR if payment else 0, "currency": "EUR"}
+    addon_price = {"amount_minor": ADDON_PRICE_MINOR if payment else 0, "currency": "EUR"}
     rooms = [{"key": key, "capacity": random.choice([1, 5, 20])} for key in ("room", "bar")]
     ticket_types = [
         *({**ticket_type, "price": ticket_price, "minimum_minor": 0} for ticket_type in spec["categories"]),
@@ -88,15 +88,15 @@ def conference(random: Dice, spec: dict[str, Any], *, online: bool) -> dict[str,
     return event
 
 
-def choose_addons(random: Dice, body: dict[str, Any]) -> None:
+def choose_addons(random: LightRandom, body: dict[str, Any]) -> None:
     """Let the people of a registration choose add-ons and prices, and perhaps enter a code."""
     for ticket in body["seats"]:
         if random.random() < 0.2:
-            ticket["price_minor"] = random.choice([0, TICKET_MINOR * 2])
+            ticket["price_minor"] = random.choice([0, TICKET_PRICE_MINOR * 2])
         if random.random() < 0.5:
             ticket["addons"] = [random.choice(ADDONS)]
     if random.random() < 0.2:
-        body["access_code"] = random.choice(CODES)
+        body["access_code"] = random.choice(ACCESS_CODES)
         body["seats"][0]["category"] = random.choice(["std", "speaker"])
 
 
@@ -109,14 +109,14 @@ class Attendees:
     def __init__(self, cluster: Cluster, headers: dict[str, str], recent: Sequence[Exchange]) -> None:
         self._cluster = cluster
         self._headers = headers
-        self._recent = recent
-        self._numbers = 0
+        self._recent_registrations = recent
+        self._request_count = 0
 
-    async def visit(self, random: Dice) -> None:
+    async def visit(self, random: LightRandom) -> None:
         """Perform one random action on a recent registration."""
-        if not self._recent:
+        if not self._recent_registrations:
             return
-        response, roll = random.choice(self._recent).answer, random.random()
+        response, roll = random.choice(self._recent_registrations).answer, random.random()
         link, registration = response["link"], response["registration"]
         items = registration["seats"]
         tickets = [item for item in items if "addon_to" not in item]
@@ -132,7 +132,7 @@ class Attendees:
         else:
             await self._transfer_ticket(random, link, random.choice(tickets)["number"])
 
-    async def _pay(self, random: Dice, registration: dict[str, Any]) -> None:
+    async def _pay(self, random: LightRandom, registration: dict[str, Any]) -> None:
         """Record a payment for a registration: usually its price, sometimes 50% or 95% of it."""
         price_minor = sum(ticket["price"]["amount_minor"] for ticket in registration["seats"])
         if price_minor:
@@ -140,17 +140,19 @@ class Attendees:
             body = {"amount_minor": random.choice([price_minor, price_minor, part_minor])}
             await self._post(random, f"/v1/registrations/{registration['id']}/payments", body, self._headers)
 
-    async def _transfer_ticket(self, random: Dice, link: str, ticket_number: int) -> None:
+    async def _transfer_ticket(self, random: LightRandom, link: str, ticket_number: int) -> None:
         """Offer a ticket to a friend, who accepts it."""
         offered = await self._post(random, f"/v1/registrations/{link}/offers", {"seat": ticket_number})
         if offered is not None:
-            name = f"friend{self._numbers}"
+            name = f"friend{self._request_count}"
             contact = {"name": name, "email": f"{name}@example.org"}
             await self._post(random, f"/v1/offers/{offered['offer']}/accept", {"contact": contact})
 
-    async def _post(self, random: Dice, path: str, body: Any, headers: dict[str, str] | None = None) -> Any:
-        self._numbers += 1
-        key = {"idempotency-key": f"attendee-{self._numbers:024d}", "prefer": "wait=3"}
+    async def _post(
+        self, random: LightRandom, path: str, body: Any, headers: dict[str, str] | None = None
+    ) -> Any:
+        self._request_count += 1
+        key = {"idempotency-key": f"attendee-{self._request_count:024d}", "prefer": "wait=3"}
         return await ask_until_answered(
             self._cluster, random, "attendee", "POST", path, body, (headers or {}) | key
         )

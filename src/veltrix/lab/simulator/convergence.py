@@ -7,16 +7,16 @@ from typing import Any, Final
 
 from veltrix.lab.simulator.cluster import Cluster
 
-CONVERGED_S: Final = 900.0
+CONVERGENCE_TIMEOUT_S: Final = 900.0
 """After healing, everything must be complete within this simulated time. A mail's lease and retries need most
 of it."""
 POLL_INTERVAL_S: Final = 0.25
 
 
-def hasten_notices(cluster: Cluster) -> None:
+def advance_mail_retries(cluster: Cluster) -> None:
     """Bring mail retries forward, as an operator would: after five failures, the backoff is an hour."""
     notices: Any = cluster.engines.notices
-    notices.make_due_by(cluster.clock.now_ms() + round(CONVERGED_S / 2 * 1000))
+    notices.make_due_by(cluster.clock.now_ms() + round(CONVERGENCE_TIMEOUT_S / 2 * 1000))
 
 
 async def await_convergence(cluster: Cluster) -> list[str]:
@@ -25,12 +25,16 @@ async def await_convergence(cluster: Cluster) -> list[str]:
     # `shop` holds the payment provider and the shared stores, in runs with online payments.
     if not pending and cluster.shop is not None and await cluster.shop.skip_a_day(cluster.clock.now_ms()):
         pending = await _await_work(cluster)
-    return [f"not converged {CONVERGED_S:.0f} simulated seconds after calm: {pending}"] if pending else []
+    return (
+        [f"not converged {CONVERGENCE_TIMEOUT_S:.0f} simulated seconds after calm: {pending}"]
+        if pending
+        else []
+    )
 
 
 async def _await_work(cluster: Cluster) -> str:
     """Wait until no work is pending. On timeout, return a description of what is left."""
-    deadline_s = cluster.loop.time() + CONVERGED_S
+    deadline_s = cluster.loop.time() + CONVERGENCE_TIMEOUT_S
     while True:
         pending = await _work_in_partitions(cluster) or await _other_work(cluster)
         if not pending or cluster.loop.time() >= deadline_s:

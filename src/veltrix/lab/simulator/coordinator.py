@@ -41,7 +41,7 @@ class Claim:
     """A member's request for any one of `resources`. `granted` is the resource it received, or empty."""
 
     member: str
-    ticket: int
+    id: int
     process: SimProcess
     notify: Callable[[int, str, Term], None]
     resources: tuple[str, ...]
@@ -58,11 +58,11 @@ class Elections:
     epoch: int = 1
     revision: int = 0
     behaviour: CoordinatorBehaviour = field(default_factory=CoordinatorBehaviour)
-    expired: int = 0
+    expired_grants: int = 0
     _leases: dict[str, float] = field(default_factory=dict)
     _claims: dict[tuple[str, int], Claim] = field(default_factory=dict)
     _queues: dict[str, list[Claim]] = field(default_factory=dict)
-    _sweeping: bool = False
+    _is_sweep_scheduled: bool = False
 
     def __post_init__(self) -> None:
         self.server.on_up = self._renew_all
@@ -70,7 +70,7 @@ class Elections:
     def enter(self, claim: Claim, reply: Reply) -> None:
         """Add a claim to its queues unless it is there already, and reply with its grant, if any."""
         self._renew(claim.member)
-        key = claim.member, claim.ticket
+        key = claim.member, claim.id
         stored = self._claims.get(key)
         if stored is None:
             stored = self._claims[key] = claim
@@ -115,16 +115,16 @@ class Elections:
 
     def _renew(self, member: str) -> None:
         self._leases[member] = self.network.loop.time() + LEASE_TTL_S
-        if not self._sweeping:
-            self._sweeping = True
-            self.network.loop.later(self.server.process, LEASE_TTL_S / 4, self._sweep)
+        if not self._is_sweep_scheduled:
+            self._is_sweep_scheduled = True
+            self.network.loop.schedule_after(self.server.process, LEASE_TTL_S / 4, self._expire_leases)
 
     def _renew_all(self) -> None:
         """Restart all leases after an election."""
         for member in self._leases:
             self._leases[member] = self.network.loop.time() + LEASE_TTL_S
 
-    def _sweep(self) -> None:
+    def _expire_leases(self) -> None:
         """Expire overdue leases, if the coordinator has a quorum."""
         now_s = self.network.loop.time()
         if self.server.up:
@@ -132,12 +132,12 @@ class Elections:
                 del self._leases[member]
                 for key in [key for key in self._claims if key[0] == member]:
                     claim = self._claims.pop(key)
-                    self.expired += bool(claim.granted)
+                    self.expired_grants += bool(claim.granted)
                     self._notify(claim, "")
                     self._remove(claim)
-        self._sweeping = bool(self._leases)
-        if self._sweeping:
-            self.network.loop.later(self.server.process, LEASE_TTL_S / 4, self._sweep)
+        self._is_sweep_scheduled = bool(self._leases)
+        if self._is_sweep_scheduled:
+            self.network.loop.schedule_after(self.server.process, LEASE_TTL_S / 4, self._expire_leases)
 
     def _remove(self, claim: Claim) -> None:
         freed = [claim.granted] if claim.granted else claim.resources
@@ -164,12 +164,12 @@ class Elections:
             self._notify(claim, resource)
 
     def _notify(self, claim: Claim, resource: str) -> None:
-        behaviour, random = self.behaviour, self.network.chance
+        behaviour, random = self.behaviour, self.network.random
         if behaviour.compacted and random.random() < behaviour.compacted:
             return
         late_s = random.expovariate(1 / behaviour.late_s) if behaviour.late_s else 0.0
-        self.network.tell(
-            self.server.name, claim.process, claim.notify, claim.ticket, resource, claim.term, late_s=late_s
+        self.network.send_best_effort(
+            self.server.name, claim.process, claim.notify, claim.id, resource, claim.term, late_s=late_s
         )
 
 
@@ -183,11 +183,11 @@ class SimCoordinator:
         self._rules_known = rules_known
         self._network = elections.network
         self._member = member
-        self._tickets = count(1)
-        self._newest = 0
+        self._claim_ids = count(1)
+        self._newest_claim_id = 0
         self._waiting: dict[int, asyncio.Future[tuple[str, Term]]] = {}
         self._grants: dict[int, Grant] = {}
-        self._renewing: asyncio.Task[None] | None = None
+        self._renewal_task: asyncio.Task[None] | None = None
         self._closed = False
 
     @property
@@ -202,9 +202,9 @@ class SimCoordinator:
     async def acquire_any(self, resources: Sequence[str]) -> Grant:
         """Wait until one of the resources is granted."""
         self._check_open()
-        if self._renewing is None:
-            self._renewing = asyncio.create_task(self._renew(), name="lease")
-        claim_id = self._newest = next(self._tickets)
+        if self._renewal_task is None:
+            self._renewal_task = asyncio.create_task(self._renew(), name="lease")
+        claim_id = self._newest_claim_id = next(self._claim_ids)
         process = CURRENT_PROCESS.get(self._network.loop.outside)
         claim = Claim(self._member, claim_id, process, self._on_notification, tuple(resources))
         try:
@@ -243,8 +243,8 @@ class SimCoordinator:
     async def close(self) -> None:
         """Release everything."""
         self._closed = True
-        if self._renewing is not None:
-            self._renewing.cancel()
+        if self._renewal_task is not None:
+            self._renewal_task.cancel()
         for waiting in self._waiting.values():
             if not waiting.done():
                 waiting.set_exception(Unavailable("the coordinator was closed"))
@@ -256,7 +256,7 @@ class SimCoordinator:
 
     async def _enter(self, claim: Claim) -> tuple[str, Term]:
         """Join the queues and wait for a grant. Returns no resource when it has to join again."""
-        waiting = self._waiting[claim.ticket] = self._network.loop.create_future()
+        waiting = self._waiting[claim.id] = self._network.loop.create_future()
         try:
             granted: tuple[str, Term] = await self._call(self._elections.enter, _copy(claim))
         except (Unavailable, OutcomeUnknown):
@@ -267,7 +267,7 @@ class SimCoordinator:
 
     def _withdraw_claim(self, claim_id: int) -> None:
         """Leave the queues. If this message is lost, the next renewal repeats it."""
-        self._network.begin(
+        self._network.start_call(
             self._elections.server, self._elections.leave, self._member, claim_id, writes=True
         ).add_done_callback(_discard_result)
 
@@ -290,7 +290,9 @@ class SimCoordinator:
             if not claim_ids:
                 continue
             try:
-                states = await self._call(self._elections.renew, self._member, claim_ids, self._newest)
+                states = await self._call(
+                    self._elections.renew, self._member, claim_ids, self._newest_claim_id
+                )
             except (Unavailable, OutcomeUnknown):
                 continue
             for claim_id in claim_ids:
@@ -299,7 +301,7 @@ class SimCoordinator:
                     self._on_notification(claim_id, resource, term)
 
     async def _call(self, handle: Callable[..., None], *args: Any) -> Any:
-        return await self._network.begin(self._elections.server, handle, *args, writes=True)
+        return await self._network.start_call(self._elections.server, handle, *args, writes=True)
 
     def _check_open(self) -> None:
         if self._closed:
@@ -314,4 +316,4 @@ def _discard_result(future: asyncio.Future[Any]) -> None:
 
 def _copy(claim: Claim) -> Claim:
     """Copy a claim for sending, because the server mutates the one that it receives."""
-    return Claim(claim.member, claim.ticket, claim.process, claim.notify, claim.resources)
+    return Claim(claim.member, claim.id, claim.process, claim.notify, claim.resources)

@@ -10,14 +10,14 @@ from typing import Any, Final
 
 from veltrix.domain.draws.protocol import ROUND_DELAY_MS
 from veltrix.encoding.wire import rfc3339
-from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster
-from veltrix.lab.simulator.conference import ONLINE, TICKET_MINOR
+from veltrix.lab.simulator.conference import ONLINE_PAYMENT_SETTINGS, TICKET_PRICE_MINOR
 from veltrix.lab.simulator.exchanges import BUYER
 from veltrix.lab.simulator.series import OrganizerAsk
 from veltrix.lab.simulator.workload import TICKET_TYPES, ask_until_answered
 
-EARLY_ENTRANTS: Final = (0, 10, 20, 30)
+EARLY_ENTRANT_COUNTS: Final = (0, 10, 20, 30)
 EARLY_CLOSING_S: Final = 8
 """When the first draw closes, counted from publishing.
 
@@ -25,21 +25,21 @@ Its beacon round appears soon after the faults begin.
 """
 FAULTS_BEGIN_S: Final = EARLY_CLOSING_S + ROUND_DELAY_MS // 1000 - 1
 LATE_CONFIRMATION_S: Final = 6.0
-DOWNLOAD_ROUNDS: Final = 10
+DOWNLOAD_ATTEMPTS: Final = 10
 """The number of download attempts, since reads can still fail at the end of a run."""
-INTERVENTIONS: Final = 30
+ORGANIZER_REQUESTS: Final = 30
 """The number of organizer requests per draw before the faults begin."""
 
 
-def _pools(random: Dice) -> list[dict[str, Any]]:
+def _pools(random: LightRandom) -> list[dict[str, Any]]:
     return [
         {"key": "main", "capacity": random.choice([3, 15, 100])},
         {"key": "front", "capacity": random.choice([3, 8])},
     ]
 
 
-def _event(random: Dice, slug: str, draw: dict[str, Any], *, is_paid: bool) -> dict[str, Any]:
-    prices = [0, TICKET_MINOR] if is_paid else [0]
+def _event(random: LightRandom, slug: str, draw: dict[str, Any], *, is_paid: bool) -> dict[str, Any]:
+    prices = [0, TICKET_PRICE_MINOR] if is_paid else [0]
     return {
         "slug": slug,
         "title": "Final",
@@ -58,11 +58,13 @@ def _event(random: Dice, slug: str, draw: dict[str, Any], *, is_paid: bool) -> d
         ],
         "waitlist": {"size": random.choice([3, 1000]), "mode": random.choice(["strict", "skip"])},
         "draw": draw | {"payment_days": 1},
-        **({"payment": ONLINE} if is_paid else {}),
+        **({"payment": ONLINE_PAYMENT_SETTINGS} if is_paid else {}),
     }
 
 
-def _interventions(random: Dice, event: str, entry: Any, number: int) -> list[tuple[str, str, Any]]:
+def _organizer_requests(
+    random: LightRandom, event: str, entry: Any, number: int
+) -> list[tuple[str, str, Any]]:
     """Return the (method, path, body) of the requests that an organizer could make during a draw."""
     event_path, order_path = f"/v1/events/{event}", f"/v1/registrations/{entry['id']}"
     ticket_number, ticket_type = (
@@ -96,7 +98,7 @@ def _interventions(random: Dice, event: str, entry: Any, number: int) -> list[tu
         ("POST", f"{order_path}/seats", ticket_type),
         ("POST", f"{order_path}/cancel", ticket_number),
         ("POST", f"{order_path}/extend", {"ttl_s": 600}),
-        ("POST", f"{order_path}/payments", {"amount_minor": TICKET_MINOR}),
+        ("POST", f"{order_path}/payments", {"amount_minor": TICKET_PRICE_MINOR}),
         *(("POST", f"{order_path}/{action}", {}) for action in without_body),
     ]
 
@@ -104,7 +106,7 @@ def _interventions(random: Dice, event: str, entry: Any, number: int) -> list[tu
 async def download(cluster: Cluster, event: str, file: str) -> str:
     """Download a published file of a draw. Return "" if it is not served."""
     random, path = cluster.chance.dice(f"{file} of {event}"), f"/v1/events/{event}/draw/{file}"
-    for _ in range(DOWNLOAD_ROUNDS):
+    for _ in range(DOWNLOAD_ATTEMPTS):
         if content := await ask_until_answered(cluster, random, BUYER, "GET", path, None, {}):
             return str(content)
     return ""
@@ -120,7 +122,7 @@ class Draws:
         self._entries: dict[str, list[tuple[str, Any]]] = {}
         """The address and the response of each request to enter, by event."""
 
-    async def publish(self, random: Dice, ask: OrganizerAsk) -> None:
+    async def publish(self, random: LightRandom, ask: OrganizerAsk) -> None:
         """Publish two draws, and let the first people enter before any faults are injected.
 
         The fault phase is shorter than the delay between closing a draw and its beacon round. To cover both
@@ -140,14 +142,16 @@ class Draws:
             event = (await ask("POST", "/v1/events", spec, self._headers))["id"]
             await ask("POST", f"/v1/events/{event}/open", None, self._headers)
             self._entries[event] = []
-            await asyncio.gather(*(self._enter(random, event) for _ in range(random.choice(EARLY_ENTRANTS))))
+            await asyncio.gather(
+                *(self._enter(random, event) for _ in range(random.choice(EARLY_ENTRANT_COUNTS)))
+            )
         await asyncio.gather(
             *(
-                self._intervene(
+                self._send_organizer_request(
                     random, event, random.uniform(0, faults_begin_s - cluster.clock.monotonic_s() - 1)
                 )
                 for event in self._entries
-                for _ in range(INTERVENTIONS)
+                for _ in range(ORGANIZER_REQUESTS)
             )
         )
         await asyncio.sleep(max(0.0, faults_begin_s - cluster.clock.monotonic_s()))
@@ -155,12 +159,12 @@ class Draws:
     def _timestamp_in(self, seconds: float) -> str:
         return rfc3339(round(self._cluster.clock.now_ms() / 1000 + seconds) * 1000)
 
-    async def visit(self, random: Dice) -> None:
+    async def visit(self, random: LightRandom) -> None:
         """Perform one random action as an entrant, a reader of the published draw, or the organizer."""
         event, roll = random.choice(list(self._entries)), random.random()
         path, entries = f"/v1/events/{event}", self._entries[event]
         if random.random() < 0.2:
-            await self._intervene(random, event)
+            await self._send_organizer_request(random, event)
             return
         if roll < 0.5 or not entries:
             await self._enter(random, event, random.choice([0, 0, LATE_CONFIRMATION_S]))
@@ -182,17 +186,17 @@ class Draws:
             published = random.choice([f"{path}/draw", f"{path}/draw/entries"])
             await ask_until_answered(self._cluster, random, BUYER, "GET", published, None, {})
 
-    async def _intervene(self, random: Dice, event: str, delay_s: float = 0.0) -> None:
+    async def _send_organizer_request(self, random: LightRandom, event: str, delay_s: float = 0.0) -> None:
         """Send a random organizer request. Guests that it adds can be targets of later requests."""
         await asyncio.sleep(delay_s)
         if entries := self._entries[event]:
             entry = random.choice(entries)[1]["registration"]
-            method, path, body = random.choice(_interventions(random, event, entry, next(self._numbers)))
+            method, path, body = random.choice(_organizer_requests(random, event, entry, next(self._numbers)))
             response = await self._request(random, method, path, body, self._headers)
             if response is not None and path.endswith("/registrations"):
                 entries.append((body["contact"]["email"], response))
 
-    async def _enter(self, random: Dice, event: str, delay_s: float = 0.0) -> None:
+    async def _enter(self, random: LightRandom, event: str, delay_s: float = 0.0) -> None:
         """Enter a draw, sometimes reusing a mailbox, and confirm the entry zero to two times."""
         number = next(self._numbers)
         mailbox = f"fan{number}" if random.random() < 0.8 else f"twin{random.randrange(2)}+{number}"
@@ -208,7 +212,7 @@ class Draws:
             confirmations = range(random.choice([0, 1, 1, 1, 1, 2]))
             await asyncio.gather(*(self._confirm(random, response) for _ in confirmations))
 
-    async def _confirm(self, random: Dice, response: Any) -> None:
+    async def _confirm(self, random: LightRandom, response: Any) -> None:
         """Confirm an entry, computing the mail code instead of waiting for the mail."""
         stored = await self._cluster.engines.ledger.registration(response["registration"]["id"])
         if stored is not None:
@@ -216,7 +220,7 @@ class Draws:
             await self._request(random, "POST", f"/v1/registrations/{response['link']}/confirm", body)
 
     async def _request(
-        self, random: Dice, method: str, path: str, body: Any, headers: dict[str, str] | None = None
+        self, random: LightRandom, method: str, path: str, body: Any, headers: dict[str, str] | None = None
     ) -> Any:
         key = {"idempotency-key": f"draw-{next(self._numbers):028d}", "prefer": "wait=3"}
         return await ask_until_answered(

@@ -21,16 +21,16 @@ from veltrix.adapters.memory import MemoryLedger, MemoryNotices, MemoryVault
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.state import Needs
+from veltrix.domain.state import RequiredKeys
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.lab.simulator.ledger import EngineLedger
 from veltrix.lab.simulator.log import LogEngine
 from veltrix.lab.simulator.loop import SimulatedLoop
-from veltrix.lab.simulator.network import PATIENCE_S, Network, Server
+from veltrix.lab.simulator.network import CALL_TIMEOUT_S, Network, Server
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
-from veltrix.ports.ledger import Changes, Due, Head, Loaded, Term
+from veltrix.ports.ledger import Changes, DueItem, LoadedState, PartitionHead, Term
 from veltrix.ports.log import Appended, LogIdentity, LogRecord, Record
-from veltrix.ports.notification.notices import Claimed, ConcurrencyLimits
+from veltrix.ports.notification.notices import ClaimedNotice, ConcurrencyLimits
 from veltrix.ports.queries import EventView, Filter
 
 
@@ -57,7 +57,7 @@ class Engines:
 
 
 T = TypeVar("T")
-_READS: Final = frozenset(
+_READ_METHODS: Final = frozenset(
     {"look", "refunds", "check"}  # the payment provider
     | {"document", "documents", "latest", "due", "cursors", "states", "rows", "registrations_of"}
     | {"keys", "existing"}  # the vault
@@ -82,8 +82,8 @@ class SimLog:
         self._engine = engines.log
         self._network = engines.network
         self._server = engines.servers["log"]
-        self._appending: set[asyncio.Future[Any]] = set()
-        self._reading: set[asyncio.Future[Any]] = set()
+        self._pending_appends: set[asyncio.Future[Any]] = set()
+        self._pending_reads: set[asyncio.Future[Any]] = set()
         self._closed = False
 
     @property
@@ -95,19 +95,21 @@ class SimLog:
         """Append a record. Without an answer the outcome is unknown."""
         self._check_open()
         self._network.attempts[_describe_append(record)] += 1
-        call = self._network.begin(self._server, self._engine.take, partition, record, writes=True)
-        self._appending.add(call)
+        call = self._network.start_call(
+            self._server, self._engine.handle_append, partition, record, writes=True
+        )
+        self._pending_appends.add(call)
         try:
             appended: Appended = await call
             return appended
         finally:
-            self._appending.discard(call)
+            self._pending_appends.discard(call)
             del call  # break the reference cycle through the exception's traceback
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
         """Return records below the high watermark; wait at the log for the first one."""
         self._check_open()
-        call = self._network.begin(
+        call = self._network.start_call(
             self._server,
             self._engine.fetch,
             partition,
@@ -115,32 +117,32 @@ class SimLog:
             max_records,
             wait_s,
             writes=False,
-            patience_s=wait_s + PATIENCE_S,
+            patience_s=wait_s + CALL_TIMEOUT_S,
         )
-        self._reading.add(call)
+        self._pending_reads.add(call)
         try:
             result: list[LogRecord] = await call
             return result
         finally:
-            self._reading.discard(call)
+            self._pending_reads.discard(call)
             del call
 
     async def bounds(self, partition: int) -> tuple[int, int]:
         """Return the first offset and the end offset of the visible records."""
         self._check_open()
-        result: tuple[int, int] = await self._network.begin(
-            self._server, self._engine.ends, partition, writes=False
+        result: tuple[int, int] = await self._network.start_call(
+            self._server, self._engine.handle_bounds, partition, writes=False
         )
         return result
 
     async def close(self) -> None:
         """Finish pending appends and end pending reads."""
         self._closed = True
-        for call in list(self._reading):
+        for call in list(self._pending_reads):
             if not call.done():
                 call.set_exception(Unavailable("the log was closed"))
-        if self._appending:
-            await asyncio.wait(self._appending)
+        if self._pending_appends:
+            await asyncio.wait(self._pending_appends)
 
     def _check_open(self) -> None:
         if self._closed:
@@ -158,11 +160,11 @@ class SimLedger:
         self._seen_version = 0
         self._closed = False
 
-    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         """Take over a partition. It may be repeated, so a lost answer raises `Unavailable`."""
         return await self._write_idempotent(lambda: self._ledger.take_over(partition, term, owner, log))
 
-    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         """Connect the partition to another log."""
         return await self._write_idempotent(lambda: self._ledger.rebind(partition, term, owner, log))
 
@@ -170,7 +172,7 @@ class SimLedger:
         """Return accepted erasures."""
         return await self._read_primary(lambda: self._ledger.erasures(partition, after_offset, limit))
 
-    async def load(self, partition: int, needs: Needs) -> Loaded:
+    async def load(self, partition: int, needs: RequiredKeys) -> LoadedState:
         """Return the state that a batch needs."""
         return await self._read(lambda ledger: ledger.load(partition, needs))
 
@@ -178,7 +180,7 @@ class SimLedger:
         """Commit a batch."""
         await self._write(lambda: self._ledger.commit(changes))
 
-    async def head(self, partition: int) -> Head | None:
+    async def head(self, partition: int) -> PartitionHead | None:
         """Return a partition's position."""
         return await self._read(lambda ledger: ledger.head(partition))
 
@@ -200,7 +202,7 @@ class SimLedger:
         *,
         reminders: bool = True,
         outlasting: bool = False,
-    ) -> list[Due]:
+    ) -> list[DueItem]:
         """Return work that is due."""
         return await self._read_primary(
             lambda: self._ledger.due(partition, before_ms, limit, reminders=reminders, outlasting=outlasting)
@@ -210,7 +212,7 @@ class SimLedger:
         """Return the server's time."""
         return await self._read_primary(self._ledger.now_ms)
 
-    async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[Due]:
+    async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[DueItem]:
         """Return holds whose registration changed after this log time."""
         return await self._read_primary(lambda: self._ledger.holds_after(partition, after_ms, limit))
 
@@ -288,9 +290,9 @@ class SimLedger:
         """Return when a decision was committed and a fact published."""
         return await self._read(lambda ledger: ledger.times(partition, offset, seq))
 
-    async def barrier(self) -> None:
+    async def sync_reads(self) -> None:
         """Write to the primary, so that later reads come from it."""
-        await self._write_idempotent(self._ledger.barrier)
+        await self._write_idempotent(self._ledger.sync_reads)
 
     async def close(self) -> None:
         """Refuse further requests from this process."""
@@ -315,17 +317,17 @@ class SimLedger:
         ledger = self._ledger
 
         async def read() -> tuple[T, int]:
-            replica = ledger.readable(self._seen_version)
-            version = ledger.version if replica is ledger else ledger.applied
+            replica = ledger.ledger_for_read(self._seen_version)
+            version = ledger.version if replica is ledger else ledger.replica_version
             return await operation(replica), version
 
-        result, version = await self._network.ask(self._server, read, writes=False)
+        result, version = await self._network.execute(self._server, read, writes=False)
         self._seen_version = max(self._seen_version, version)
         return result
 
     async def _read_primary(self, operation: Callable[[], Coroutine[Any, Any, T]]) -> T:
         self._check_open()
-        return await self._network.ask(self._server, operation, writes=False)
+        return await self._network.execute(self._server, operation, writes=False)
 
     async def _write_idempotent(self, operation: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Make a write that may be repeated: an unknown outcome becomes `Unavailable`."""
@@ -355,7 +357,7 @@ class SimLedger:
         async def write() -> tuple[T, int]:
             return await operation(), ledger.version
 
-        result, version = await self._network.ask(self._server, write, writes=True, late_s=late_s)
+        result, version = await self._network.execute(self._server, write, writes=True, late_s=late_s)
         if loses_response:
             raise OutcomeUnknown("the connection was reset while it was being committed")
         self._seen_version = max(self._seen_version, version)
@@ -366,7 +368,7 @@ class SimLedger:
             raise Unavailable("the ledger is closed")
 
 
-class Remote:
+class RemoteAdapter:
     """An in-memory adapter behind the network. Methods that are not in `_READ_METHODS` count as writes."""
 
     def __init__(self, network: Network, server: Server, adapter: object) -> None:
@@ -381,10 +383,10 @@ class Remote:
         if self._server.name == "provider" and len(args) > 1:
             self._network.attempts[f"the provider was asked to {name} {getattr(args[1], 'id', args[1])}"] += 1
         operation = partial(getattr(self._adapter, name), *args, **kwargs)
-        return await self._network.ask(self._server, operation, writes=name not in _READS)
+        return await self._network.execute(self._server, operation, writes=name not in _READ_METHODS)
 
 
-class _Store(Remote):
+class _Store(RemoteAdapter):
     """One process's connection to a store."""
 
     _closed = False
@@ -422,10 +424,10 @@ class SimNotices(_Store):
 
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
-    ) -> list[Claimed]:
+    ) -> list[ClaimedNotice]:
         """Claim due notices."""
-        requested_s, host = self._network.loop.time(), self._network.loop.process().host
-        claimed: list[Claimed] = await self._call("claim", now_ms, limit, lease_ms, allowed)
+        requested_s, host = self._network.loop.time(), self._network.loop.current_process().host
+        claimed: list[ClaimedNotice] = await self._call("claim", now_ms, limit, lease_ms, allowed)
         for claim in claimed:
             ends_s = requested_s + lease_ms / 1000
             self._claims[host, claim.notice.id] = requested_s, ends_s

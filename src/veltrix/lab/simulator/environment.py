@@ -111,7 +111,7 @@ def forbid_nondeterminism() -> Generator[None]:
             setattr(owner, name, real)
 
 
-NEWEST = max(decider.RULES)
+NEWEST_RULES_VERSION = max(decider.RULES)
 """The newest version of the business rules, which only the simulated new release knows."""
 _ALL_RULES: Final = tuple(decider.RULES.values())
 
@@ -121,12 +121,12 @@ class _RulesByRelease(Mapping[int, Any]):
 
     def __init__(self, rules: Mapping[int, Any], old_release_hosts: set[str]) -> None:
         self._rules = rules
-        self._old = old_release_hosts
+        self._old_release_hosts = old_release_hosts
 
     def __getitem__(self, version: int) -> Any:
-        if version == NEWEST and len(self._rules) > 1:
+        if version == NEWEST_RULES_VERSION and len(self._rules) > 1:
             process = CURRENT_PROCESS.get(None)
-            if process is not None and process.host in self._old:
+            if process is not None and process.host in self._old_release_hosts:
                 raise KeyError(version)
         return self._rules[version]
 
@@ -138,7 +138,7 @@ class _RulesByRelease(Mapping[int, Any]):
 
 
 @contextmanager
-def releases(old_release_hosts: set[str]) -> Generator[None]:
+def simulate_releases(old_release_hosts: set[str]) -> Generator[None]:
     """Simulate two releases: hosts named in `old_release_hosts` do not know the newest rules version.
 
     The services look the rules up in module attributes, which are replaced for the time of a run.
@@ -174,7 +174,7 @@ They split even a small draw into many steps, and let the organizer stop waiting
 """
 
 
-def draw_bounds(random: Random) -> dict[str, float]:
+def choose_lowered_limits(random: Random) -> dict[str, float]:
     """Choose a random half of the limits, and a low value for each."""
     return {name: random.choice(values) for name, values in LOWERED_LIMITS.items() if random.random() < 0.5}
 
@@ -201,7 +201,7 @@ def override_limits(overrides: Mapping[str, float]) -> Generator[None]:
             setattr(module, name, original)
 
 
-SHARES: Final = (0.01, 0.05, 0.25)
+SITE_PROBABILITIES: Final = (0.01, 0.05, 0.25)
 """The probabilities with which an active `buggify` site may take its rare path."""
 
 
@@ -213,35 +213,41 @@ class Buggify:
     """
 
     def __init__(self, random: Random, only: Collection[str] | None = None) -> None:
-        self.shares = {site: random.choice(SHARES) for site in simulated.SITES if random.random() < 0.5}
+        self.probabilities = {
+            site: random.choice(SITE_PROBABILITIES) for site in simulated.SITES if random.random() < 0.5
+        }
         if only is not None:
-            self.shares = {site: share for site, share in self.shares.items() if site in only}
+            self.probabilities = {site: share for site, share in self.probabilities.items() if site in only}
         self._streams = {site: Random(random.getrandbits(64)) for site in simulated.SITES}  # noqa: S311 - seeded
-        self.reached: Counter[str] = Counter()
-        self.marks: Counter[str] = Counter()
-        self.calm = True
+        self.site_counts: Counter[str] = Counter()
+        self.mark_counts: Counter[str] = Counter()
+        self.is_disabled = True
 
-    def activated(self, site: str) -> bool:
+    def takes_rare_path(self, site: str) -> bool:
         """Return whether the current host takes the rare path at this site. Code outside of hosts never
         does."""
-        probability = self.shares.get(site)
+        probability = self.probabilities.get(site)
         if probability is None:
             assert site in simulated.SITES, f"site {site!r} is not in the table"
             return False
-        if self.calm or CURRENT_PROCESS.get(None) is None or self._streams[site].random() >= probability:
+        if (
+            self.is_disabled
+            or CURRENT_PROCESS.get(None) is None
+            or self._streams[site].random() >= probability
+        ):
             return False
-        self.reached[site] += 1
+        self.site_counts[site] += 1
         return True
 
-    def marked(self, mark: str) -> None:
+    def count_mark(self, mark: str) -> None:
         """Count that a marked place in the code was reached."""
         assert mark in simulated.MARKS, f"mark {mark!r} is not in the table"
-        self.marks[mark] += 1
+        self.mark_counts[mark] += 1
 
     @contextmanager
     def installed(self) -> Generator[None]:
         """Install the hooks for the time of a run."""
-        simulated.install(self.activated, self.marked)
+        simulated.install(self.takes_rare_path, self.count_mark)
         try:
             yield
         finally:

@@ -13,9 +13,9 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import CSV, Cluster
-from veltrix.lab.simulator.exchanges import BUYER, ERRAND_KEY
+from veltrix.lab.simulator.exchanges import BUYER, ERRAND_KEY_PREFIX
 from veltrix.lab.simulator.workload import ask_until_answered
 
 REPEATED_SHARE: Final = 0.3
@@ -50,7 +50,7 @@ class Script(msgspec.Struct):
 
 
 @cache
-def script() -> Script:
+def load_script() -> Script:
     return msgspec.toml.decode(files(__package__).joinpath("errands.toml").read_bytes(), type=Script)
 
 
@@ -67,13 +67,13 @@ class Errands:
             operation.name: operation for route in routes for operation in route.operations.values()
         }
 
-    async def visit(self, random: Dice) -> None:
-        await self.play(random, random.choice(list(script().errands)))
+    async def visit(self, random: LightRandom) -> None:
+        await self.play(random, random.choice(list(load_script().errands)))
 
-    async def play(self, random: Dice, name: str) -> Step | None:
+    async def play(self, random: LightRandom, name: str) -> Step | None:
         """Run the named errand, and return the step at which it ended early, if any."""
-        values = script().values | {"n": next(self._numbers)}
-        for step in script().steps(name):
+        values = load_script().values | {"n": next(self._numbers)}
+        for step in load_script().steps(name):
             for _ in range(_POLLS):
                 values["response"] = await self._call(random, step, values)
                 if values["response"] is None:
@@ -95,14 +95,14 @@ class Errands:
                     )
         return None
 
-    async def _call(self, random: Dice, step: Step, values: dict[str, Any]) -> Any:
+    async def _call(self, random: LightRandom, step: Step, values: dict[str, Any]) -> Any:
         operation = self._operations[step.call]
         headers = {"prefer": "wait=3"} | ({} if step.public else self._headers)
         body = operation.example if step.body is None else self._resolve(step.body, values)
         if isinstance(body, str):
             headers["content-type"] = CSV
         if operation.method != "GET":
-            headers["idempotency-key"] = f"{ERRAND_KEY}{next(self._numbers):026d}"
+            headers["idempotency-key"] = f"{ERRAND_KEY_PREFIX}{next(self._numbers):026d}"
         request = operation.method, operation.path.format_map(values), body, headers
         response = await ask_until_answered(self._cluster, random, BUYER, *request, empty={})
         if operation.method != "GET" and random.random() < REPEATED_SHARE:

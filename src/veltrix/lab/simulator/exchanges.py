@@ -17,16 +17,16 @@ from veltrix.lab.invariants.answers import Arrival
 from veltrix.lab.invariants.history import Attempt, Kind, Outcome, read_value
 from veltrix.lab.simulator.cluster import Cluster, Host, SimResponse
 
-NO_KEY: Final = "no key, request"
+NO_KEY_PREFIX: Final = "no key, request"
 BUYER: Final = "buyer"
 """The client that pays online. It gives up after a few tries."""
-ERRAND_KEY: Final = "errand-"
+ERRAND_KEY_PREFIX: Final = "errand-"
 """The prefix of the idempotency keys of `errands.py`. Other clients leave those registrations alone."""
 _OVERLOAD_CODES: Final = ("overloaded", "event_busy")
 RECENT_REGISTRATIONS_MAX: Final = 60
 """How many recent registrations are remembered for clients that need one."""
-_NS: Final = 1_000_000_000
-_STATUS: Final = {"accepted": 201, "refused": 409, "undecided": 202, "failed": 503}
+_NS_PER_S: Final = 1_000_000_000
+_STATUS_BY_ROW_RESULT: Final = {"accepted": 201, "refused": 409, "undecided": 202, "failed": 503}
 """The HTTP status that corresponds to each result of an imported row."""
 
 
@@ -54,7 +54,7 @@ class Exchange:
     """The event's id, if the request asks for a new registration."""
     cancelled_link: str | None = field(init=False, default=None)
     """The registration's link, if the request cancels a whole registration."""
-    scan: str | None = field(init=False, default=None)
+    scan_id: str | None = field(init=False, default=None)
     """The scan's id, if the request is a ticket scan."""
 
     def __post_init__(self) -> None:
@@ -64,7 +64,7 @@ class Exchange:
             case _, _, "registrations", link, "cancel" if not self.body:
                 self.cancelled_link = link
             case _, _, "events", _, "check-ins":
-                self.scan = self.body["scan_id"]
+                self.scan_id = self.body["scan_id"]
 
     @property
     def is_import(self) -> bool:
@@ -78,7 +78,7 @@ class Exchange:
         return None if decision is None else (decision["partition"], decision["offset"])
 
     @property
-    def shed(self) -> bool:
+    def was_shed(self) -> bool:
         """Whether the request was rejected because of overload."""
         return self.status == 503 and self.answer["type"].rpartition(":")[2] in _OVERLOAD_CODES
 
@@ -91,9 +91,9 @@ class Recorder:
         self.recent_registrations: deque[Exchange] = deque(maxlen=RECENT_REGISTRATIONS_MAX)
         self._cluster = cluster
         self._request = cluster.request
-        cluster.request = self._recorded  # type: ignore[method-assign]  # intercepts all requests
+        cluster.request = self._request_and_record  # type: ignore[method-assign]  # intercepts all requests
 
-    async def _recorded(
+    async def _request_and_record(
         self,
         client: str,
         host: Host,
@@ -104,16 +104,16 @@ class Recorder:
         patience_s: float,
     ) -> SimResponse | None:
         number, loop = len(self.exchanges), self._cluster.loop
-        key = headers.get("idempotency-key", f"{NO_KEY} {number}")
+        key = headers.get("idempotency-key", f"{NO_KEY_PREFIX} {number}")
         public = "authorization" not in headers and "idempotency-key" in headers
-        process = f"{host.name}.{host.starts}"
+        process = f"{host.name}.{host.start_count}"
         exchange = Exchange(number, client, process, method, path, key, body, loop.time(), public)
         self.exchanges.append(exchange)
         response = await self._request(client, host, method, path, body, headers, patience_s)
         if response is not None:
             exchange.received_s = loop.time()
             exchange.status, exchange.answer, _ = response
-            if link_in(exchange) is not None and not key.startswith(ERRAND_KEY):
+            if link_in(exchange) is not None and not key.startswith(ERRAND_KEY_PREFIX):
                 self.recent_registrations.append(exchange)
         return response
 
@@ -131,7 +131,7 @@ def expand_imports(exchanges: Iterable[Exchange]) -> Iterator[Exchange]:
             status, answer = exchange.status, exchange.answer
             if number in rows:
                 row = rows[number]
-                status = _STATUS.get(row["result"], 400)
+                status = _STATUS_BY_ROW_RESULT.get(row["result"], 400)
                 answer = row if status != 201 else {**row, "registration": {**row, "id": row["registration"]}}
             yield replace(exchange, path=path, key=key, body=body, status=status, answer=answer)
 
@@ -148,7 +148,7 @@ def held_until_ms(exchange: Exchange) -> int | None:
     return None if not deadline else round(datetime.fromisoformat(deadline).timestamp() * 1000)
 
 
-def registrations_of(exchanges: Iterable[Exchange]) -> dict[str, list[Exchange]]:
+def registration_requests_by_event(exchanges: Iterable[Exchange]) -> dict[str, list[Exchange]]:
     """Return all requests for new registrations, by event."""
     by_event: dict[str, list[Exchange]] = defaultdict(list)
     for exchange in exchanges:
@@ -157,7 +157,7 @@ def registrations_of(exchanges: Iterable[Exchange]) -> dict[str, list[Exchange]]
     return by_event
 
 
-def arrivals_of(exchanges: Iterable[Exchange]) -> dict[int, list[Arrival]]:
+def arrivals_by_partition(exchanges: Iterable[Exchange]) -> dict[int, list[Arrival]]:
     """Return every log position that a response named, by partition, whatever the request was."""
     first_sent_s: dict[str, float] = {}
     arrivals: dict[int, list[Arrival]] = defaultdict(list)
@@ -167,7 +167,9 @@ def arrivals_of(exchanges: Iterable[Exchange]) -> dict[int, list[Arrival]]:
         first_s = first_sent_s.setdefault(exchange.key, exchange.sent_s)
         if exchange.place is not None and exchange.received_s is not None:
             (partition, offset), times = exchange.place, (first_s, exchange.received_s)
-            arrivals[partition].append(Arrival(offset, exchange.key, *(round(at_s * _NS) for at_s in times)))
+            arrivals[partition].append(
+                Arrival(offset, exchange.key, *(round(at_s * _NS_PER_S) for at_s in times))
+            )
     return arrivals
 
 
@@ -232,7 +234,7 @@ def _attempts_of_key(exchanges: Sequence[Exchange]) -> Iterator[Attempt]:
 
 def _gives_up(exchange: Exchange) -> bool:
     """Return whether the client abandons this request instead of retrying it after the faults end."""
-    return exchange.key.startswith(NO_KEY) or exchange.client == BUYER
+    return exchange.key.startswith(NO_KEY_PREFIX) or exchange.client == BUYER
 
 
 def _attempt(exchange: Exchange, kind: Kind, body: Any, *, retried: bool) -> Attempt:
@@ -248,9 +250,9 @@ def _attempt(exchange: Exchange, kind: Kind, body: Any, *, retried: bool) -> Att
         email=contact["email"],
         name=contact["name"],
         categories=tuple(ticket["category"] for ticket in body["seats"]),
-        sent_ns=round(exchange.sent_s * _NS),
+        sent_ns=round(exchange.sent_s * _NS_PER_S),
         outcome=outcome,
-        received_ns=None if exchange.received_s is None else round(exchange.received_s * _NS),
+        received_ns=None if exchange.received_s is None else round(exchange.received_s * _NS_PER_S),
         status_code=exchange.status or 0,
         answer=answer,
         detail=detail,

@@ -20,14 +20,19 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.lab.simulator import checks
-from veltrix.lab.simulator.chance import Chance
+from veltrix.lab.simulator.chance import RandomStreams
 from veltrix.lab.simulator.cluster import NEW_RELEASE, OLD_RELEASE, Cluster
 from veltrix.lab.simulator.conference import CHECK_IN_LISTS, Attendees
-from veltrix.lab.simulator.convergence import POLL_INTERVAL_S, await_convergence, hasten_notices
+from veltrix.lab.simulator.convergence import POLL_INTERVAL_S, advance_mail_retries, await_convergence
 from veltrix.lab.simulator.courses import Courses
 from veltrix.lab.simulator.disasters.run import DISASTER_MAX_S, DISASTERS, draw_disaster_plan, run_disaster
 from veltrix.lab.simulator.draws import Draws
-from veltrix.lab.simulator.environment import LOWERED_DRAW_LIMITS, draw_bounds, override_limits, without_gc
+from veltrix.lab.simulator.environment import (
+    LOWERED_DRAW_LIMITS,
+    choose_lowered_limits,
+    override_limits,
+    without_gc,
+)
 from veltrix.lab.simulator.errands import Errands
 from veltrix.lab.simulator.exchanges import Exchange, Recorder
 from veltrix.lab.simulator.faults import FAULTS, UnreliableMailbox
@@ -36,10 +41,10 @@ from veltrix.lab.simulator.loop import SimulatedLoop, Stalled
 from veltrix.lab.simulator.mail_provider import MailProvider
 from veltrix.lab.simulator.observer import EngineObserver
 from veltrix.lab.simulator.passes import create_pass_holders
-from veltrix.lab.simulator.plans import Plan, PlannedNemesis, PlannedWorkload, draw_visits, set_sites
+from veltrix.lab.simulator.plans import Plan, PlannedNemesis, PlannedWorkload, generate_visits, set_sites
 from veltrix.lab.simulator.seats.theatre import Theatre
 from veltrix.lab.simulator.series import rebookable_occurrences
-from veltrix.lab.simulator.shop import ACCOUNT, SELLER, Buyers, Shop
+from veltrix.lab.simulator.shop import PAYMENT_ACCOUNT, SELLER, Buyers, Shop
 from veltrix.lab.simulator.slots.museum import Museum
 from veltrix.lab.simulator.timeline import Timeline
 from veltrix.lab.simulator.workload import ChangingRegistrants, TicketScanners, Visitors
@@ -109,7 +114,7 @@ _FIRST_SEEDS: Final = {
 
 def features_of(seed: int) -> frozenset[str]:
     """Return what the run of a seed has: some of `FEATURES`, or `disaster` and one of `DISASTERS`."""
-    chance = Chance(seed)
+    chance = RandomStreams(seed)
     if seed >= FIRST_DISASTER_SEED and (dice := chance.dice("which disaster")).random() < DISASTERS_SHARE:
         return frozenset({"disaster", dice.choice(DISASTERS)})
     features = {name for name, share in FEATURES.items() if chance.dice(name).random() < share}
@@ -170,15 +175,15 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
 
     def draw_plan(cluster: Cluster, nemesis: PlannedNemesis) -> Plan:
         if faults:
-            nemesis.shares = dict.fromkeys(faults, 1.0)
-        sites = tuple(cluster.buggify.shares.items())
+            nemesis.weights = dict.fromkeys(faults, 1.0)
+        sites = tuple(cluster.buggify.probabilities.items())
         for disaster in features_of(seed).intersection(DISASTERS):
-            return draw_disaster_plan(seed, seconds, disaster, nemesis.draw(seconds), sites)
-        lowered_limits = draw_bounds(cluster.chance.stream("bounds"))
+            return draw_disaster_plan(seed, seconds, disaster, nemesis.generate_strikes(seconds), sites)
+        lowered_limits = choose_lowered_limits(cluster.chance.stream("bounds"))
         conference = "conference" in features_of(seed)
         if conference:
             lowered_limits.setdefault("PAYMENT_DAY_S", 5)  # otherwise no hold would expire during the run
-        strikes, visits = nemesis.draw(seconds), draw_visits(seed, seconds)
+        strikes, visits = nemesis.generate_strikes(seconds), generate_visits(seed, seconds)
         if "draws" in features_of(seed):
             random = cluster.chance.stream("bounds for draws")
             lowered_limits |= {name: random.choice(values) for name, values in LOWERED_DRAW_LIMITS.items()}
@@ -197,7 +202,7 @@ def run_plan(plan: Plan, *, tracing: bool = False) -> Run:
 @without_gc()
 def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], Plan]) -> Run:
     result = Run(seed)
-    chance = Chance(seed)
+    chance = RandomStreams(seed)
     loop = SimulatedLoop(chance.stream("order"))
     cluster = Cluster(loop, chance, partitions=chance.stream("shape").randint(1, 3))
     mailbox = cluster.channel = UnreliableMailbox(cluster, chance.stream("mailbox"))
@@ -206,7 +211,7 @@ def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], 
     nemesis.planned = plan.strikes
     set_sites(cluster.buggify, plan)
     recorder, observer = Recorder(cluster), EngineObserver(cluster)
-    timeline = Timeline(loop, nemesis.story, recorder.exchanges)
+    timeline = Timeline(loop, nemesis.fault_log, recorder.exchanges)
     loop.environment.append(lambda: override_limits(dict(plan.bounds)))
     with timeline.listening(cluster.defects, tracing=tracing):
         try:
@@ -216,10 +221,10 @@ def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], 
             simulation = simulate(cluster, nemesis, plan, recorder, observer, mailbox)
             result.complaints += loop.run(simulation, plan.seconds + limit_s)
         except Stalled as stalled:
-            result.complaints += [f"stalled: {stalled}", *observer.complaints, *cluster.defects]
+            result.complaints += [f"stalled: {stalled}", *observer.violations, *cluster.defects]
         finally:
             loop.dispose()
-    result.story, result.reached = nemesis.story, nemesis.reached
+    result.story, result.reached = nemesis.fault_log, nemesis.reached
     result.requests, result.simulated_s, result.steps = (
         len(recorder.exchanges),
         round(loop.time(), 3),
@@ -297,17 +302,17 @@ async def _run_workload(
     await workload.publish(random.randint(1, 3))
     fault_task = asyncio.create_task(nemesis.inject_faults())
     await workload.run(plan.seconds)
-    await nemesis.calm()
-    hasten_notices(cluster)
+    await nemesis.end_faults()
+    advance_mail_retries(cluster)
     fault_task.cancel()
     await asyncio.gather(fault_task, return_exceptions=True)
     if not _has_violations(cluster, observer):
-        await workload.ask_again()
+        await workload.retry_undecided()
 
 
 async def _create_buyers(
     cluster: Cluster,
-    entropy: Chance,
+    entropy: RandomStreams,
     workload: PlannedWorkload,
     recorder: Recorder,
     features: Collection[str],
@@ -316,7 +321,7 @@ async def _create_buyers(
     stored_admin_key, key = new_api_key("acme", [Scope.ADMIN], entropy, cluster.clock)
     await cluster.access.add(stored_admin_key)
     headers = {"authorization": f"Bearer {key}"}
-    await workload.ask("PUT", "/v1/payment-account", ACCOUNT, headers)
+    await workload.ask("PUT", "/v1/payment-account", PAYMENT_ACCOUNT, headers)
     buyers = Buyers(cluster, cluster.shop, workload.headers, recorder.recent_registrations)
     if "errands" in features:
         stored_key, key = new_api_key("acme", [Scope.WRITE, Scope.DOOR, Scope.ADMIN], entropy, cluster.clock)
@@ -324,9 +329,9 @@ async def _create_buyers(
         workload.errands = Errands(cluster, {"authorization": f"Bearer {key}"})
     if "invoices" in features:
         await workload.ask("PUT", "/v1/invoice-details", SELLER, headers)
-        buyers.invoices = cluster.chance.dice("wishes for invoices")
+        buyers.invoice_dice = cluster.chance.dice("wishes for invoices")
     if "bookings" in features:
-        buyers.dates, buyers.ticket_types = cluster.chance.dice("dates"), workload.categories
+        buyers.booking_dice, buyers.ticket_types = cluster.chance.dice("dates"), workload.ticket_types
     if "cards" in features:
         dice = cluster.chance.dice("people with cards")
         buyers.pass_holders = await create_pass_holders(dice, workload.ask, workload.headers)
@@ -343,18 +348,18 @@ async def _collect_violations(
     if not _has_violations(cluster, observer):
         if cluster.mail_provider is not None:
             await cluster.mail_provider.lift_quota()
-            hasten_notices(cluster)
+            advance_mail_retries(cluster)
         convergence_violations = await await_convergence(cluster)
         return [
             *convergence_violations,
             *await checks.check_run(cluster, recorder.exchanges, mailbox, observer),
         ]
-    return [*observer.complaints, *cluster.loop.defects, *cluster.defects]
+    return [*observer.violations, *cluster.loop.defects, *cluster.defects]
 
 
 def _has_violations(cluster: Cluster, observer: EngineObserver) -> bool:
     """Whether a violation was seen during the run."""
-    return bool(observer.complaints or cluster.defects or cluster.loop.defects)
+    return bool(observer.violations or cluster.defects or cluster.loop.defects)
 
 
 def _digest(result: Run, exchanges: list[Exchange]) -> str:
@@ -376,7 +381,7 @@ def _digest(result: Run, exchanges: list[Exchange]) -> str:
     return hashlib.blake2b(encoded, digest_size=16).hexdigest()
 
 
-TWICE_EVERY: Final = 20
+RERUN_EVERY: Final = 20
 """One in this many seeds runs twice."""
 
 
@@ -428,7 +433,7 @@ class _SeedRunner:
 
     def __call__(self, seed: int) -> Run:
         result = run(seed, self._seconds)
-        if seed % TWICE_EVERY == 0:
+        if seed % RERUN_EVERY == 0:
             result.twice = True
             rerun = run(seed, self._seconds)
             if rerun.digest != result.digest:

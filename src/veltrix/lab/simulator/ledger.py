@@ -3,7 +3,7 @@
 A commit may be rejected, may lose its answer, or may take effect long after its caller gave up. While no
 standby answers, commits are visible but not acknowledged, and a failover loses them. Reads may come from a
 lagging replica as far as the ports allow: a process always sees its own writes, never reads anything older
-than before, and reads nothing stale after `barrier`.
+than before, and reads nothing stale after `sync_reads`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from veltrix.adapters.memory import MemoryLedger
-from veltrix.ports.ledger import Changes, Head, Term
+from veltrix.ports.ledger import Changes, PartitionHead, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
 
@@ -66,24 +66,24 @@ class EngineLedger(MemoryLedger):
         self.behaviour = LedgerBehaviour()
         self.replica: MemoryLedger | None = None
         self.version = 0
-        self.applied = 0
+        self.replica_version = 0
         self.stale_reads = 0
-        self.taken = asyncio.Event()
+        self.takeover_event = asyncio.Event()
         """Set at each takeover. A waiter clears it first."""
         self.on_lost: Callable[[], None] = lambda: None
-        self._journal: list[Write] = []
+        self._write_log: list[Write] = []
         if replicated:
             self._replica_clock = _ReplicaClock()
             self.replica = MemoryLedger(clock=self._replica_clock)
 
-    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         """Take over a partition under a term."""
         head = await super().take_over(partition, term, owner, log)
-        self.taken.set()
+        self.takeover_event.set()
         self._record_write("take_over", partition, term, owner, log)
         return head
 
-    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
+    async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> PartitionHead:
         """Connect a partition to another log."""
         head = await super().rebind(partition, term, owner, log)
         self._record_write("rebind", partition, term, owner, log)
@@ -113,40 +113,40 @@ class EngineLedger(MemoryLedger):
         if mark == self.version:
             return
         for number in range(mark, self.version):
-            self._journal[number] = 0, "", ()
+            self._write_log[number] = 0, "", ()
         self._record_write("")
-        self.replica, self.applied = MemoryLedger(clock=self._replica_clock), 0
+        self.replica, self.replica_version = MemoryLedger(clock=self._replica_clock), 0
         self._catch_up(self.version)
         # The new primary must not share mutable rows with its replica, so a new replica replays all writes.
         self._tables = self.replica._tables
-        self.replica, self.applied = MemoryLedger(clock=self._replica_clock), 0
+        self.replica, self.replica_version = MemoryLedger(clock=self._replica_clock), 0
         self.on_lost()
 
     def _catch_up(self, version: int) -> None:
         """Apply writes to the replica up to a version."""
-        while self.applied < version:
-            at_ms, method, args = self._journal[self.applied]
+        while self.replica_version < version:
+            at_ms, method, args = self._write_log[self.replica_version]
             if method:
                 self._replica_clock.ms = at_ms
                 _run_synchronously(getattr(self.replica, method)(*args))
-            self.applied += 1
+            self.replica_version += 1
 
-    def readable(self, seen_version: int) -> MemoryLedger:
+    def ledger_for_read(self, seen_version: int) -> MemoryLedger:
         """Return the primary or the lagging replica, for a reader that has already seen `seen_version`."""
         if self.replica is None or not self.behaviour.behind_s or seen_version >= self.version:
             return self
         before_ms = self._clock.now_ms() - self.behaviour.behind_s * 1000
-        while self.applied < self.version:
-            if self.applied >= seen_version and self._journal[self.applied][0] > before_ms:
+        while self.replica_version < self.version:
+            if self.replica_version >= seen_version and self._write_log[self.replica_version][0] > before_ms:
                 self.stale_reads += 1
                 return self.replica
-            self._catch_up(self.applied + 1)
+            self._catch_up(self.replica_version + 1)
         return self
 
     def _record_write(self, method: str, *args: Any) -> None:
         self.version += 1
         if self.replica is not None:
-            self._journal.append((self._clock.now_ms(), method, args))
+            self._write_log.append((self._clock.now_ms(), method, args))
 
 
 def _run_synchronously(coroutine: Coroutine[Any, Any, Any]) -> None:

@@ -20,7 +20,7 @@ from veltrix.ports.system import Clock
 
 SYNC_S: Final = 0.0005
 WEAK_SYNC_S: Final = 0.3
-LEADER_STEP_MS: Final = 20_000
+LEADER_CLOCK_SKEW_MAX_MS: Final = 20_000
 
 
 @dataclass(slots=True)
@@ -85,12 +85,12 @@ class LogEngine(MemoryLog):
         self._loop = loop
         self._server = server
         self._random = random
-        self._synced = [0] * partitions
-        self.shown = [0] * partitions
-        self.shown_s: dict[tuple[int, int], float] = {}
+        self._synced_ends = [0] * partitions
+        self.high_watermarks = [0] * partitions
+        self.visible_since_s: dict[tuple[int, int], float] = {}
         """When each record last became visible, by the loop's clock."""
         self._syncing = [False] * partitions
-        self._unanswered: list[list[tuple[Appended, Reply]]] = [[] for _ in range(partitions)]
+        self._unacknowledged: list[list[tuple[Appended, Reply]]] = [[] for _ in range(partitions)]
         self._fetches: list[list[_Fetch]] = [[] for _ in range(partitions)]
         server.on_down = self._end_fetches
 
@@ -103,15 +103,15 @@ class LogEngine(MemoryLog):
         for _ in range(partitions - current):
             self._records.append([])
             self._waiting.append(set())
-            self._synced.append(0)
-            self.shown.append(0)
+            self._synced_ends.append(0)
+            self.high_watermarks.append(0)
             self._syncing.append(False)
-            self._unanswered.append([])
+            self._unacknowledged.append([])
             self._fetches.append([])
 
     # -- request handlers ------------- ----------------------------------------------------------
 
-    def take(self, partition: int, record: Record, reply: Reply) -> None:
+    def handle_append(self, partition: int, record: Record, reply: Reply) -> None:
         """Append a record. The answer comes when it is synced."""
         behaviour = self.behaviour
         ambiguous = behaviour.ambiguous and self._random.random() < behaviour.ambiguous
@@ -129,9 +129,9 @@ class LogEngine(MemoryLog):
             reply(None, OutcomeUnknown("the log's leader changed: appended, but who knows"))
         elif behaviour.weak:
             reply(appended, None)
-            self._show(partition, len(self._records[partition]))
+            self._advance_watermark(partition, len(self._records[partition]))
         else:
-            self._unanswered[partition].append((appended, reply))
+            self._unacknowledged[partition].append((appended, reply))
         self._sync_soon(partition)
 
     def fetch(self, partition: int, offset: int, limit: int, wait_s: float, reply: Reply) -> None:
@@ -149,29 +149,29 @@ class LogEngine(MemoryLog):
             return
         fetch = _Fetch(partition, offset, limit, reply)
         self._fetches[partition].append(fetch)
-        self._loop.later(self._server.process, wait_s, self._end_fetch, fetch)
+        self._loop.schedule_after(self._server.process, wait_s, self._end_fetch, fetch)
 
-    def ends(self, partition: int, reply: Reply) -> None:
+    def handle_bounds(self, partition: int, reply: Reply) -> None:
         """Reply with the first offset and the end offset of the visible records."""
         try:
             self._records_of(partition)
         except PortError as error:
             reply(None, error)
         else:
-            reply((0, self.shown[partition]), None)
+            reply((0, self.high_watermarks[partition]), None)
 
     # -- faults -------- -------------------------------------------------------------------------
 
     def lose_tail(self) -> None:
         """Lose unsynced records, all or some of them: the power failed, or another broker leads."""
         for partition, records in enumerate(self._records):
-            synced = self._synced[partition]
+            synced = self._synced_ends[partition]
             kept = synced + self._random.randint(0, len(records) - synced)
             self.lost_acknowledged += len(records) - kept if self.behaviour.weak else 0
             del records[kept:]
-            self._synced[partition] = kept
-            self.shown[partition] = min(self.shown[partition], kept)
-            self._unanswered[partition].clear()
+            self._synced_ends[partition] = kept
+            self.high_watermarks[partition] = min(self.high_watermarks[partition], kept)
+            self._unacknowledged[partition].clear()
 
     def mark(self) -> list[list[LogRecord]]:
         """Return a copy of all records, for `lose_since`."""
@@ -180,18 +180,20 @@ class LogEngine(MemoryLog):
     def lose_since(self, mark: list[list[LogRecord]]) -> None:
         """Replace the log by its backup, while nobody uses it."""
         self._records = mark
-        self._synced = [len(records) for records in mark]
-        self.shown = list(self._synced)
+        self._synced_ends = [len(records) for records in mark]
+        self.high_watermarks = list(self._synced_ends)
 
     def change_leader(self) -> None:
         """Make another broker the leader: its clock differs, and at first it shows fewer records."""
         self._end_fetches()
         self.lose_tail()
         self._server.epoch += 1
-        self.clock.offset_ms = self._random.randint(-LEADER_STEP_MS, LEADER_STEP_MS)
-        for partition, watermark in enumerate(self.shown):
-            self.shown[partition] = max(0, watermark - self._random.randint(0, 5))
-            self._loop.later(self._server.process, self._random.random(), self._show, partition, watermark)
+        self.clock.offset_ms = self._random.randint(-LEADER_CLOCK_SKEW_MAX_MS, LEADER_CLOCK_SKEW_MAX_MS)
+        for partition, watermark in enumerate(self.high_watermarks):
+            self.high_watermarks[partition] = max(0, watermark - self._random.randint(0, 5))
+            self._loop.schedule_after(
+                self._server.process, self._random.random(), self._advance_watermark, partition, watermark
+            )
 
     def resume(self) -> None:
         """Sync and expose the records that were appended while there was no quorum."""
@@ -202,7 +204,7 @@ class LogEngine(MemoryLog):
         if not self._syncing[partition]:
             self._syncing[partition] = True
             delay_s = WEAK_SYNC_S if self.behaviour.weak else SYNC_S
-            self._loop.later(
+            self._loop.schedule_after(
                 self._server.process, delay_s * (0.5 + self._random.random()), self._sync, partition
             )
 
@@ -210,23 +212,25 @@ class LogEngine(MemoryLog):
         self._syncing[partition] = False
         if not self.behaviour.quorum:
             return
-        end = self._synced[partition] = len(self._records[partition])
+        end = self._synced_ends[partition] = len(self._records[partition])
         late_s = self.behaviour.shown_late_s
         if late_s:
-            self._loop.later(self._server.process, late_s * self._random.random(), self._show, partition, end)
+            self._loop.schedule_after(
+                self._server.process, late_s * self._random.random(), self._advance_watermark, partition, end
+            )
         else:
-            self._show(partition, end)
-        pending, self._unanswered[partition] = self._unanswered[partition], []
+            self._advance_watermark(partition, end)
+        pending, self._unacknowledged[partition] = self._unacknowledged[partition], []
         for appended, reply in pending:
             reply(appended, None)
 
-    def _show(self, partition: int, end: int) -> None:
+    def _advance_watermark(self, partition: int, end: int) -> None:
         end = min(end, len(self._records[partition]))
-        if end <= self.shown[partition]:
+        if end <= self.high_watermarks[partition]:
             return
-        for offset in range(self.shown[partition], end):
-            self.shown_s[partition, offset] = self._loop.time()
-        self.shown[partition] = end
+        for offset in range(self.high_watermarks[partition], end):
+            self.visible_since_s[partition, offset] = self._loop.time()
+        self.high_watermarks[partition] = end
         waiting, self._fetches[partition] = self._fetches[partition], []
         for fetch in waiting:
             records = self._visible_records(partition, fetch.offset, fetch.limit)
@@ -236,7 +240,7 @@ class LogEngine(MemoryLog):
                 self._fetches[partition].append(fetch)
 
     def _visible_records(self, partition: int, offset: int, limit: int) -> list[LogRecord]:
-        limit = min(limit, self.shown[partition] - self.behaviour.lag - offset)
+        limit = min(limit, self.high_watermarks[partition] - self.behaviour.lag - offset)
         return self._slice(partition, offset, limit) if limit > 0 else []
 
     def _end_fetch(self, fetch: _Fetch) -> None:

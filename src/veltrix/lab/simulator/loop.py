@@ -23,10 +23,10 @@ from itertools import count
 from random import Random
 from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
-SOON_S: Final = 0.0625
+TIMER_SLOT_S: Final = 0.0625
 """The width of the time slots in which `Timers` keeps timers that are not yet in its heap."""
-Item = Any  # (call, context); the call is None in a cancelled handle
-Timer = tuple[float, int, "SimProcess", Item]
+ScheduledCall = Any  # (call, context); the call is None in a cancelled handle
+Timer = tuple[float, int, "SimProcess", ScheduledCall]
 
 
 class Timers:
@@ -37,36 +37,36 @@ class Timers:
     """
 
     def __init__(self) -> None:
-        self.soon: list[Timer] = []
-        self._later: dict[int, list[Timer]] = defaultdict(list)
-        self._until_s = 0.0
+        self.heap: list[Timer] = []
+        self._slots: dict[int, list[Timer]] = defaultdict(list)
+        self._heap_end_s = 0.0
         self._numbers = count()
 
-    def set(self, when_s: float, process: SimProcess, item: Item) -> None:
+    def set(self, when_s: float, process: SimProcess, item: ScheduledCall) -> None:
         """Schedule a call for a process."""
         timer = when_s, next(self._numbers), process, item
-        if when_s < self._until_s:
-            heapq.heappush(self.soon, timer)
+        if when_s < self._heap_end_s:
+            heapq.heappush(self.heap, timer)
         else:
-            self._later[int(when_s / SOON_S)].append(timer)
+            self._slots[int(when_s / TIMER_SLOT_S)].append(timer)
 
-    def look_ahead(self) -> bool:
+    def refill_heap(self) -> bool:
         """Move the earliest slot's uncancelled timers into the empty heap.
 
         Return False if no slot is left.
         """
-        if self._later:
-            slot = min(self._later)
-            self._until_s = (slot + 1) * SOON_S
-            self.soon += [timer for timer in self._later.pop(slot) if timer[3][0] is not None]
-            heapq.heapify(self.soon)
+        if self._slots:
+            slot = min(self._slots)
+            self._heap_end_s = (slot + 1) * TIMER_SLOT_S
+            self.heap += [timer for timer in self._slots.pop(slot) if timer[3][0] is not None]
+            heapq.heapify(self.heap)
             return True
         return False
 
     def clear(self) -> None:
         """Remove all timers."""
-        self.soon.clear()
-        self._later.clear()
+        self.heap.clear()
+        self._slots.clear()
 
 
 T = TypeVar("T")
@@ -100,15 +100,15 @@ class SimProcess:
         self.resumed_s = -1.0  # when the process last resumed after a pause
         self.step_s = 0.0
         """Virtual time that one callback takes. Above zero the host is slow."""
-        self.ready: deque[Item] = deque()
-        self.resting = False
+        self.ready: deque[ScheduledCall] = deque()
+        self.throttled = False
         self.idle = True
         """Whether the process can run but has no pending callback.
 
         Code that adds one must wake the process.
         """
         self.tasks: list[asyncio.Task[Any]] = []
-        self.tasks_kept = 0
+        self.task_count_after_pruning = 0
         self.context = Context()
         self.context.run(CURRENT_PROCESS.set, self)
 
@@ -137,7 +137,7 @@ _EventLoop: Any = Any if TYPE_CHECKING else asyncio.AbstractEventLoop
 class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
     """The event loop. Observers, fault injectors and the test itself run in the pseudo-process `outside`."""
 
-    _over = True
+    _closed = True
     """A class-level default for futures that are finalized after the instance's attributes have been
     cleared.
     """
@@ -152,20 +152,20 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         self.now_s = 0.0
         self.timers = Timers()
         self._timeout_waiters: dict[float, deque[_TimeoutWaiter]] = defaultdict(deque)
-        self._awake: list[SimProcess] = []
-        self._processes: Counter[str] = Counter()
+        self._runnable: list[SimProcess] = []
+        self._process_counts: Counter[str] = Counter()
         self._all_processes = [self.outside]
         self._generators: weakref.WeakKeyDictionary[Any, SimProcess] = weakref.WeakKeyDictionary()
         self._discarded: deque[object] = deque()
-        self._over = False
+        self._closed = False
         self.create_future: Callable[[], asyncio.Future[Any]] = partial(asyncio.Future, loop=self)
 
     # -- hosts -----------------------------------------------------------------------------------
 
-    def begin(self, host: str) -> SimProcess:
+    def start_process(self, host: str) -> SimProcess:
         """Return a new process of a host."""
-        self._processes[host] += 1
-        process = SimProcess(host, self._processes[host])
+        self._process_counts[host] += 1
+        process = SimProcess(host, self._process_counts[host])
         self._all_processes.append(process)
         return process
 
@@ -175,11 +175,11 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         context.run(CURRENT_PROCESS.set, process)
         return self.create_task(coroutine, context=context)
 
-    def post(self, process: SimProcess, when_s: float, *call: Any) -> None:
+    def schedule_at(self, process: SimProcess, when_s: float, *call: Any) -> None:
         """Call a callback with its arguments at a virtual time, on behalf of a process."""
         self.timers.set(when_s, process, (call, process.context))
 
-    def later(self, process: SimProcess, delay_s: float, *call: Any) -> None:
+    def schedule_after(self, process: SimProcess, delay_s: float, *call: Any) -> None:
         """Call a callback with its arguments after some virtual seconds, on behalf of a process."""
         self.timers.set(self.now_s + delay_s, process, (call, process.context))
 
@@ -196,20 +196,20 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         """
         waiters = self._timeout_waiters[timeout_s]
         if not waiters:
-            self.later(self.outside, timeout_s, self._expire_waiters, waiters)
+            self.schedule_after(self.outside, timeout_s, self._expire_waiters, waiters)
         waiters.append((self.now_s + timeout_s, future, process, callback))
 
     def crash(self, process: SimProcess) -> None:
         """End a process between two of its callbacks."""
         process.ended = True
-        self._sleep(process)
+        self._suspend(process)
         self._discarded.extend(process.ready)
         process.ready = self._discarded
 
     def pause(self, process: SimProcess) -> None:
         """Stop a process (SIGSTOP). Its timers continue, and their calls wait."""
         process.paused = True
-        self._sleep(process)
+        self._suspend(process)
 
     def resume(self, process: SimProcess) -> None:
         """Continue a paused process."""
@@ -246,7 +246,7 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
     def dispose(self) -> None:
         """End the simulation. `finally` blocks of crashed processes run now, when they have no effect any
         more."""
-        self._over = True
+        self._closed = True
         waiting = [task for process in self._all_processes for task in process.tasks if not task.done()]
         with warnings.catch_warnings():
             # A `finally` that awaits finds no loop any more; what it would have awaited is no defect.
@@ -258,7 +258,7 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
             for process in self._all_processes:
                 process.tasks.clear()
                 process.ready.clear()
-            for container in (waiting, self._all_processes, self._discarded, self.timers, self._awake):
+            for container in (waiting, self._all_processes, self._discarded, self.timers, self._runnable):
                 container.clear()
 
     close = dispose
@@ -273,7 +273,7 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         Time advances to the next timer when all processes are idle. If only one timer is due, it runs without
         being queued.
         """
-        random, processes, timers, finished = self._random.random, self._awake, self.timers.soon, done.done
+        random, processes, timers, finished = self._random.random, self._runnable, self.timers.heap, done.done
         pop, step_limit = heapq.heappop, self.steps + STEPS_PER_INSTANT_MAX
         while not finished():
             if processes:
@@ -287,7 +287,7 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
                     continue
             else:
                 if not timers:
-                    if not self.timers.look_ahead():
+                    if not self.timers.refill_heap():
                         raise Stalled(f"at {self.now_s:.6f} s nobody has anything left to do")
                     continue
                 when_s, _, process, item = pop(timers)
@@ -308,7 +308,7 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
                     f"{STEPS_PER_INSTANT_MAX} steps at {self.now_s:.6f} s: something goes in a circle"
                 )
             if process.step_s:
-                self._rest(process)
+                self._throttle(process)
             try:
                 context.run(*call)
             except (SystemExit, KeyboardInterrupt):
@@ -323,7 +323,7 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
             until_s, future, process, callback = waiters[0]
             if not future.done():
                 if until_s > self.now_s:
-                    self.post(self.outside, until_s, self._expire_waiters, waiters)
+                    self.schedule_at(self.outside, until_s, self._expire_waiters, waiters)
                     return
                 if not process.ended:
                     self._enqueue(process, ((callback, future), process.context))
@@ -331,39 +331,39 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
 
     def _enqueue_due_timers(self) -> None:
         """Queue the calls of all timers that are due at this instant."""
-        timers = self.timers.soon
+        timers = self.timers.heap
         while timers and timers[0][0] <= self.now_s:
             _, _, process, item = heapq.heappop(timers)
             if item[0] is not None and not process.ended:
                 self._enqueue(process, item)
 
-    def _rest(self, process: SimProcess) -> None:
+    def _throttle(self, process: SimProcess) -> None:
         """Keep a slow process from running for a while after each step."""
-        process.resting = True
-        self._sleep(process)
-        self.post(self.outside, self.now_s + process.step_s, self._rested, process)
+        process.throttled = True
+        self._suspend(process)
+        self.schedule_at(self.outside, self.now_s + process.step_s, self._end_throttle, process)
 
-    def _rested(self, process: SimProcess) -> None:
-        process.resting = False
+    def _end_throttle(self, process: SimProcess) -> None:
+        process.throttled = False
         self._wake(process)
 
-    def _enqueue(self, process: SimProcess, item: Item) -> None:
+    def _enqueue(self, process: SimProcess, item: ScheduledCall) -> None:
         process.ready.append(item)
         if process.idle:
             process.idle = False
-            self._awake.append(process)
+            self._runnable.append(process)
 
     def _wake(self, process: SimProcess) -> None:
-        if process.paused or process.resting or process.ended or process in self._awake:
+        if process.paused or process.throttled or process.ended or process in self._runnable:
             return
         process.idle = not process.ready
         if process.ready:
-            self._awake.append(process)
+            self._runnable.append(process)
 
-    def _sleep(self, process: SimProcess) -> None:
+    def _suspend(self, process: SimProcess) -> None:
         process.idle = False
-        if process in self._awake:
-            self._awake.remove(process)
+        if process in self._runnable:
+            self._runnable.remove(process)
 
     @contextmanager
     def _running(self) -> Generator[None]:
@@ -383,13 +383,13 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         self._generators[generator] = CURRENT_PROCESS.get(self.outside)
 
     def _generator_ends(self, generator: AsyncGenerator[Any, Any]) -> None:
-        if self._over:  # the garbage collector may find it after the loop has been emptied
+        if self._closed:  # the garbage collector may find it after the loop has been emptied
             return
         process = self._generators.get(generator, self.outside)
         if process.ended:
             self._discarded.append(generator)
         else:
-            _ = self.spawn(process, _closing(generator))
+            _ = self.spawn(process, _close_generator(generator))
 
     # -- asyncio's loop interface -- -------------------------------------------------------------
 
@@ -407,7 +407,7 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         process.ready.append(item)
         if process.idle:
             process.idle = False
-            self._awake.append(process)
+            self._runnable.append(process)
         return item  # type: ignore[return-value]  # callers only use `cancel`
 
     def call_later(self, delay: float, *call: Any, context: Context | None = None) -> asyncio.TimerHandle:
@@ -435,15 +435,15 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         # Keep waiting tasks alive, or garbage collection would run their `finally` after a crash.
         tasks = process.tasks
         tasks.append(task)
-        if len(tasks) > 2 * process.tasks_kept + 64:
+        if len(tasks) > 2 * process.task_count_after_pruning + 64:
             tasks[:] = [other for other in tasks if not other.done()]
-            process.tasks_kept = len(tasks)
+            process.task_count_after_pruning = len(tasks)
         return task
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         """Record an unhandled exception as a defect of the simulated code."""
         error = context.get("exception")
-        if not self._over:
+        if not self._closed:
             self.defects.append(f"{context.get('message', '')}: {type(error).__name__}: {error}")
 
     get_debug = staticmethod(bool)
@@ -459,9 +459,9 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
 
     def is_closed(self) -> bool:
         """Return whether the simulation is over."""
-        return self._over
+        return self._closed
 
-    def process(self) -> SimProcess:
+    def current_process(self) -> SimProcess:
         """Return the process whose callback is running."""
         return CURRENT_PROCESS.get(self.outside)
 
@@ -474,5 +474,5 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         raise Forbidden("run_in_executor: simulated code has no threads")
 
 
-async def _closing(generator: AsyncGenerator[Any, Any]) -> None:
+async def _close_generator(generator: AsyncGenerator[Any, Any]) -> None:
     await generator.aclose()

@@ -12,20 +12,20 @@ from veltrix.encoding.encryption import AddressHashes
 from veltrix.lab.simulator.cluster import SECRET, Cluster
 from veltrix.messaging.bounces import BounceHandler
 from veltrix.ports.notification.accounts import MailAccount, MailSecurity
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 from veltrix.web.problems import Problem
 
 _QUOTAS_PER_MINUTE: Final = (3, 10, 30)
-_LIMITED_AFTER_CALM_S: Final = 70.0
+_QUOTA_LIFT_DELAY_S: Final = 70.0
 _OUTAGE_MAX_S: Final = 20.0
 _BOUNCE_SHARE: Final = 0.15
 _BOUNCE_DELAY_MAX_S: Final = 10.0
-_OVER_QUOTA: Final = (
-    Attempt(Sent.REFUSED, "RCPT: 550 5.7.1", code=550, own_fault=True, ambiguous=True),
-    Attempt(Sent.NOT_SENT, "RCPT: 450 4.7.1", code=450, own_fault=True, ambiguous=True),
-    Attempt(Sent.NOT_SENT, "DATA: 550 5.4.5", code=550, unreached=True),
+_OVER_QUOTA_RESPONSES: Final = (
+    Attempt(SendOutcome.REFUSED, "RCPT: 550 5.7.1", code=550, own_fault=True, ambiguous=True),
+    Attempt(SendOutcome.NOT_SENT, "RCPT: 450 4.7.1", code=450, own_fault=True, ambiguous=True),
+    Attempt(SendOutcome.NOT_SENT, "DATA: 550 5.4.5", code=550, is_server_unavailable=True),
 )
-_REPORT: Final = (
+_BOUNCE_REPORT_TEMPLATE: Final = (
     b"Content-Type: multipart/report; report-type=delivery-status; boundary=b\r\n\r\n"
     b"--b\r\nContent-Type: message/delivery-status\r\n\r\nReporting-MTA: dns; mail.example\r\n\r\n"
     b"Final-Recipient: rfc822; %b\r\nAction: failed\r\nStatus: %b\r\n\r\n"
@@ -43,11 +43,14 @@ class MailProvider:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._dice = dice = cluster.chance.dice("mail provider")
-        self._quota, self._over_quota = dice.choice(_QUOTAS_PER_MINUTE), dice.choice(_OVER_QUOTA)
+        self._quota, self._over_quota_response = (
+            dice.choice(_QUOTAS_PER_MINUTE),
+            dice.choice(_OVER_QUOTA_RESPONSES),
+        )
         self._budget = dice.choice((UNLIMITED, UNLIMITED, MailBudget(per_minute=self._quota)))
-        self._down_s = dice.uniform(0, _OUTAGE_MAX_S)
-        self._up_s = self._down_s + dice.uniform(0, _OUTAGE_MAX_S)
-        self._by_minute = Counter[float]()
+        self._outage_start_s = dice.uniform(0, _OUTAGE_MAX_S)
+        self._outage_end_s = self._outage_start_s + dice.uniform(0, _OUTAGE_MAX_S)
+        self._attempts_by_minute = Counter[float]()
         self.reports_pending = 0
         self.refused: set[str] = set()
         """The ids of the mails that were refused because of their recipient. Bounces are in `returned`."""
@@ -59,23 +62,23 @@ class MailProvider:
     async def send(self, account: MailAccount, mail: Mail) -> Attempt:
         cluster, loop = self._cluster, self._cluster.loop
         now_s = loop.time()
-        if self._down_s <= now_s < self._up_s:
-            return Attempt(Sent.NOT_SENT, "connection refused", unreached=True)
-        self._by_minute[now_s // 60] += 1
-        if 0 < self._quota < self._by_minute[now_s // 60]:
-            return self._over_quota
+        if self._outage_start_s <= now_s < self._outage_end_s:
+            return Attempt(SendOutcome.NOT_SENT, "connection refused", is_server_unavailable=True)
+        self._attempts_by_minute[now_s // 60] += 1
+        if 0 < self._quota < self._attempts_by_minute[now_s // 60]:
+            return self._over_quota_response
         attempt: Attempt = await cluster.channel.send(mail)
         recipient_dice = cluster.chance.dice(f"mailbox of {mail.recipient}")
-        if attempt.sent is Sent.REFUSED:
+        if attempt.sent is SendOutcome.REFUSED:
             self.refused.add(mail.notice)
-        elif attempt.sent is not Sent.NOT_SENT and recipient_dice.random() < _BOUNCE_SHARE:
+        elif attempt.sent is not SendOutcome.NOT_SENT and recipient_dice.random() < _BOUNCE_SHARE:
             self.reports_pending += 1
             _ = loop.spawn(loop.outside, self._bounce(mail, recipient_dice.choice((b"5.1.1", b"5.2.2"))))
         return attempt
 
     async def lift_quota(self) -> None:
         """End the quota after one more period, so that the remaining mail does not take hours."""
-        await asyncio.sleep(_LIMITED_AFTER_CALM_S)
+        await asyncio.sleep(_QUOTA_LIFT_DELAY_S)
         self._quota, self._budget = 0, UNLIMITED
 
     async def _bounce(self, mail: Mail, status: bytes) -> None:
@@ -93,5 +96,5 @@ class MailProvider:
         self.returned.add(mail.notice)
         headers = mail.content.partition(b"\r\n\r\n")[0]
         with suppress(Problem):  # a failover has lost the notice, so its mail is sent again
-            await handler.process(_REPORT % (mail.recipient.encode(), status, headers))
+            await handler.process(_BOUNCE_REPORT_TEMPLATE % (mail.recipient.encode(), status, headers))
         self.reports_pending -= 1

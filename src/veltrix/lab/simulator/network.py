@@ -18,7 +18,7 @@ from veltrix.ports.errors import OutcomeUnknown, PortError, Unavailable
 
 T = TypeVar("T")
 
-PATIENCE_S: Final = 2.0
+CALL_TIMEOUT_S: Final = 2.0
 """How long a caller waits for an answer."""
 
 Reply = Callable[[Any, PortError | None], None]
@@ -68,7 +68,7 @@ class Server:
             self.on_down()
             self.epoch += 1
 
-    def back(self) -> None:
+    def recover(self) -> None:
         """Elect a new primary."""
         if not self.up:
             self.up = True
@@ -114,7 +114,9 @@ class _Call:
             server.unacknowledged.append((self, result))
             return
         lost = network.behaviour.answer_lost
-        network.carry(server.name, self.caller, lost, late_s=0.0, call=(_resolve, self.answer, result, error))
+        network.transmit(
+            server.name, self.caller, lost, late_s=0.0, call=(_resolve, self.answer, result, error)
+        )
 
     def time_out(self, answer: asyncio.Future[Any]) -> None:
         """Time out the caller."""
@@ -136,13 +138,13 @@ class Network:
         self.behaviour = NetworkBehaviour()
         self.cuts: set[tuple[str, str]] = set()
         self.clogs: dict[tuple[str, str], list[tuple[SimProcess, Call]]] = {}
-        self.chance = random
+        self.random = random
         self.calls: Counter[tuple[str, str]] = Counter()
         """The number of requests by host and server."""
         self.attempts: Counter[str] = Counter()
         """How often clients sent each command to the log, and each request to the provider."""
         self._ordered = ordered
-        self._last_s: dict[tuple[str, SimProcess], float] = {}
+        self._last_arrival_s: dict[tuple[str, SimProcess], float] = {}
 
     def cut(self, host: str, *, inward: bool = True, outward: bool = True, others: list[str]) -> None:
         """Separate a host from others, in one or both directions."""
@@ -159,9 +161,9 @@ class Network:
     def unclog(self, source: str, target: str) -> None:
         """Deliver the messages that were held back, in random order."""
         held_back = self.clogs.pop((source, target), [])
-        self.chance.shuffle(held_back)
+        self.random.shuffle(held_back)
         for process, call in held_back:
-            self.carry(source, process, lost=0.0, late_s=0.0, call=call)
+            self.transmit(source, process, lost=0.0, late_s=0.0, call=call)
 
     def heal(self) -> None:
         """End all cuts and clogs."""
@@ -169,7 +171,7 @@ class Network:
         for source, target in list(self.clogs):
             self.unclog(source, target)
 
-    def ask(
+    def execute(
         self,
         server: Server,
         effect: Callable[[], Coroutine[Any, Any, T]],
@@ -182,15 +184,15 @@ class Network:
         Without an answer, writes raise `OutcomeUnknown` and reads raise `Unavailable`. A server that is down
         answers `Unavailable` at once.
         """
-        return self.begin(server, _run_effect, effect, writes=writes, late_s=late_s)
+        return self.start_call(server, _run_effect, effect, writes=writes, late_s=late_s)
 
-    def begin(
+    def start_call(
         self,
         server: Server,
         handle: Callable[..., None],
         *args: Any,
         writes: bool,
-        patience_s: float = PATIENCE_S,
+        patience_s: float = CALL_TIMEOUT_S,
         late_s: float = 0.0,
     ) -> asyncio.Future[Any]:
         """Call `handle(*args, reply)` at the server, which may reply at any time. `late_s` delays the request
@@ -202,41 +204,41 @@ class Network:
         call = _Call(self, caller, server, response, writes)
         loop.call_on_timeout(response, caller, patience_s, call.time_out)
         late_s += server.delay_s
-        self.carry(caller.host, server.process, self.behaviour.lost, late_s, (call.arrive, handle, args))
+        self.transmit(caller.host, server.process, self.behaviour.lost, late_s, (call.arrive, handle, args))
         return response
 
     def send(self, host: str, to: SimProcess, *call: Any) -> None:
         """Send a call that arrives once or is lost."""
-        self.carry(host, to, self.behaviour.lost, late_s=0.0, call=call)
+        self.transmit(host, to, self.behaviour.lost, late_s=0.0, call=call)
 
-    def tell(self, host: str, to: SimProcess, *call: Any, late_s: float = 0.0) -> None:
+    def send_best_effort(self, host: str, to: SimProcess, *call: Any, late_s: float = 0.0) -> None:
         """Send a best-effort message: it may be lost or arrive twice."""
         behaviour = self.behaviour
-        self.carry(host, to, behaviour.lost, late_s, call)
-        if behaviour.duplicated and self.chance.random() < behaviour.duplicated:
-            self.carry(host, to, behaviour.lost, late_s, call)
+        self.transmit(host, to, behaviour.lost, late_s, call)
+        if behaviour.duplicated and self.random.random() < behaviour.duplicated:
+            self.transmit(host, to, behaviour.lost, late_s, call)
 
-    def carry(self, source: str, to: SimProcess, lost: float, late_s: float, call: Call) -> None:
+    def transmit(self, source: str, to: SimProcess, lost: float, late_s: float, call: Call) -> None:
         """Schedule a call in the process `to`.
 
         `lost` is the probability of loss, and `late_s` an extra delay.
         """
         if self.cuts and (source, to.host) in self.cuts:
             return
-        if lost and self.chance.random() < lost:
+        if lost and self.random.random() < lost:
             return
         if self.clogs and (source, to.host) in self.clogs:
             self.clogs[source, to.host].append((to, call))
             return
-        behaviour, random = self.behaviour, self.chance
+        behaviour, random = self.behaviour, self.random
         if behaviour.delayed and random.random() < behaviour.delayed:
             late_s += random.expovariate(1 / behaviour.delay_s)
         else:
             late_s += behaviour.latency_s * (0.5 + random.random())
         arrives_s = self.loop.now_s + late_s
         if self._ordered:  # as on a single TCP connection
-            arrives_s = max(self._last_s.get((source, to), 0.0), arrives_s)
-            self._last_s[source, to] = arrives_s
+            arrives_s = max(self._last_arrival_s.get((source, to), 0.0), arrives_s)
+            self._last_arrival_s[source, to] = arrives_s
         self.loop.timers.set(arrives_s, to, (call, to.context))
 
 

@@ -15,14 +15,14 @@ from veltrix.lab.invariants.ledger import LedgerMonitor, Pool
 from veltrix.lab.invariants.notices import early_claims, stale_results
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.ports.errors import Fenced
-from veltrix.ports.feed import Published, Reply
-from veltrix.ports.ledger import Changes, Head, Term
+from veltrix.ports.feed import FactBatch, Reply
+from veltrix.ports.ledger import Changes, PartitionHead, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.notification.notices import Result
 
-COMPLAINTS_MAX: Final = 50
+VIOLATIONS_MAX: Final = 50
 """The maximum number of violations recorded per run."""
-_WRITES: Final = ("commit", "take_over", "rebind", "relayed")
+_LEDGER_WRITE_METHODS: Final = ("commit", "take_over", "rebind", "relayed")
 
 
 def _pool(name: tuple[str, str], pool: PoolRecord) -> Pool:
@@ -37,21 +37,21 @@ class EngineObserver:
     """
 
     def __init__(self, cluster: Cluster) -> None:
-        self.complaints: list[str] = []
+        self.violations: list[str] = []
         self.claims: Counter[str] = Counter()
-        self.lost_s: list[float] = []
+        self.lossy_failovers_s: list[float] = []
         self._cluster = cluster
         self._ledger: Any = cluster.engines.ledger
         self._monitor = LedgerMonitor()
-        self._heads: dict[int, tuple[Head, int, int]] = {}
+        self._heads: dict[int, tuple[PartitionHead, int, int]] = {}
         self._pools: dict[tuple[str, str], PoolRecord] = {}
-        self._positions: dict[int, int] = {}
-        self._published: dict[int, int] = {}
+        self._planned_seqs: dict[int, int] = {}
+        self._published_seqs: dict[int, int] = {}
         self._out_of_order: dict[int, set[int]] = defaultdict(set)
         self.appended_s: dict[tuple[int, int], float] = {}
         log: Any = cluster.engines.log
         log.append = self._wrap_append(log.append)
-        for name in _WRITES:
+        for name in _LEDGER_WRITE_METHODS:
             setattr(self._ledger, name, self._wrap_ledger_write(name, getattr(self._ledger, name)))
         self._ledger.on_lost = self._on_ledger_failover
         notices: Any = cluster.engines.notices
@@ -65,8 +65,8 @@ class EngineObserver:
     def report(self, violations: Iterable[str]) -> None:
         """Record violations with the current time."""
         for violation in violations:
-            if len(self.complaints) < COMPLAINTS_MAX:
-                self.complaints.append(f"{violation} (at {self._cluster.loop.time():.3f} s)")
+            if len(self.violations) < VIOLATIONS_MAX:
+                self.violations.append(f"{violation} (at {self._cluster.loop.time():.3f} s)")
 
     def expect_restore(self, claims: Counter[str]) -> None:
         """Permit a restore to lose acknowledged data, and reset the claim counts to `claims` from the
@@ -97,7 +97,7 @@ class EngineObserver:
                 self._check_ledger()
             if name == "commit":
                 changes: Changes = args[0]
-                self.report(self._monitor.committed(changes.partition, changes.term))
+                self.report(self._monitor.check_commit(changes.partition, changes.term))
             elif name == "relayed":
                 self._check_relay_position(*args)
             return result
@@ -119,42 +119,44 @@ class EngineObserver:
                 or last_checked[1:] != (decision_count, fact_count)
             ):
                 heads[number] = head, decision_count, fact_count
-                self.report(self._monitor.head(head, decision_count, fact_count))
+                self.report(self._monitor.check_head(head, decision_count, fact_count))
         pools = tables.pools
         changed = [name for name, pool in pools.items() if self._pools.get(name) is not pool]
         if changed:
             self._pools.update((name, pools[name]) for name in changed)
-            self.report(self._monitor.pools(_pool(name, pools[name]) for name in changed))
+            self.report(self._monitor.check_pools(_pool(name, pools[name]) for name in changed))
 
     def _on_ledger_failover(self) -> None:
         """Handle a failover of the ledger that lost writes."""
-        self.lost_s.append(self._cluster.loop.time())
+        self.lossy_failovers_s.append(self._cluster.loop.time())
         heads = [partition.head for partition in self._ledger._tables.partitions.values()]
         pools = self._ledger._tables.pools
-        self.report(self._monitor.failed_over(heads, (_pool(name, pool) for name, pool in pools.items())))
+        self.report(self._monitor.check_failover(heads, (_pool(name, pool) for name, pool in pools.items())))
 
     def _on_notices_failover(self) -> None:
         """Reset the expected state after a failover of the mail queue, which may lose progress and leases."""
         engines: Any = self._cluster.engines
-        self._positions = dict(engines.notices._positions)
+        self._planned_seqs = dict(engines.notices._positions)
         engines.leases.clear()
 
     def _check_fenced_takeover(self, partition: int, term: Term, owner: str, _: LogIdentity) -> None:
         """Check that an owner can repeat its own takeover after a lost answer."""
-        head: Head = self._ledger._tables.partitions[partition].head
+        head: PartitionHead = self._ledger._tables.partitions[partition].head
         if (head.term, head.owner) == (term, owner):
             self.report([f"partition {partition}: {owner} was fenced by its own term {term}"])
 
     def _check_relay_position(self, partition: int, _: Term, seq: int, __: object) -> None:
-        self.report(self._monitor.relayed(partition, seq, self._published.get(partition, 0)))
+        self.report(
+            self._monitor.check_relay_position(partition, seq, self._published_seqs.get(partition, 0))
+        )
 
     def _wrap_record(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
         async def record(partition: int, after_seq: int, upto_seq: int, planned: Any) -> Any:
-            before = self._positions.get(partition, 0)
+            before = self._planned_seqs.get(partition, 0)
             result = await original(partition, after_seq, upto_seq, planned)
             if upto_seq < before:
                 self.report([f"partition {partition}: the inbox went back from {before} to {upto_seq}"])
-            self._positions[partition] = upto_seq
+            self._planned_seqs[partition] = upto_seq
             return result
 
         return record
@@ -181,20 +183,20 @@ class EngineObserver:
 
         return finish
 
-    def _on_published(self, batch: Published) -> None:
+    def _on_published(self, batch: FactBatch) -> None:
         """Check published facts, and track the sequence number up to which the topic has no gaps."""
         for fact in batch.facts[-1:]:
-            self.report(self._monitor.published(batch.partition, fact.seq))
+            self.report(self._monitor.check_publication(batch.partition, fact.seq))
         out_of_order, contiguous_seq = (
             self._out_of_order[batch.partition],
-            self._published.get(batch.partition, 0),
+            self._published_seqs.get(batch.partition, 0),
         )
         out_of_order.update(fact.seq for fact in batch.facts)
         while contiguous_seq + 1 in out_of_order:
             contiguous_seq += 1
             out_of_order.discard(contiguous_seq)
-        self._published[batch.partition] = contiguous_seq
+        self._published_seqs[batch.partition] = contiguous_seq
 
     def _on_replied(self, replies: Sequence[Reply]) -> None:
         last = replies[-1].decision
-        self.report(self._monitor.replied(last.partition, last.offset))
+        self.report(self._monitor.check_reply(last.partition, last.offset))

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.lab.simulator.chance import Dice
-from veltrix.lab.simulator.series import Ask, OrganizerAsk, occurrence, publish_series
+from veltrix.lab.simulator.chance import LightRandom
+from veltrix.lab.simulator.series import Ask, OrganizerAsk, occurrence_spec, publish_series
 from veltrix.lab.simulator.workload import FREE
 
-HOLDERS_SHARE: Final = 0.4
+PASS_HOLDERS_SHARE: Final = 0.4
 """The share of buyers who have a pass, in runs with passes."""
 PASS_COUNT: Final = 10
-RETURN_SHARE: Final = 0.3
+CANCEL_VISIT_SHARE: Final = 0.3
 WITHDRAW_SHARE: Final = 0.05
 TRANSFER_SHARE: Final = 0.05
 
@@ -26,11 +26,11 @@ class PassHolders:
     ids.
     """
 
-    def __init__(self, dice: Dice, passes: list[tuple[str, int]], dates: list[str]) -> None:
+    def __init__(self, dice: LightRandom, passes: list[tuple[str, int]], dates: list[str]) -> None:
         self.dice = dice
         self._passes = passes
         self._dates = dates
-        self._booked: list[str] = []
+        self._visit_links: list[str] = []
 
     async def visit(self, ask: Ask) -> None:
         """Withdraw from a random pass, or book a visit and sometimes transfer the pass or cancel a visit."""
@@ -43,19 +43,19 @@ class PassHolders:
             random, f"/v1/registrations/{pass_link}/visits", {"event": random.choice(self._dates)}
         )
         if booked is not None and booked["link"] is not None:
-            self._booked.append(booked["link"])
+            self._visit_links.append(booked["link"])
         if random.random() < TRANSFER_SHARE:
             contact = {"name": "Finn", "email": f"finn{ticket_number}@example.org"}
             await ask(
                 random, f"/v1/registrations/{pass_link}/transfer", {"contact": contact, "seat": ticket_number}
             )
-        if self._booked and random.random() < RETURN_SHARE:
-            await ask(random, f"/v1/registrations/{random.choice(self._booked)}/cancel", {})
+        if self._visit_links and random.random() < CANCEL_VISIT_SHARE:
+            await ask(random, f"/v1/registrations/{random.choice(self._visit_links)}/cancel", {})
 
 
-async def create_pass_holders(dice: Dice, ask: OrganizerAsk, headers: dict[str, str]) -> PassHolders:
+async def create_pass_holders(dice: LightRandom, ask: OrganizerAsk, headers: dict[str, str]) -> PassHolders:
     """Create a series and sell its passes, before faults begin."""
-    series, dates = await publish_series(ask, headers, occurrence("course", capacity=3, price_minor=0))
+    series, dates = await publish_series(ask, headers, occurrence_spec("course", capacity=3, price_minor=0))
     offer = {"visits": 2, "months": 60, "price": FREE}
     sale = await ask("POST", f"/v1/series/{series}/cards", offer, headers)
     path, passes = f"/v1/events/{sale['event']}/registrations", []

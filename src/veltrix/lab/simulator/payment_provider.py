@@ -12,11 +12,10 @@ from veltrix.ports.errors import OutcomeUnknown, Rejected
 from veltrix.ports.payment_books import KnownPayment, Payout, PayoutState, WithoutBalance
 from veltrix.ports.payment_books import Page as Books
 from veltrix.ports.payment_provider import (
-    AccountFound,
+    CheckoutRequest,
     Movement,
     MovementKind,
     NoticeEndpoint,
-    Opening,
     ProviderAccount,
     ProviderPayment,
     ProviderPaymentState,
@@ -24,6 +23,7 @@ from veltrix.ports.payment_provider import (
     RefundOrder,
     RefundState,
     TooManyRequests,
+    VerifiedAccount,
 )
 from veltrix.ports.simulated import buggify
 
@@ -32,7 +32,7 @@ from veltrix.ports.simulated import buggify
 class Page:
     """The provider's payment page, and the money that it took."""
 
-    opening: Opening
+    opening: CheckoutRequest
     """The request with which Veltrix opened this page."""
     state: ProviderPaymentState = ProviderPaymentState.OPEN
     fee_minor: int | None = None
@@ -51,7 +51,7 @@ class Page:
         ]
         return sum(self.orders[refund_id].amount_minor for refund_id in not_failed)
 
-    def shown_refund(self, refund_id: str) -> ProviderRefund:
+    def refund_view(self, refund_id: str) -> ProviderRefund:
         return replace(
             self.refunds[refund_id], amount_minor=self.orders[refund_id].amount_minor, order=refund_id
         )
@@ -69,7 +69,7 @@ class SimulatedProvider(WithoutBalance):
         self.busy = self.lost = 0
         self.refunds_arrive = True
         self._numbers = count(1)
-        self._by_key: dict[str, str] = {}
+        self._page_ids_by_key: dict[str, str] = {}
 
     def page_of(self, payment: str) -> Page:
         """Return the newest page for a Veltrix payment id."""
@@ -87,15 +87,15 @@ class SimulatedProvider(WithoutBalance):
         page.state = ProviderPaymentState.PAID
         return True
 
-    async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
+    async def open(self, account: ProviderAccount, opening: CheckoutRequest) -> ProviderPayment:
         """Open a payment page. A retry of the same attempt returns the existing page."""
         self._raise_if_busy()
         key = f"{opening.id}-{opening.attempt}-{opening.closes_ms}"
-        if key not in self._by_key:
-            self._by_key[key] = f"page_{next(self._numbers)}"
-            self.pages[self._by_key[key]] = Page(opening)
+        if key not in self._page_ids_by_key:
+            self._page_ids_by_key[key] = f"page_{next(self._numbers)}"
+            self.pages[self._page_ids_by_key[key]] = Page(opening)
         self._raise_if_response_lost()
-        return self._payment_view(self._by_key[key])
+        return self._payment_view(self._page_ids_by_key[key])
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Return the current state of a payment."""
@@ -121,7 +121,7 @@ class SimulatedProvider(WithoutBalance):
             page.orders[order.id] = order
             page.refunds[order.id] = ProviderRefund(order.id, RefundState.ON_ITS_WAY)
         self._raise_if_response_lost()
-        return page.shown_refund(order.id)
+        return page.refund_view(order.id)
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
         """Return a payment's refunds, first completing pending ones if `refunds_arrive` is set."""
@@ -130,7 +130,7 @@ class SimulatedProvider(WithoutBalance):
         for refund_id, refund in page.refunds.items():
             if self.refunds_arrive and refund.state is RefundState.ON_ITS_WAY:
                 page.refunds[refund_id] = ProviderRefund(refund_id, RefundState.DONE)
-        return [page.shown_refund(refund_id) for refund_id in page.refunds]
+        return [page.refund_view(refund_id) for refund_id in page.refunds]
 
     def fail_refund(self, refund: str) -> bool:
         """Mark a refund as returned by the bank. Return False if it does not exist."""
@@ -143,12 +143,12 @@ class SimulatedProvider(WithoutBalance):
     async def cancel_refund(self, account: ProviderAccount, reference: str, refund: str) -> None:
         raise Rejected("no refund waits for balance")
 
-    async def check(self, account: ProviderAccount) -> AccountFound:
+    async def check(self, account: ProviderAccount) -> VerifiedAccount:
         """Accept every API key except "wrong"."""
         self._raise_if_busy()
         if account.secret == "wrong":  # noqa: S105 - of the simulator
             raise Rejected("invalid key")
-        return AccountFound("Simulated", test="test_" in account.secret)
+        return VerifiedAccount("Simulated", test="test_" in account.secret)
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int

@@ -14,8 +14,8 @@ from dataclasses import dataclass, replace
 from random import Random
 from typing import Any, Final
 
-from veltrix.lab.simulator.chance import Chance, Dice
-from veltrix.lab.simulator.conference import Attendees, choose_addons, conference
+from veltrix.lab.simulator.chance import LightRandom, RandomStreams
+from veltrix.lab.simulator.conference import Attendees, choose_addons, conference_spec
 from veltrix.lab.simulator.courses import Courses
 from veltrix.lab.simulator.draws import Draws
 from veltrix.lab.simulator.environment import Buggify
@@ -27,23 +27,23 @@ from veltrix.lab.simulator.shop import Buyers
 from veltrix.lab.simulator.slots.museum import Museum
 from veltrix.lab.simulator.workload import RATE_PER_S, ChangingRegistrants, TicketScanners, Visitors, Workload
 
-TAIL_S: Final = 10.0
+FAULT_OVERRUN_S: Final = 10.0
 """Faults continue for this long after the last client came."""
 
-PACES: Final = (0.4, 1.0, 1.0, 2.0)
+PAUSE_FACTORS: Final = (0.4, 1.0, 1.0, 2.0)
 """Factors for the mean pause between faults. Some defects need many faults at once, others few."""
 
-CROWDS: Final = (1, 1, 1, 2, 5, 40)
-CROWD_S: Final = 0.05
+GROUP_SIZES: Final = (1, 1, 1, 2, 5, 40)
+GROUP_ARRIVAL_S: Final = 0.05
 """The time within which a group of clients arrives."""
 
 VISITORS_SHARE: Final = 0.15
 """The share of clients that read, confirm a hold late, or register without an idempotency key."""
 
-DOORS_SHARE: Final = 0.15
+CHECK_IN_SHARE: Final = 0.15
 """The share of clients that show their tickets at a door."""
 
-HOLDERS_SHARE: Final = 0.1
+CHANGING_REGISTRANTS_SHARE: Final = 0.1
 """The share of clients that change their registration, in runs with such clients."""
 
 ATTENDEES_SHARE: Final = 0.25
@@ -63,7 +63,7 @@ ERRANDS_SHARE: Final = 0.2
 DRAWS_SHARE: Final = 0.6
 """The share of clients that come for a draw, in runs with draws."""
 
-_CLIENT_DICE: ContextVar[Dice] = ContextVar("_DRAWN")
+_CLIENT_DICE: ContextVar[LightRandom] = ContextVar("_DRAWN")
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,12 +98,12 @@ class Plan:
         """Return the number of faults and of clients."""
         return len(self.strikes) + len(self.sites), len(self.visits)
 
-    def shorter(self, seconds: float) -> Plan:
+    def truncated(self, seconds: float) -> Plan:
         """Return the same plan, ending earlier."""
         return replace(
             self,
             seconds=seconds,
-            strikes=tuple(strike for strike in self.strikes if strike.at_s <= seconds + TAIL_S),
+            strikes=tuple(strike for strike in self.strikes if strike.at_s <= seconds + FAULT_OVERRUN_S),
             visits=tuple(visit for visit in self.visits if visit.at_s <= seconds),
         )
 
@@ -113,13 +113,13 @@ class PlannedNemesis(Nemesis):
 
     planned: Sequence[Strike] = ()
 
-    def draw(self, seconds: float) -> tuple[Strike, ...]:
+    def generate_strikes(self, seconds: float) -> tuple[Strike, ...]:
         """Generate the random schedule of faults for a run of this length."""
-        random, names, weights = self._random, list(self.shares), list(self.shares.values())
+        random, names, weights = self._random, list(self.weights), list(self.weights.values())
         strikes: list[Strike] = []
-        pause_s = MEAN_PAUSE_S * random.choice(PACES)
+        pause_s = MEAN_PAUSE_S * random.choice(PAUSE_FACTORS)
         at_s = random.expovariate(1 / pause_s)
-        while at_s < seconds + TAIL_S:
+        while at_s < seconds + FAULT_OVERRUN_S:
             strikes.append(Strike(len(strikes), round(at_s, 6), *random.choices(names, weights)))
             at_s += random.expovariate(1 / pause_s)
         return tuple(strikes)
@@ -130,16 +130,16 @@ class PlannedNemesis(Nemesis):
         began_s = loop.time()
         for strike in self.planned:
             await asyncio.sleep(max(0.0, began_s + strike.at_s - loop.time()))
-            if self._calm:
+            if self._has_ended:
                 return
             self.strikes.append(strike)
             self._begin(strike)
 
-    async def calm(self) -> None:
+    async def end_faults(self) -> None:
         """End all faults. Which hosts stay broken has its own random stream, so it does not depend on earlier
         faults."""
         self._random = self._cluster.chance.stream("calm")
-        await super().calm()
+        await super().end_faults()
 
 
 class PlannedWorkload(Workload):
@@ -158,29 +158,29 @@ class PlannedWorkload(Workload):
     theatre: Theatre | None = None
 
     @property
-    def random(self) -> Dice:
+    def random(self) -> LightRandom:
         """The random stream of the current client."""
         return _CLIENT_DICE.get(self._default_dice)
 
     @random.setter
-    def random(self, random: Dice) -> None:
+    def random(self, random: LightRandom) -> None:
         self._default_dice = random
 
     async def run(self, seconds: float) -> None:
         """Start the clients; return when each has its answer or gave up."""
         loop = self.cluster.loop
         began_s = loop.time()
-        self.until_s = began_s + seconds
+        self.retry_until_s = began_s + seconds
         clients: list[asyncio.Task[None]] = []
         visits = iter(self.planned)
 
         def schedule_next(arrived: Visit | None = None) -> None:
             if arrived is not None:
                 name = f"{self.cluster.chance.seed}/visit/{arrived.number}"
-                clients.append(_start_with_dice(Dice(name), self._run_random_client()))
+                clients.append(_start_with_dice(LightRandom(name), self._run_random_client()))
             visit = next(visits, None)
             if visit is not None:
-                loop.post(loop.outside, began_s + visit.at_s, schedule_next, visit)
+                loop.schedule_at(loop.outside, began_s + visit.at_s, schedule_next, visit)
 
         schedule_next()
         await asyncio.sleep(seconds)
@@ -190,7 +190,9 @@ class PlannedWorkload(Workload):
     def _spec(self, number: int) -> dict[str, Any]:
         spec = super()._spec(number)
         return (
-            spec if self.attendees is None else conference(self.random, spec, online=self.buyers is not None)
+            spec
+            if self.attendees is None
+            else conference_spec(self.random, spec, online=self.buyers is not None)
         )
 
     def _person(self, event: str) -> dict[str, Any]:
@@ -218,22 +220,22 @@ class PlannedWorkload(Workload):
             await self.attendees.visit(self.random)
         elif self.visitors is not None and roll < VISITORS_SHARE:
             await self.visitors.visit(self.random)
-        elif self.scanners is not None and roll >= 1 - DOORS_SHARE:
-            await self.scanners.come(self.random)
-        elif self.registrants is not None and roll < VISITORS_SHARE + HOLDERS_SHARE:
+        elif self.scanners is not None and roll >= 1 - CHECK_IN_SHARE:
+            await self.scanners.scan_order(self.random)
+        elif self.registrants is not None and roll < VISITORS_SHARE + CHANGING_REGISTRANTS_SHARE:
             await self.registrants.change(self.random)
         else:
-            await self._client()
+            await self._run_client()
 
 
-def draw_visits(seed: int, seconds: float) -> tuple[Visit, ...]:
+def generate_visits(seed: int, seconds: float) -> tuple[Visit, ...]:
     """Generate the clients' arrival times from the seed."""
-    random = Chance(seed, "plan").stream("visits")
-    mean_s = sum(CROWDS) / len(CROWDS) / RATE_PER_S
+    random = RandomStreams(seed, "plan").stream("visits")
+    mean_s = sum(GROUP_SIZES) / len(GROUP_SIZES) / RATE_PER_S
     times_s: list[float] = []
     at_s = random.expovariate(1 / mean_s)
     while at_s < seconds:
-        times_s += [at_s + CROWD_S * random.random() for _ in range(random.choice(CROWDS))]
+        times_s += [at_s + GROUP_ARRIVAL_S * random.random() for _ in range(random.choice(GROUP_SIZES))]
         at_s += random.expovariate(1 / mean_s)
     times_s = [at_s for at_s in times_s if at_s < seconds]  # drop arrivals after the end
     return tuple(Visit(number, round(at_s, 6)) for number, at_s in enumerate(sorted(times_s)))
@@ -241,13 +243,13 @@ def draw_visits(seed: int, seconds: float) -> tuple[Visit, ...]:
 
 def set_sites(buggify: Buggify, plan: Plan) -> None:
     """Activate the plan's `buggify` sites, and no others."""
-    buggify.shares = dict(plan.sites)
-    for site in buggify.shares:
+    buggify.probabilities = dict(plan.sites)
+    for site in buggify.probabilities:
         chance = Random(f"{plan.seed}/site/{site}")  # noqa: S311 - must be reproducible
         buggify._streams[site] = chance
 
 
-def _start_with_dice(dice: Dice, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+def _start_with_dice(dice: LightRandom, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
     """Start a task with its own random stream."""
     context = copy_context()
     context.run(_CLIENT_DICE.set, dice)

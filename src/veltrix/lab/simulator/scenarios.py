@@ -20,8 +20,8 @@ from veltrix.lab.simulator.faults import FAULTS, Strike
 from veltrix.lab.simulator.plans import Plan, Visit
 from veltrix.ports.simulated import SITES
 
-FORMAT: Final = 1
-PYTHON: Final = f"{sys.version_info.major}.{sys.version_info.minor}"
+FORMAT_VERSION: Final = 1
+PYTHON_VERSION: Final = f"{sys.version_info.major}.{sys.version_info.minor}"
 SECONDS_MAX: Final = 3_600.0
 ENTRIES_MAX: Final = 100_000
 _FIELDS: Final = frozenset(
@@ -64,7 +64,7 @@ class Scenario:
     complaint: str = ""
     """The violation that the run reported."""
     mutant: str = ""
-    python: str = PYTHON
+    python: str = PYTHON_VERSION
     wire: int = COMMAND_VERSION
 
 
@@ -72,7 +72,7 @@ def to_text(scenario: Scenario) -> str:
     """Return the scenario as it is written to a file."""
     plan = scenario.plan
     document = {
-        "scenario": FORMAT,
+        "scenario": FORMAT_VERSION,
         "wire": scenario.wire,
         "python": scenario.python,
         "found": scenario.found,
@@ -119,10 +119,10 @@ def from_text(text: str, *, any_python: bool = False) -> Scenario:
         seconds=float(reader.number("seconds", (int, float), 0, SECONDS_MAX)),
         strikes=tuple(reader.entries("strikes", _strike)),
         visits=tuple(reader.entries("visits", _visit)),
-        sites=tuple(reader.shares("sites", SITES).items()),
+        sites=tuple(reader.named_numbers("sites", SITES).items()),
         bounds=tuple(
-            reader.shares(
-                "bounds", LOWERED_LIMITS | LOWERED_DRAW_LIMITS, most=float(limits.UNDECIDED_MAX)
+            reader.named_numbers(
+                "bounds", LOWERED_LIMITS | LOWERED_DRAW_LIMITS, maximum=float(limits.UNDECIDED_MAX)
             ).items()
         ),
         conference=reader.boolean("conference"),
@@ -142,9 +142,9 @@ def from_text(text: str, *, any_python: bool = False) -> Scenario:
 
 def _check_versions(document: dict[str, Any], *, any_python: bool) -> None:
     """Refuse other formats and versions."""
-    if document.get("scenario") != FORMAT:
+    if document.get("scenario") != FORMAT_VERSION:
         raise ScenarioError(
-            "scenario", f"unknown format {document.get('scenario')!r}, not {FORMAT}",
+            "scenario", f"unknown format {document.get('scenario')!r}, not {FORMAT_VERSION}",
             "Make a new one: `veltrix simulate shrink SEED`",
         )  # fmt: skip
     if document.get("wire") != COMMAND_VERSION:
@@ -155,11 +155,13 @@ def _check_versions(document: dict[str, Any], *, any_python: bool) -> None:
     python = document.get("python")
     if not isinstance(python, str):
         raise ScenarioError(
-            "python", "it is missing or not a string", f'Name the Python that made it, such as "{PYTHON}"'
+            "python",
+            "it is missing or not a string",
+            f'Name the Python that made it, such as "{PYTHON_VERSION}"',
         )
-    if python != PYTHON and not any_python:
+    if python != PYTHON_VERSION and not any_python:
         raise ScenarioError(
-            "python", f"Python {python} made it; under Python {PYTHON} the run would differ",
+            "python", f"Python {python} made it; under Python {PYTHON_VERSION} the run would differ",
             f"Run it with Python {python}",
         )  # fmt: skip
 
@@ -201,7 +203,9 @@ class _Reader:
             parsed.append(read(entry, location))
         return parsed
 
-    def shares(self, field: str, allowed_names: Collection[str], most: float = 1.0) -> dict[str, float]:
+    def named_numbers(
+        self, field: str, allowed_names: Collection[str], maximum: float = 1.0
+    ) -> dict[str, float]:
         """Read an object of names and numbers."""
         values = self._document.get(field, {})
         if not isinstance(values, dict):
@@ -211,7 +215,7 @@ class _Reader:
                 raise ScenarioError(
                     f"{field}.{name}", "unknown name", f"Use one of {', '.join(sorted(allowed_names))}"
                 )
-            _number(values, name, f"{field}.{name}", (int, float), 0, most)
+            _number(values, name, f"{field}.{name}", (int, float), 0, maximum)
         return values
 
 

@@ -6,18 +6,18 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
-from veltrix.lab.simulator.chance import Dice
-from veltrix.lab.simulator.conference import ONLINE, REFUND_POLICIES, TICKET_MINOR
+from veltrix.lab.simulator.chance import LightRandom
+from veltrix.lab.simulator.conference import ONLINE_PAYMENT_SETTINGS, REFUND_POLICIES, TICKET_PRICE_MINOR
 
 OCCURRENCES: Final = 3
 POLLS: Final = 60
 
-Ask = Callable[[Dice, str, Any], Awaitable[Any]]
+Ask = Callable[[LightRandom, str, Any], Awaitable[Any]]
 """A function that retries a request until it gets a response, and returns None if it is refused."""
 OrganizerAsk = Callable[..., Awaitable[Any]]
 
 
-def occurrence(slug: str, capacity: int, price_minor: int) -> dict[str, Any]:
+def occurrence_spec(slug: str, capacity: int, price_minor: int) -> dict[str, Any]:
     """Return the request body that creates the first event of a series."""
     price = {"amount_minor": price_minor, "currency": "EUR"}
     return {
@@ -49,9 +49,9 @@ async def publish_series(
     return series, events
 
 
-async def rebookable_occurrences(dice: Dice, ask: OrganizerAsk, headers: dict[str, str]) -> list[str]:
+async def rebookable_occurrences(dice: LightRandom, ask: OrganizerAsk, headers: dict[str, str]) -> list[str]:
     """Create a series that is paid online and allows rebooking, and return its events."""
-    first_event = occurrence("workshop", dice.choice([8, 100]), TICKET_MINOR)
-    first_event |= {"payment": ONLINE, "refund_steps": dice.choice(REFUND_POLICIES)}
+    first_event = occurrence_spec("workshop", dice.choice([8, 100]), TICKET_PRICE_MINOR)
+    first_event |= {"payment": ONLINE_PAYMENT_SETTINGS, "refund_steps": dice.choice(REFUND_POLICIES)}
     _, events = await publish_series(ask, headers, first_event, changeable_until=0)
     return events

@@ -23,12 +23,12 @@ from veltrix.domain.rules.billing import order_awaiting_invoice
 from veltrix.invoices.bills import orders_of
 from veltrix.journal.conversion import concerns_journal
 from veltrix.lab.invariants.online import PaymentAtProvider
-from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster
-from veltrix.lab.simulator.engines import Remote
+from veltrix.lab.simulator.engines import RemoteAdapter
 from veltrix.lab.simulator.exchanges import BUYER, Exchange
 from veltrix.lab.simulator.network import Server
-from veltrix.lab.simulator.passes import HOLDERS_SHARE, PassHolders
+from veltrix.lab.simulator.passes import PASS_HOLDERS_SHARE, PassHolders
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.lab.simulator.workload import ask_until_answered
 from veltrix.ports.documents import Documents
@@ -36,7 +36,7 @@ from veltrix.ports.journal import Cursor, JournalStore
 from veltrix.ports.members import Members
 from veltrix.ports.payment_provider import PaymentProvider, ProviderPaymentState, RefundState
 
-ACCOUNT: Final = {"provider": "stripe", "secret": "rk_live_1"}
+PAYMENT_ACCOUNT: Final = {"provider": "stripe", "secret": "rk_live_1"}
 SELLER: Final = {
     "name": "Acme",
     "street": "Quay 1",
@@ -51,25 +51,25 @@ REBOOKING_SHARE: Final = 0.4
 OCCURRENCE_CANCELLED_SHARE: Final = 0.05
 INVOICED_SHARE: Final = 0.6
 """The share of people who want an invoice before they pay, in runs with invoices."""
-LEAVES_SHARE: Final = 0.2
+ABANDON_PAYMENT_SHARE: Final = 0.2
 """The share of people who open the payment page and do not pay."""
-GIVES_UP_SHARE: Final = 0.1
+RELEASE_TICKETS_SHARE: Final = 0.1
 """The share of buyers who release their tickets in another tab before they pay."""
 PAGE_POLLS: Final = 5
 """How many times a client polls for the payment page's URL."""
 PAYMENT_PAGE_S: Final = 3.0
 """The mean time that a client spends on the payment page. Some exceed their hold."""
 REFUND_SHARE: Final = 0.2
-RETURN_SHARE: Final = 0.3
+CANCEL_TICKET_SHARE: Final = 0.3
 """The share of buyers who give their tickets back."""
-MOVES_SHARE: Final = 0.03
-CANCELS_SHARE: Final = 0.01
+RESCHEDULE_EVENT_SHARE: Final = 0.03
+CANCEL_EVENT_SHARE: Final = 0.01
 """The shares of payments after which the organizer reschedules or cancels the event."""
-RETURNING: Final = 5
+CANCELLATIONS_AFTER_RESCHEDULE: Final = 5
 """How many people give tickets back after the event was moved."""
-NOTICES: Final = (0, 1, 1, 2)
+WEBHOOK_COUNTS: Final = (0, 1, 1, 2)
 """The possible numbers of webhook deliveries per payment."""
-SETTLED_MS: Final = 900_000
+SETTLED_HORIZON_MS: Final = 900_000
 """Payments are settled when nothing is to be done for them within this time."""
 _DUE_PAYMENTS_MAX: Final = 100
 _WORK_KINDS: Final = ("booking", "card_visit", "job", "event_settlement")
@@ -86,12 +86,14 @@ class Shop:
         self.provider = SimulatedProvider()
         self.stored_documents = MemoryDocuments()
         loop, network = cluster.loop, cluster.network
-        servers = self.servers = {name: Server(name, loop.begin(name)) for name in ("documents", "provider")}
-        self.documents = cast(Documents, Remote(network, servers["documents"], self.stored_documents))
+        servers = self.servers = {
+            name: Server(name, loop.start_process(name)) for name in ("documents", "provider")
+        }
+        self.documents = cast(Documents, RemoteAdapter(network, servers["documents"], self.stored_documents))
         self.stored_journal = MemoryJournal()
-        self.journal = cast(JournalStore, Remote(network, servers["documents"], self.stored_journal))
-        self.members = cast(Members, Remote(network, servers["documents"], MemoryMembers()))
-        provider = Remote(network, servers["provider"], self.provider)
+        self.journal = cast(JournalStore, RemoteAdapter(network, servers["documents"], self.stored_journal))
+        self.members = cast(Members, RemoteAdapter(network, servers["documents"], MemoryMembers()))
+        provider = RemoteAdapter(network, servers["provider"], self.provider)
         self.providers = {"stripe": cast(PaymentProvider, provider)}
 
     async def has_journal_of(self, partition: int, facts: Sequence[NumberedFact]) -> bool:
@@ -105,16 +107,16 @@ class Shop:
         Polling of payments that are still open, and of invoices that await payment, does not count as work. A
         completed payment counts until it has been polled.
         """
-        until_ms = now_ms + SETTLED_MS
+        until_ms = now_ms + SETTLED_HORIZON_MS
         if any([await self.stored_documents.due(kind, until_ms, limit=1) for kind in _WORK_KINDS]):
             return False
         unpaid_check_ids = _waiting_for_payment(registrations)
         for check in await self.stored_documents.due("invoice_check", until_ms, sys.maxsize):
-            if check.due_ms <= now_ms + limits.INVOICE_QUIET_S * 1000 or check.id not in unpaid_check_ids:
+            if check.due_ms <= now_ms + limits.INVOICE_DEBOUNCE_S * 1000 or check.id not in unpaid_check_ids:
                 return False
         due_payments = await self.stored_documents.due("online_payment", until_ms, _DUE_PAYMENTS_MAX)
         paid_ids = {payment.payment for payment in self.payments()}
-        still_open_ids = _open_beyond(until_ms, registrations) - paid_ids if due_payments else set()
+        still_open_ids = _payments_open_beyond(until_ms, registrations) - paid_ids if due_payments else set()
         return len(due_payments) < _DUE_PAYMENTS_MAX and still_open_ids.issuperset(
             document.id for document in due_payments
         )
@@ -163,7 +165,7 @@ def _waiting_for_payment(registrations: Collection[Registration]) -> set[str]:
     return {f"{registration}/{order}" for registration, order in requested if order in unpaid}
 
 
-def _open_beyond(until_ms: int, registrations: Iterable[Registration]) -> set[str]:
+def _payments_open_beyond(until_ms: int, registrations: Iterable[Registration]) -> set[str]:
     """Return the ids of the open payments of registrations that keep their tickets beyond `until_ms`."""
     held = [
         registration
@@ -189,173 +191,180 @@ class Buyers:
         self._cluster = cluster
         self._shop = shop
         self._headers = headers
-        self._recent = recent
-        self._numbers = 0
-        self.invoices: Dice | None = None
-        self.dates: Dice | None = None
+        self._recent_registrations = recent
+        self._counter = 0
+        self.invoice_dice: LightRandom | None = None
+        self.booking_dice: LightRandom | None = None
         self.ticket_types: Mapping[str, Sequence[str]] = {}
         self.pass_holders: PassHolders | None = None
         self.occurrences: Sequence[str] = ()
 
-    async def visit(self, random: Dice) -> None:
+    async def visit(self, random: LightRandom) -> None:
         """Run one client, who uses a pass, books several events, rebooks, or pays for a registration."""
-        if self.pass_holders is not None and self.pass_holders.dice.random() < HOLDERS_SHARE:
-            await self.pass_holders.visit(self._ask)
-        elif self.dates is not None and self.dates.random() < BOOKED_SHARE:
-            await self._book(self.dates)
+        if self.pass_holders is not None and self.pass_holders.dice.random() < PASS_HOLDERS_SHARE:
+            await self.pass_holders.visit(self._request)
+        elif self.booking_dice is not None and self.booking_dice.random() < BOOKED_SHARE:
+            await self._book(self.booking_dice)
         elif self.occurrences and random.random() < REBOOKING_SHARE:
             await self._rebook(random)
-        elif self._recent:
-            await self._buy(random, random.choice(self._recent).answer)
+        elif self._recent_registrations:
+            await self._buy(random, random.choice(self._recent_registrations).answer)
 
-    async def _buy(self, random: Dice, order: dict[str, Any]) -> None:
-        if self.invoices is not None and self.invoices.random() < INVOICED_SHARE:
-            await self._ask(self.invoices, f"/v1/registrations/{order['link']}/invoices", {})
+    async def _buy(self, random: LightRandom, order: dict[str, Any]) -> None:
+        if self.invoice_dice is not None and self.invoice_dice.random() < INVOICED_SHARE:
+            await self._request(self.invoice_dice, f"/v1/registrations/{order['link']}/invoices", {})
         path = f"/v1/registrations/{order['link']}/online-payments"
-        payment = await self._ask(random, path, {})
+        payment = await self._request(random, path, {})
         for _ in range(PAGE_POLLS):
             if payment is None or payment["url"] is not None:
                 break
             await asyncio.sleep(random.expovariate(1.0))
-            payment = await self._ask(random, path, {})
+            payment = await self._request(random, path, {})
         if payment is None or payment["url"] is None:
             return
         await asyncio.sleep(random.expovariate(1 / PAYMENT_PAGE_S))
         roll = random.random()
-        if roll >= 1 - GIVES_UP_SHARE:
-            await self._ask(random, f"/v1/registrations/{order['link']}/release", {})
-        if roll < LEAVES_SHARE or not self._shop.provider.pay_at(payment["url"]):
+        if roll >= 1 - RELEASE_TICKETS_SHARE:
+            await self._request(random, f"/v1/registrations/{order['link']}/release", {})
+        if roll < ABANDON_PAYMENT_SHARE or not self._shop.provider.pay_at(payment["url"]):
             return
-        for _ in range(random.choice(NOTICES)):
+        for _ in range(random.choice(WEBHOOK_COUNTS)):
             await asyncio.sleep(random.expovariate(1.0))
-            await self._ask(random, "/payment-notices/stripe/acme", payment["id"])
+            await self._request(random, "/payment-notices/stripe/acme", payment["id"])
         roll, registration_id = random.random(), order["registration"]["id"]
         if roll < REFUND_SHARE:
             await self._refund(random, registration_id, payment)
-        elif roll < REFUND_SHARE + RETURN_SHARE:
+        elif roll < REFUND_SHARE + CANCEL_TICKET_SHARE:
             await self._cancel_ticket(random, order)
             if random.random() < REFUND_SHARE:  # then the organizer gives everything back
-                await self._ask(
+                await self._request(
                     random, f"/v1/registrations/{registration_id}/money-returns", {}, self._headers
                 )
-        elif roll >= 1 - MOVES_SHARE:
+        elif roll >= 1 - RESCHEDULE_EVENT_SHARE:
             await self._reschedule_event(random, order["registration"]["event"])
-        elif roll >= 1 - MOVES_SHARE - CANCELS_SHARE:
+        elif roll >= 1 - RESCHEDULE_EVENT_SHARE - CANCEL_EVENT_SHARE:
             await self._cancel_event(random, order["registration"]["event"])
 
-    async def _cancel_ticket(self, random: Dice, order: dict[str, Any]) -> None:
+    async def _cancel_ticket(self, random: LightRandom, order: dict[str, Any]) -> None:
         ticket = {"seat": order["registration"]["seats"][0]["number"]}
-        await self._ask(random, f"/v1/registrations/{order['link']}/cancel", ticket)
+        await self._request(random, f"/v1/registrations/{order['link']}/cancel", ticket)
 
-    async def _book(self, random: Dice) -> None:
+    async def _book(self, random: LightRandom) -> None:
         """Book all events together, and usually pay. Some clients then cancel one date or all dates."""
-        self._numbers += 1
-        contact = {"name": "Dora", "email": f"dora{self._numbers}@example.org"}
+        self._counter += 1
+        contact = {"name": "Dora", "email": f"dora{self._counter}@example.org"}
         dates = [
             {"event": event, "seats": [{"category": random.choice(ticket_types)}]}
             for event, ticket_types in self.ticket_types.items()
         ]
-        wants_invoice = self.invoices is not None and self.invoices.random() < INVOICED_SHARE
+        wants_invoice = self.invoice_dice is not None and self.invoice_dice.random() < INVOICED_SHARE
         body = {"contact": contact, "dates": dates} | ({"invoice": {}} if wants_invoice else {})
-        booking = await self._ask(random, "/v1/bookings", body)
+        booking = await self._request(random, "/v1/bookings", body)
         if booking is None or booking["state"] != "held":
             return
         path = f"/v1/registrations/{random.choice(booking['dates'])['link']}/online-payments"
-        payment = await self._ask(random, path, {})
+        payment = await self._request(random, path, {})
         await asyncio.sleep(random.expovariate(1 / PAYMENT_PAGE_S))
-        if payment is not None and payment["url"] is not None and random.random() >= LEAVES_SHARE:
+        if payment is not None and payment["url"] is not None and random.random() >= ABANDON_PAYMENT_SHARE:
             self._shop.provider.pay_at(payment["url"])
-            await self._ask(random, "/payment-notices/stripe/acme", payment["id"])
-            if wants_invoice and random.random() < 2 * RETURN_SHARE:
+            await self._request(random, "/payment-notices/stripe/acme", payment["id"])
+            if wants_invoice and random.random() < 2 * CANCEL_TICKET_SHARE:
                 await asyncio.sleep(random.expovariate(1 / PAYMENT_PAGE_S))
                 link, action = (
                     random.choice(booking["dates"])["link"],
                     random.choice(["cancel", "dates/cancel"]),
                 )
-                await self._ask(random, f"/v1/registrations/{link}/{action}", {})
+                await self._request(random, f"/v1/registrations/{link}/{action}", {})
 
-    async def _rebook(self, random: Dice) -> None:
+    async def _rebook(self, random: LightRandom) -> None:
         """Buy tickets for an occurrence, and rebook them once or twice.
 
         Some cancel a ticket before or meanwhile, and sometimes the organizer has cancelled the occurrence.
         """
-        self._numbers += 1
-        contact = {"name": "Rita", "email": f"rita{self._numbers}@example.org"}
+        self._counter += 1
+        contact = {"name": "Rita", "email": f"rita{self._counter}@example.org"}
         body: dict[str, Any] = {"contact": contact, "seats": [{"category": "std"}] * random.choice([1, 2])}
-        if self.invoices is not None and random.random() < INVOICED_SHARE:
+        if self.invoice_dice is not None and random.random() < INVOICED_SHARE:
             body["invoice"] = {}
         event = random.choice(self.occurrences)
-        order = await self._ask(random, f"/v1/events/{event}/registrations", body)
+        order = await self._request(random, f"/v1/events/{event}/registrations", body)
         if order is None:
             return
         link = order["link"]
-        payment = await self._ask(random, f"/v1/registrations/{link}/online-payments", {})
-        if payment is not None and payment["url"] is not None and random.random() >= LEAVES_SHARE:
+        payment = await self._request(random, f"/v1/registrations/{link}/online-payments", {})
+        if payment is not None and payment["url"] is not None and random.random() >= ABANDON_PAYMENT_SHARE:
             self._shop.provider.pay_at(payment["url"])
-            await self._ask(random, "/payment-notices/stripe/acme", payment["id"])
+            await self._request(random, "/payment-notices/stripe/acme", payment["id"])
         await asyncio.sleep(random.expovariate(1.0))
         if event == self.occurrences[0] and random.random() < OCCURRENCE_CANCELLED_SHARE:
             await self._cancel_event(random, event)
-        if len(body["seats"]) > 1 and random.random() < RETURN_SHARE:
+        if len(body["seats"]) > 1 and random.random() < CANCEL_TICKET_SHARE:
             await self._cancel_ticket(random, order)
         for _ in range(random.choice([1, 2])):
             event = random.choice([other for other in self.occurrences if other != event])
-            requests = [self._ask(random, f"/v1/registrations/{link}/other-dates", {"event": event})]
-            if random.random() < GIVES_UP_SHARE:
-                requests.append(self._ask(random, f"/v1/registrations/{link}/cancel", {}))
+            requests = [self._request(random, f"/v1/registrations/{link}/other-dates", {"event": event})]
+            if random.random() < RELEASE_TICKETS_SHARE:
+                requests.append(self._request(random, f"/v1/registrations/{link}/cancel", {}))
             rebooked, *_ = await asyncio.gather(*requests)
             if rebooked is None or (link := rebooked["link"]) is None:
                 return
-        if random.random() < RETURN_SHARE:
-            await self._ask(random, f"/v1/registrations/{link}/cancel", {})
+        if random.random() < CANCEL_TICKET_SHARE:
+            await self._request(random, f"/v1/registrations/{link}/cancel", {})
 
-    async def _reschedule_event(self, random: Dice, event: str) -> None:
+    async def _reschedule_event(self, random: LightRandom, event: str) -> None:
         """Move the event to another day. Some people give their tickets back for the full price."""
         day = {"starts_at": f"2031-10-0{1 + random.randrange(3)}T19:00"}
-        await self._ask(random, f"/v1/events/{event}", day, self._headers, method="PATCH")
+        await self._request(random, f"/v1/events/{event}", day, self._headers, method="PATCH")
         await asyncio.gather(
-            *(self._cancel_ticket(random, order) for order in self._recent_orders(event)[:RETURNING])
+            *(
+                self._cancel_ticket(random, order)
+                for order in self._recent_orders(event)[:CANCELLATIONS_AFTER_RESCHEDULE]
+            )
         )
 
-    async def _cancel_event(self, random: Dice, event: str) -> None:
+    async def _cancel_event(self, random: LightRandom, event: str) -> None:
         """Cancel the event, and refund its recent registrations."""
-        if await self._ask(random, f"/v1/events/{event}/cancel", {}, self._headers) is None:
+        if await self._request(random, f"/v1/events/{event}/cancel", {}, self._headers) is None:
             return
         paths = [
             f"/v1/registrations/{order['registration']['id']}/money-returns"
             for order in self._recent_orders(event)
         ]
-        await asyncio.gather(*(self._ask(random, path, {}, self._headers) for path in paths))
+        await asyncio.gather(*(self._request(random, path, {}, self._headers) for path in paths))
 
     def _recent_orders(self, event: str) -> list[dict[str, Any]]:
         return [
-            exchange.answer for exchange in self._recent if exchange.answer["registration"]["event"] == event
+            exchange.answer
+            for exchange in self._recent_registrations
+            if exchange.answer["registration"]["event"] == event
         ]
 
-    async def _refund(self, random: Dice, registration: str, payment: dict[str, Any]) -> None:
+    async def _refund(self, random: LightRandom, registration: str, payment: dict[str, Any]) -> None:
         """Refund a payment partly or fully. Sometimes the refund fails afterwards."""
         body = {
             "payment": payment["id"],
             "amount_minor": random.choice([1, 1_000, payment["amount_minor"] or 1]),
         }
-        response = await self._ask(random, f"/v1/registrations/{registration}/refunds", body, self._headers)
+        response = await self._request(
+            random, f"/v1/registrations/{registration}/refunds", body, self._headers
+        )
         if response is not None and random.random() < REFUND_SHARE:
             await asyncio.sleep(random.expovariate(1.0))
             refund = response["refunds"][-1]["id"]
             if self._shop.provider.fail_refund(refund):
-                await self._ask(random, "/payment-notices/stripe/acme", payment["id"])
+                await self._request(random, "/payment-notices/stripe/acme", payment["id"])
 
-    async def _ask(
+    async def _request(
         self,
-        random: Dice,
+        random: LightRandom,
         path: str,
         body: Any,
         headers: dict[str, str] | None = None,
         *,
         method: str = "POST",
     ) -> Any:
-        self._numbers += 1
-        key = {"idempotency-key": f"buyer-{self._numbers:027d}", "prefer": "wait=3"}
+        self._counter += 1
+        key = {"idempotency-key": f"buyer-{self._counter:027d}", "prefer": "wait=3"}
         return await ask_until_answered(
             self._cluster, random, BUYER, method, path, body, (headers or {}) | key
         )

@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from veltrix.lab.simulator.explore import Run
-from veltrix.lab.simulator.plans import TAIL_S, Plan
+from veltrix.lab.simulator.plans import FAULT_OVERRUN_S, Plan
 
 _VARIABLE_PARTS: Final = re.compile(r"[a-z]{3,}_[0-9a-f]+|\d[\d_.,:-]*|'[^']*'")
 MIN_SECONDS: Final = 1.0
@@ -56,15 +56,15 @@ class Shrinker:
     def _shorten(self, plan: Plan) -> Plan:
         """End the plan earlier: first by halves, then right after its last event."""
         while plan.seconds > MIN_SECONDS:
-            shorter = plan.shorter(round(max(MIN_SECONDS, plan.seconds / 2), 3))
+            shorter = plan.truncated(round(max(MIN_SECONDS, plan.seconds / 2), 3))
             if shorter == plan or not self._still_fails(shorter):
                 break
             plan = shorter
         last_s = max(
             [MIN_SECONDS, *(visit.at_s for visit in plan.visits)]
-            + [strike.at_s - TAIL_S for strike in plan.strikes]
+            + [strike.at_s - FAULT_OVERRUN_S for strike in plan.strikes]
         )
-        trimmed = plan.shorter(round(last_s + 0.001, 3))
+        trimmed = plan.truncated(round(last_s + 0.001, 3))
         return trimmed if trimmed.seconds < plan.seconds and self._still_fails(trimmed) else plan
 
     def _remove_entries(self, plan: Plan, name: str) -> Plan:

@@ -12,9 +12,9 @@ from veltrix.lab.simulator.exchanges import Exchange
 from veltrix.lab.simulator.loop import CURRENT_PROCESS, SimulatedLoop
 from veltrix.observability.logging import set_level
 
-KEPT_MAX: Final = 5_000
-_STOPPED: Final = "partition_stopped"
-_BEHIND: Final = "the log holds"
+LOG_ENTRIES_MAX: Final = 5_000
+_PARTITION_STOPPED: Final = "partition_stopped"
+_LOG_BEHIND_TEXT: Final = "the log holds"
 """Part of a transient error message: after a leader change, the log may briefly lag behind the database."""
 Line = tuple[float, str, str]
 """Virtual seconds, host, text."""
@@ -35,7 +35,9 @@ class _Listener(logging.Handler):
         error = record.exc_info[1] if record.exc_info else None
         if error is not None:
             message += f": {type(error).__name__}: {error}"
-        if record.levelno >= logging.ERROR and not (message.startswith(_STOPPED) and _BEHIND in message):
+        if record.levelno >= logging.ERROR and not (
+            message.startswith(_PARTITION_STOPPED) and _LOG_BEHIND_TEXT in message
+        ):
             self._errors.append(message)
         if self._entries is not None:
             host = CURRENT_PROCESS.get(self._loop.outside).host
@@ -47,9 +49,9 @@ class Timeline:
 
     def __init__(self, loop: SimulatedLoop, fault_log: Sequence[str], exchanges: Sequence[Exchange]) -> None:
         self._loop = loop
-        self._story = fault_log
+        self._fault_log = fault_log
         self._exchanges = exchanges
-        self._logged: deque[Line] = deque(maxlen=KEPT_MAX)
+        self._logged: deque[Line] = deque(maxlen=LOG_ENTRIES_MAX)
 
     @contextmanager
     def listening(self, errors: list[str], *, tracing: bool) -> Iterator[None]:
@@ -78,7 +80,7 @@ class Timeline:
         ]
 
     def _faults(self) -> Iterator[Line]:
-        for line in self._story:
+        for line in self._fault_log:
             at_s, _, text = line.strip().partition(" ")
             yield float(at_s), "nemesis", f"*** {' '.join(text.split())}"
 

@@ -14,7 +14,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.lab.simulator.loop import SimProcess
 from veltrix.lab.simulator.network import Network, Server
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
-from veltrix.ports.feed import Published, Reply, Subscription
+from veltrix.ports.feed import FactBatch, Reply, Subscription
 
 FEED_QUEUE_MAX: Final = 64
 
@@ -29,7 +29,7 @@ class Topic:
     subscriptions: list[tuple[SimProcess, Subscription]] = field(default_factory=list)
     listeners: dict[str, tuple[SimProcess, Callable[[Sequence[Reply]], None]]] = field(default_factory=dict)
     last_seqs: dict[int, int] = field(default_factory=dict)
-    on_published: Callable[[Published], None] = lambda batch: None
+    on_published: Callable[[FactBatch], None] = lambda batch: None
     on_replied: Callable[[Sequence[Reply]], None] = lambda replies: None
 
 
@@ -44,7 +44,7 @@ class SimFeed:
         topic = self._topic
 
         async def effect() -> None:
-            batch = Published(partition, list(facts), next_offset)
+            batch = FactBatch(partition, list(facts), next_offset)
             topic.on_published(batch)
             if facts:
                 topic.last_seqs[partition] = max(facts[-1].seq, topic.last_seqs.get(partition, 0))
@@ -52,10 +52,10 @@ class SimFeed:
                 subscriber for subscriber in topic.subscriptions if not subscriber[0].ended
             ]
             for process, subscription in topic.subscriptions:
-                topic.network.tell(topic.server.name, process, subscription.put, batch)
+                topic.network.send_best_effort(topic.server.name, process, subscription.put, batch)
 
         try:
-            await topic.network.ask(topic.server, effect, writes=True)
+            await topic.network.execute(topic.server, effect, writes=True)
         except OutcomeUnknown as error:
             raise Unavailable(str(error)) from error
 
@@ -65,12 +65,12 @@ class SimFeed:
         async def effect() -> int:
             return self._topic.last_seqs.get(partition, 0)
 
-        return await self._topic.network.ask(self._topic.server, effect, writes=False)
+        return await self._topic.network.execute(self._topic.server, effect, writes=False)
 
     def subscribe(self) -> Subscription:
         """Add a subscriber in the current process."""
         subscription = Subscription(FEED_QUEUE_MAX)
-        self._topic.subscriptions.append((self._topic.network.loop.process(), subscription))
+        self._topic.subscriptions.append((self._topic.network.loop.current_process(), subscription))
         return subscription
 
 
@@ -91,12 +91,12 @@ class SimReplies:
         topic, listener = self._topic, self._topic.listeners.get(reply_to)
         if listener is None or not topic.server.up:
             return
-        if (topic.network.loop.process().host, topic.server.name) in topic.network.cuts:
+        if (topic.network.loop.current_process().host, topic.server.name) in topic.network.cuts:
             return
         topic.on_replied(replies)
         process, receive = listener
-        topic.network.tell(topic.server.name, process, receive, list(replies))
+        topic.network.send_best_effort(topic.server.name, process, receive, list(replies))
 
     def listen(self, receive: Callable[[Sequence[Reply]], None]) -> None:
         """Receive replies in the current process."""
-        self._topic.listeners[self._address] = (self._topic.network.loop.process(), receive)
+        self._topic.listeners[self._address] = (self._topic.network.loop.current_process(), receive)

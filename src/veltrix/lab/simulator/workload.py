@@ -15,29 +15,29 @@ from typing import Any, Final
 
 from veltrix.domain import limits
 from veltrix.encoding.wire import rfc3339
-from veltrix.lab.simulator.chance import Dice
-from veltrix.lab.simulator.cluster import BEGAN_MS, NDJSON, Cluster, Host, SimResponse
+from veltrix.lab.simulator.chance import LightRandom
+from veltrix.lab.simulator.cluster import NDJSON, SIMULATION_START_MS, Cluster, Host, SimResponse
 from veltrix.lab.simulator.exchanges import Exchange, held_until_ms
 
-PATIENCE_S: Final = 4.0
-IMPORT_PATIENCE_S: Final = 20.0
+REQUEST_TIMEOUT_S: Final = 4.0
+IMPORT_TIMEOUT_S: Final = 20.0
 RATE_PER_S: Final = 14.5
 ORGANIZER_SHARE: Final = 0.02
 ERASING_SHARE: Final = 0.05
 TRIES: Final = 4
 """How often a client tries under faults. Clients without a decision try again once everything is healthy."""
-WAIT_S: Final = 2.0
-WAIT_MAX_S: Final = 8.0
-POLITE_SHARE: Final = 0.9
+BACKOFF_BASE_S: Final = 2.0
+BACKOFF_MAX_S: Final = 8.0
+BACKOFF_SHARE: Final = 0.9
 """The share of clients with exponential backoff that respect Retry-After. The others do neither."""
-HERD_SHARE: Final = 0.002
-HERDS: Final = (10, 20, 40, 150)
+BURST_SHARE: Final = 0.002
+BURST_SIZES: Final = (10, 20, 40, 150)
 """The possible sizes of a burst of simultaneous registrations."""
 IMPORT_SHARE: Final = 0.015
 IMPORT_SIZES: Final = (3, 10, 30, 60)
 """The number of people in an organizer's import."""
 FREE: Final = {"amount_minor": 0, "currency": "EUR"}
-ANSWERED_S: Final = limits.KEEP_GRANT_S + 20.0
+DECISION_TIMEOUT_S: Final = limits.KEEP_GRANT_S + 20.0
 """The time within which a client must get its decision after the faults end.
 
 It allows for a host that can reach only the coordinator, and so keeps its partition for a while.
@@ -57,13 +57,13 @@ class ClientRequest:
     event: str
     body: Any
     sent_s: float
-    heard_s: float = -1.0
+    received_s: float = -1.0
     status: int | None = None
     answer: Any = None
     tries: int = 1
 
     @property
-    def settled(self) -> bool:
+    def is_final(self) -> bool:
         """Whether the response is final, so that no retry is needed.
 
         For an import, every row must be final.
@@ -84,17 +84,17 @@ class Workload:
     """The people who register, and the events that they register for."""
 
     cluster: Cluster
-    random: Dice
+    random: LightRandom
     headers: dict[str, str]
     events: list[str] = field(default_factory=list)
     history: list[ClientRequest] = field(default_factory=list)
     links: list[tuple[str, str]] = field(default_factory=list)
-    categories: dict[str, list[str]] = field(default_factory=dict)
-    until_s: float = math.inf
+    ticket_types: dict[str, list[str]] = field(default_factory=dict)
+    retry_until_s: float = math.inf
     """The time at which clients stop retrying. `retry_undecided` resends their requests after the faults."""
     with_guests: bool = False
     """Whether contacts name their guests, and organizers often erase a person's data."""
-    _numbers: int = 0
+    _counter: int = 0
 
     def __post_init__(self) -> None:
         self.organizers = Organizers(self.cluster, self.headers)
@@ -107,26 +107,26 @@ class Workload:
             event = created["id"]
             await self.ask("POST", f"/v1/events/{event}/open", None, self.headers)
             self.events.append(event)
-            self.categories[event] = [
+            self.ticket_types[event] = [
                 ticket_type["key"]
                 for ticket_type in spec["categories"]
                 if "addon_to" not in ticket_type and "hidden" not in ticket_type
             ]
-        self.cluster.buggify.calm = False
+        self.cluster.buggify.is_disabled = False
 
-    async def ask_again(self) -> None:
+    async def retry_undecided(self) -> None:
         """Repeat every undecided request until it is decided, once everything is healthy."""
-        self.until_s = math.inf
-        undecided = iter([request for request in self.history if not request.settled])
+        self.retry_until_s = math.inf
+        undecided = iter([request for request in self.history if not request.is_final])
         await asyncio.gather(*(self._retry_requests(undecided) for _ in range(RETRY_CONCURRENCY)))
 
     async def _retry_requests(self, undecided: Iterator[ClientRequest]) -> None:
         """Repeat requests one after the other."""
         for request in undecided:
-            until_s = self.cluster.loop.time() + ANSWERED_S
-            while not request.settled and self.cluster.loop.time() < until_s:
+            until_s = self.cluster.loop.time() + DECISION_TIMEOUT_S
+            while not request.is_final and self.cluster.loop.time() < until_s:
                 await self._ask_until_decided(
-                    request, most=40
+                    request, max_attempts=40
                 )  # enough attempts to reach a process that is not paused
 
     def _spec(self, number: int) -> dict[str, Any]:
@@ -151,20 +151,20 @@ class Workload:
             spec["holds"] = {"ttl_s": 10}
         return spec
 
-    async def _client(self) -> None:
+    async def _run_client(self) -> None:
         roll = self.random.random()
         if roll < ORGANIZER_SHARE:
             await self._organize()
         elif self.with_guests and roll > 1 - ERASING_SHARE:
             await self._organize(erase=True)
-        elif roll < ORGANIZER_SHARE + HERD_SHARE:
+        elif roll < ORGANIZER_SHARE + BURST_SHARE:
             await self._register_burst()
-        elif roll < ORGANIZER_SHARE + HERD_SHARE + IMPORT_SHARE:
+        elif roll < ORGANIZER_SHARE + BURST_SHARE + IMPORT_SHARE:
             await self._import()
         elif roll < 0.15 and self.links:
             await self._cancel()
         elif roll < 0.25 and self.history:
-            await self._repeat(self.random.choice(self.history), other=self.random.random() < 0.3)
+            await self._repeat(self.random.choice(self.history), change_body=self.random.random() < 0.3)
         else:
             await self._register()
 
@@ -185,23 +185,23 @@ class Workload:
     async def _register_burst(self) -> None:
         """Send a burst of simultaneous registrations."""
         event = self._random_event()
-        await asyncio.gather(*(self._register(event) for _ in range(self.random.choice(HERDS))))
+        await asyncio.gather(*(self._register(event) for _ in range(self.random.choice(BURST_SIZES))))
 
     async def _import(self) -> None:
         """Import a list of people."""
         event, random = self._random_event(), self.random
         people = [self._person(event) for _ in range(random.choice(IMPORT_SIZES))]
-        self._numbers += 1
+        self._counter += 1
         request = ClientRequest(
-            "import", f"key-{self._numbers:028d}", event, people, self.cluster.loop.time()
+            "import", f"key-{self._counter:028d}", event, people, self.cluster.loop.time()
         )
         self.history.append(request)
         await self._ask_until_decided(request, TRIES)
 
     def _person(self, event: str) -> dict[str, Any]:
         """Return a new person's request body."""
-        self._numbers += 1
-        number, random, ticket_types = self._numbers, self.random, self.categories[event]
+        self._counter += 1
+        number, random, ticket_types = self._counter, self.random, self.ticket_types[event]
         size = random.choice([1, 1, 1, 2, 4])
         tickets: list[dict[str, Any]] = [{"category": random.choice(ticket_types)} for _ in range(size)]
         for index, ticket in enumerate(tickets[1:] if self.with_guests else (), start=1):
@@ -220,61 +220,61 @@ class Workload:
         event = event or self._random_event()
         body = self._person(event)
         request = ClientRequest(
-            "register", f"key-{self._numbers:028d}", event, body, self.cluster.loop.time()
+            "register", f"key-{self._counter:028d}", event, body, self.cluster.loop.time()
         )
         self.history.append(request)
         await self._ask_until_decided(request, TRIES)
         if request.status == 201:
             self.links.append((request.answer["link"], event))
 
-    async def _repeat(self, original: ClientRequest, *, other: bool) -> None:
+    async def _repeat(self, original: ClientRequest, *, change_body: bool) -> None:
         """Repeat a request, or send another body under its key."""
         if original.kind != "register":
             return
         body = original.body
-        if other:
+        if change_body:
             body = {**body, "contact": {**body["contact"], "name": "Somebody else"}}
-        kind = "other body" if other else "register"
+        kind = "other body" if change_body else "register"
         request = ClientRequest(kind, original.key, original.event, body, self.cluster.loop.time())
         self.history.append(request)
         await self._ask_until_decided(request, TRIES)
 
     async def _cancel(self) -> None:
         link, event = self.links.pop(self.random.randrange(len(self.links)))
-        self._numbers += 1
+        self._counter += 1
         request = ClientRequest(
-            "cancel", f"key-{self._numbers:028d}", event, {"link": link}, self.cluster.loop.time()
+            "cancel", f"key-{self._counter:028d}", event, {"link": link}, self.cluster.loop.time()
         )
         self.history.append(request)
         await self._ask_until_decided(request, TRIES)
 
-    async def _ask_until_decided(self, request: ClientRequest, most: int) -> None:
+    async def _ask_until_decided(self, request: ClientRequest, max_attempts: int) -> None:
         """Retry a request with its idempotency key until it is decided, or `max_attempts` are used up."""
         hosts, random = self._hosts(), self.random
         first_host = random.randrange(len(hosts))
-        for number in range(first_host, first_host + most):
+        for number in range(first_host, first_host + max_attempts):
             host = hosts[number % len(hosts)]  # each retry goes to the next host
             path, body = f"/v1/events/{request.event}/registrations", request.body
-            headers, timeout_s = {"idempotency-key": request.key, "prefer": "wait=3"}, PATIENCE_S
+            headers, timeout_s = {"idempotency-key": request.key, "prefer": "wait=3"}, REQUEST_TIMEOUT_S
             if request.kind == "cancel":
                 path, body = f"/v1/registrations/{request.body['link']}/cancel", {}
             elif request.kind == "import":
-                path, timeout_s = f"/v1/events/{request.event}/imports", IMPORT_PATIENCE_S
+                path, timeout_s = f"/v1/events/{request.event}/imports", IMPORT_TIMEOUT_S
                 headers = {**self.headers, "idempotency-key": request.key, "content-type": NDJSON}
             client = f"client {random.randrange(50)}"
             response = await self.cluster.request(client, host, "POST", path, body, headers, timeout_s)
             wait_s = 0.0
             if response is not None:
-                request.heard_s = self.cluster.loop.time()
+                request.received_s = self.cluster.loop.time()
                 request.status, request.answer, wait_s = response
-                if request.settled:
+                if request.is_final:
                     return
             request.tries += 1
-            wait_s = min(max(wait_s, WAIT_S * 2 ** (number - first_host)), WAIT_MAX_S)
-            if random.random() >= POLITE_SHARE:
+            wait_s = min(max(wait_s, BACKOFF_BASE_S * 2 ** (number - first_host)), BACKOFF_MAX_S)
+            if random.random() >= BACKOFF_SHARE:
                 wait_s = 0.25
             wait_s *= 0.5 + random.random()
-            if self.cluster.loop.time() + wait_s > self.until_s:
+            if self.cluster.loop.time() + wait_s > self.retry_until_s:
                 return
             await asyncio.sleep(wait_s)
 
@@ -311,15 +311,15 @@ class Organizers:
     def __init__(self, cluster: Cluster, headers: dict[str, str]) -> None:
         self._cluster = cluster
         self._headers = headers
-        self._numbers = 0
+        self._request_count = 0
 
-    async def act(self, random: Dice, event: str, emails: list[str]) -> None:
+    async def act(self, random: LightRandom, event: str, emails: list[str]) -> None:
         """Make one random change to an event."""
         roll = random.random()
         if roll < 0.35:
             await self._resize(random, event)
         elif roll < 0.55:
-            await self._reword(random, event)
+            await self._change_title_or_time(random, event)
         elif roll < 0.75:
             await self._close_a_while(random, event)
         elif roll < 0.77:
@@ -327,7 +327,7 @@ class Organizers:
         elif emails:
             await self.erase(random, event, random.choice(emails))
 
-    async def _resize(self, random: Dice, event: str) -> None:
+    async def _resize(self, random: LightRandom, event: str) -> None:
         """Change the capacities, perhaps below what is taken."""
         view = await self._ask(random, "GET", f"/v1/events/{event}", None)
         if view is None:
@@ -335,25 +335,29 @@ class Organizers:
         pools = [{"key": pool["key"], "capacity": random.choice([1, 5, 50, 300])} for pool in view["pools"]]
         await self._ask(random, "PATCH", f"/v1/events/{event}", {"pools": pools})
 
-    async def _reword(self, random: Dice, event: str) -> None:
+    async def _change_title_or_time(self, random: LightRandom, event: str) -> None:
         """Change the title, or the time, about which everybody is notified."""
         change: dict[str, Any] = {"title": f"Event {random.randrange(1000)}"}
         if random.random() < 0.5:
             change = {"starts_at": f"2031-10-04T1{random.randrange(10)}:00"}
         await self._ask(random, "PATCH", f"/v1/events/{event}", change)
 
-    async def _close_a_while(self, random: Dice, event: str) -> None:
+    async def _close_a_while(self, random: LightRandom, event: str) -> None:
         if await self._ask(random, "POST", f"/v1/events/{event}/close", None) is not None:
             await asyncio.sleep(random.expovariate(2.0))
             await self._ask(random, "POST", f"/v1/events/{event}/open", None)
 
-    async def erase(self, random: Dice, event: str, email: str) -> None:
+    async def erase(self, random: LightRandom, event: str, email: str) -> None:
         """Erase a person from an event."""
         await self._ask(random, "POST", f"/v1/events/{event}/erasures", {"email": email})
 
-    async def _ask(self, random: Dice, method: str, path: str, body: Any) -> Any:
-        self._numbers += 1
-        headers = {**self._headers, "prefer": "wait=3", "idempotency-key": f"organizer-{self._numbers:020d}"}
+    async def _ask(self, random: LightRandom, method: str, path: str, body: Any) -> Any:
+        self._request_count += 1
+        headers = {
+            **self._headers,
+            "prefer": "wait=3",
+            "idempotency-key": f"organizer-{self._request_count:020d}",
+        }
         if method == "GET":
             del headers["idempotency-key"]
         return await ask_until_answered(self._cluster, random, "organizer", method, path, body, headers)
@@ -361,7 +365,7 @@ class Organizers:
 
 async def ask_until_answered(
     cluster: Cluster,
-    random: Dice,
+    random: LightRandom,
     client: str,
     method: str,
     path: str,
@@ -374,7 +378,7 @@ async def ask_until_answered(
     for _ in range(TRIES):
         hosts = [host for host in cluster.hosts.values() if host.kind == "registration"]
         response = await cluster.request(
-            client, random.choice(hosts), method, path, body, headers, PATIENCE_S
+            client, random.choice(hosts), method, path, body, headers, REQUEST_TIMEOUT_S
         )
         if response is not None and response.status not in (202, 429, 503):
             value = empty if response.value is None else response.value
@@ -383,7 +387,7 @@ async def ask_until_answered(
     return None
 
 
-COPIES_SHARE: Final = 0.15
+DOUBLE_SCAN_SHARE: Final = 0.15
 """The share of tickets shown at two doors at once."""
 LEAVE_SHARE: Final = 0.1
 OFFLINE_SHARE: Final = 0.1
@@ -409,9 +413,9 @@ class TicketScanners:
         self._headers = headers
         self._recent = recent
         self._lists = lists
-        self._numbers = 0
+        self._scan_count = 0
 
-    async def come(self, random: Dice) -> None:
+    async def scan_order(self, random: LightRandom) -> None:
         """Scan the tickets of a recent registration, one after the other."""
         orders = [exchange.answer["registration"] for exchange in self._recent]
         confirmed = [order for order in orders if order["status"] == "confirmed"]
@@ -420,19 +424,19 @@ class TicketScanners:
         order = random.choice(confirmed)
         event = order["event"]
         for ticket_code in [item["ticket"] for item in order["seats"] if "ticket" in item]:
-            copies = 2 if random.random() < COPIES_SHARE else 1
+            copies = 2 if random.random() < DOUBLE_SCAN_SHARE else 1
             await asyncio.gather(*(self._scan(random, event, ticket_code) for _ in range(copies)))
             if random.random() < LEAVE_SHARE:
                 await self._scan(random, event, ticket_code, undo=True)
 
-    async def _scan(self, random: Dice, event: str, ticket: str, *, undo: bool = False) -> None:
-        self._numbers += 1
-        scan = f"scan-{self._numbers:020d}"
+    async def _scan(self, random: LightRandom, event: str, ticket: str, *, undo: bool = False) -> None:
+        self._scan_count += 1
+        scan = f"scan-{self._scan_count:020d}"
         body: dict[str, Any] = {"ticket": ticket, "scan_id": scan, "undo": undo}
         if self._lists:
             body["list"] = random.choice(self._lists)
         if random.random() < OFFLINE_SHARE:
-            body["scanned_at"] = rfc3339(BEGAN_MS + round(self._cluster.loop.time() * 1000))
+            body["scanned_at"] = rfc3339(SIMULATION_START_MS + round(self._cluster.loop.time() * 1000))
             await asyncio.sleep(random.expovariate(1 / OFFLINE_S))
         door, path = f"door {random.randrange(4)}", f"/v1/events/{event}/check-ins"
         headers = {**self._headers, "prefer": "wait=3", "idempotency-key": scan}
@@ -441,7 +445,7 @@ class TicketScanners:
 
 TICKET_TYPES: Final = ("std", "dining")
 """The ticket types of the simulated events. Some events lack "dining"."""
-CHEATS_SHARE: Final = 0.3
+CONCURRENT_CHANGE_SHARE: Final = 0.3
 """The share of transfers during which the former holder also tries to change a ticket."""
 
 
@@ -455,9 +459,9 @@ class ChangingRegistrants:
     def __init__(self, cluster: Cluster, recent: Sequence[Exchange]) -> None:
         self._cluster = cluster
         self._recent = recent
-        self._numbers = 0
+        self._request_count = 0
 
-    async def change(self, random: Dice) -> None:
+    async def change(self, random: LightRandom) -> None:
         """Make one random change."""
         if not self._recent:
             return
@@ -471,35 +475,35 @@ class ChangingRegistrants:
         else:
             await self._transfer(random, link, ticket)
 
-    async def _move(self, random: Dice, link: str, ticket: dict[str, Any]) -> None:
+    async def _move(self, random: LightRandom, link: str, ticket: dict[str, Any]) -> None:
         other = next(ticket_type for ticket_type in TICKET_TYPES if ticket_type != ticket["category"])
         await self._ask(random, link, "move", {"seat": ticket["number"], "category": other})
 
-    async def _transfer(self, random: Dice, link: str, ticket: dict[str, Any]) -> None:
+    async def _transfer(self, random: LightRandom, link: str, ticket: dict[str, Any]) -> None:
         """Transfer the registration, or one of its tickets."""
-        name = f"friend {self._numbers}"
+        name = f"friend {self._request_count}"
         body: dict[str, Any] = {
             "contact": {"name": name, "email": f"{name.replace(' ', '')}@example.org"},
         }
         roll = random.random()
-        if roll < CHEATS_SHARE:
+        if roll < CONCURRENT_CHANGE_SHARE:
             await asyncio.gather(self._ask(random, link, "transfer", body), self._move(random, link, ticket))
         else:
-            if roll < (1 + CHEATS_SHARE) / 2:
+            if roll < (1 + CONCURRENT_CHANGE_SHARE) / 2:
                 body["seat"] = ticket["number"]
             await self._ask(random, link, "transfer", body)
 
-    async def _ask(self, random: Dice, link: str, action: str, body: dict[str, Any]) -> None:
-        self._numbers += 1
-        headers = {"idempotency-key": f"holder-{self._numbers:025d}", "prefer": "wait=3"}
+    async def _ask(self, random: LightRandom, link: str, action: str, body: dict[str, Any]) -> None:
+        self._request_count += 1
+        headers = {"idempotency-key": f"holder-{self._request_count:025d}", "prefer": "wait=3"}
         path = f"/v1/registrations/{link}/{action}"
         await ask_until_answered(self._cluster, random, "holder", "POST", path, body, headers)
 
 
 POLL_COUNT: Final = 3
-AROUND_S: Final = 0.3
+DEADLINE_JITTER_S: Final = 0.3
 """Holds are confirmed this close to their deadline, before or after it."""
-HOLD_AWAITED_S: Final = 700.0
+HOLD_WAIT_MAX_S: Final = 700.0
 """Nobody waits for a deadline that is further away: the run would exceed its time limit."""
 
 
@@ -514,12 +518,12 @@ class Visitors:
         self._cluster = cluster
         self._events = events
         self._recent = recent
-        self._numbers = 0
+        self._visitor_count = 0
 
-    async def visit(self, random: Dice) -> None:
+    async def visit(self, random: LightRandom) -> None:
         """Run one visitor with a random behaviour."""
-        self._numbers += 1
-        name = f"visitor {self._numbers}"
+        self._visitor_count += 1
+        name = f"visitor {self._visitor_count}"
         roll = random.random()
         if roll < 0.4:
             await self._read(name, random)
@@ -528,7 +532,7 @@ class Visitors:
         else:
             await self._register_without_key(name, random)
 
-    async def _read(self, name: str, random: Dice) -> None:
+    async def _read(self, name: str, random: LightRandom) -> None:
         """Read a registration and an event's free seats a few times, at any process."""
         link = random.choice(self._recent).answer["link"] if self._recent else ""
         for _ in range(POLL_COUNT if link else 0):
@@ -540,7 +544,7 @@ class Visitors:
             await self._ask(name, random, "GET", f"/v1/events/{event}/seats", None, {})
             await asyncio.sleep(random.expovariate(2.0))
 
-    async def _confirm_late(self, name: str, random: Dice) -> None:
+    async def _confirm_late(self, name: str, random: LightRandom) -> None:
         """Confirm a hold right before or after its deadline."""
         held = [
             (until_ms, exchange.answer["link"])
@@ -550,14 +554,14 @@ class Visitors:
         if not held:
             return
         until_ms, link = random.choice(held)
-        at_s = (until_ms - BEGAN_MS) / 1000 + random.uniform(-AROUND_S, AROUND_S)
-        if (wait_s := at_s - self._cluster.loop.time()) > HOLD_AWAITED_S:
+        at_s = (until_ms - SIMULATION_START_MS) / 1000 + random.uniform(-DEADLINE_JITTER_S, DEADLINE_JITTER_S)
+        if (wait_s := at_s - self._cluster.loop.time()) > HOLD_WAIT_MAX_S:
             return
         await asyncio.sleep(max(0.0, wait_s))
-        headers = {"idempotency-key": f"confirm-{self._numbers:024d}", "prefer": "wait=3"}
+        headers = {"idempotency-key": f"confirm-{self._visitor_count:024d}", "prefer": "wait=3"}
         await self._ask(name, random, "POST", f"/v1/registrations/{link}/confirm", {}, headers)
 
-    async def _register_without_key(self, name: str, random: Dice) -> None:
+    async def _register_without_key(self, name: str, random: LightRandom) -> None:
         """Register once without a key. After a 202, ask for the decision."""
         body = {
             "contact": {"name": name, "email": f"{name.replace(' ', '')}@example.org"},
@@ -574,8 +578,8 @@ class Visitors:
             )
 
     async def _ask(
-        self, name: str, random: Dice, method: str, path: str, body: object, headers: dict[str, str]
+        self, name: str, random: LightRandom, method: str, path: str, body: object, headers: dict[str, str]
     ) -> SimResponse | None:
         hosts = [host for host in self._cluster.hosts.values() if host.kind == "registration"]
         host: Host = random.choice(hosts)
-        return await self._cluster.request(name, host, method, path, body, headers, PATIENCE_S)
+        return await self._cluster.request(name, host, method, path, body, headers, REQUEST_TIMEOUT_S)

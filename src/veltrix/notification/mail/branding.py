@@ -15,13 +15,13 @@ class MailBrandings:
     """A cache of brandings by organizer and event id. `prepare` fills it, so that `find` needs no I/O."""
 
     source: Brandings | None = None
-    _known: dict[tuple[str, str], Branding] = field(default_factory=dict)
+    _cache: dict[tuple[str, str], Branding] = field(default_factory=dict)
 
     @classmethod
     def of(cls, organizer: str, event: str, branding: Branding) -> MailBrandings:
         """Return a cache that holds the branding of one event."""
         brandings = cls()
-        brandings._known[organizer, event] = branding
+        brandings._cache[organizer, event] = branding
         return brandings
 
     async def prepare(self, notices: Iterable[Notice]) -> None:
@@ -30,11 +30,11 @@ class MailBrandings:
             return
         for cache_key in {(notice.organizer, notice.event) for notice in notices}:
             branding = await self.source.find(*cache_key)
-            self._known.pop(cache_key, None)
-            self._known[cache_key] = branding
-            if len(self._known) > limits.BRANDINGS_CACHED:
-                del self._known[next(iter(self._known))]
+            self._cache.pop(cache_key, None)
+            self._cache[cache_key] = branding
+            if len(self._cache) > limits.BRANDINGS_CACHED:
+                del self._cache[next(iter(self._cache))]
 
     def find(self, organizer: str, event: str) -> Branding:
         """Return the event's cached branding, or `NO_BRANDING`."""
-        return self._known.get((organizer, event), NO_BRANDING)
+        return self._cache.get((organizer, event), NO_BRANDING)

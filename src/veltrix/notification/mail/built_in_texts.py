@@ -18,7 +18,7 @@ from veltrix.formatting.formats import NO_BREAK
 from veltrix.formatting.mail_environment import compile_layouts, render_template
 from veltrix.notification.mail.mime import EncodedTemplate, blank, fill_blanks
 
-_PERSONAL: Final = (
+_MAIL_BLANKS: Final = (
     "name",
     "link",
     "deadline",
@@ -37,9 +37,9 @@ _PERSONAL: Final = (
 
 In templates, `seats` is the ticket list, `ticket` a ticket code and `spot` a reserved seat.
 """
-_TICKET: Final = ("number", "attendee", "ticket", "picture", "addons", "spot")
-_TOTAL: Final = ("total",)
-_TRANSFER: Final = ("due", "deadline", "reference", "picture")
+_TICKET_BLANKS: Final = ("number", "attendee", "ticket", "picture", "addons", "spot")
+_TOTAL_BLANKS: Final = ("total",)
+_BANK_TRANSFER_BLANKS: Final = ("due", "deadline", "reference", "picture")
 _EVENT_VALUES: Final = frozenset(
     {
         *("title", "venue", "when", "zone", "date", "time", "end_date", "end_time", "addon", "series_date"),
@@ -52,7 +52,7 @@ _EVENT_VALUES: Final = frozenset(
     }
 )
 """The variables that are filled in after rendering, so their values are not in the cache key."""
-_RENDERED_MAX: Final = 1_024
+_CACHE_SIZE: Final = 1_024
 
 
 class MailText(NamedTuple):
@@ -79,33 +79,33 @@ class BuiltInTexts:
     def mail(self, kind: NoticeKind, language: str, values: Mapping[str, Any]) -> MailText:
         """Return the template for a kind of mail. `values` are the same for all recipients."""
         values = {**values, "kind": kind.value, "url": blank("link") if values["has_link"] else ""}
-        return self._text_of(f"mails/{kind.template}.j2", language, values, _PERSONAL)
+        return self._render(f"mails/{kind.template}.j2", language, values, _MAIL_BLANKS)
 
-    def seat(self, language: str, values: Mapping[str, Any]) -> MailText:
+    def ticket(self, language: str, values: Mapping[str, Any]) -> MailText:
         """Return the template for one ticket."""
-        return self._text_of("seat.{}.j2", language, values, _TICKET)
+        return self._render("seat.{}.j2", language, values, _TICKET_BLANKS)
 
     def addon(self, language: str, values: Mapping[str, Any]) -> MailText:
         """Return the template for an add-on within its ticket."""
-        return self._text_of("addon.{}.j2", language, values, ())
+        return self._render("addon.{}.j2", language, values, ())
 
     def total(self, language: str, label: str) -> MailText:
         """A line with an amount of money. `label` is a text of `mails/amounts`, such as `total` or `paid`."""
-        return self._text_of("total.{}.j2", language, {"label": label}, _TOTAL)
+        return self._render("total.{}.j2", language, {"label": label}, _TOTAL_BLANKS)
 
     def sentence(self, language: str) -> MailText:
         """Return the template for a paragraph in the ticket list."""
-        return self._text_of("sentence.{}.j2", language, {}, ("sentence",))
+        return self._render("sentence.{}.j2", language, {}, ("sentence",))
 
     def file(self, language: str) -> MailText:
         """Return the template for a link to an invoice."""
-        return self._text_of("file.{}.j2", language, {}, ("title", "url"))
+        return self._render("file.{}.j2", language, {}, ("title", "url"))
 
     def transfer(self, language: str, values: Mapping[str, Any]) -> MailText:
         """Return the template for bank transfer instructions."""
-        return self._text_of("transfer.{}.j2", language, values, _TRANSFER)
+        return self._render("transfer.{}.j2", language, values, _BANK_TRANSFER_BLANKS)
 
-    def _text_of(
+    def _render(
         self, path: str, language: str, values: Mapping[str, Any], blank_names: tuple[str, ...]
     ) -> MailText:
         """Render a template with blanks, using the cache, and then fill in the event's values."""
@@ -114,7 +114,7 @@ class BuiltInTexts:
         key = (path, language, *event_values, *template_values.values())
         rendered = self._rendered.get(key)
         if rendered is None:
-            if len(self._rendered) >= _RENDERED_MAX:
+            if len(self._rendered) >= _CACHE_SIZE:
                 self._rendered.clear()
             template_values |= _blanks((*event_values, *blank_names))
             rendered = self._rendered[key] = render_template(path, "notice.{}.j2", language, template_values)
@@ -122,7 +122,7 @@ class BuiltInTexts:
         escaped = {name: escape(value) for name, value in event_values.items()}
         return MailText(
             fill_blanks(subject, event_values).strip(),
-            EncodedTemplate(_plain(fill_blanks(plain, event_values))),
+            EncodedTemplate(_with_plain_spaces(fill_blanks(plain, event_values))),
             EncodedTemplate(fill_blanks(html, escaped)),
         )
 
@@ -137,6 +137,6 @@ def _blanks(names: tuple[str, ...]) -> dict[str, str]:
     return {name: blank(name) for name in names}
 
 
-def _plain(text: str) -> str:
+def _with_plain_spaces(text: str) -> str:
     """Replace no-break spaces, which hinder searching and copying plain text."""
     return text.replace(NO_BREAK, " ")

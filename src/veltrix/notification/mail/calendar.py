@@ -34,13 +34,13 @@ from veltrix.ports.notification.previews import CalendarEntry
 
 PUBLISH: Final = "PUBLISH"
 
-_PERSONAL: Final = "X-VELTRIX-PERSONAL"
+_RECIPIENT_MARKER: Final = "X-VELTRIX-PERSONAL"
 """A temporary property that marks where the recipient's lines are inserted."""
-_IN_MAILTO: Final = "@!$'*+=~"
+_MAILTO_SAFE_CHARS: Final = "@!$'*+=~"
 """The punctuation that needs no escaping in a `mailto:` URI."""
-_PLAIN: Final = re.compile(r"[\w.~@-]+", re.ASCII)  # most addresses; `quote` is slow
+_URI_SAFE_ADDRESS: Final = re.compile(r"[\w.~@-]+", re.ASCII)  # most addresses; `quote` is slow
 _ORGANIZER: Final = re.compile(rb"^ORGANIZER(?:[^\r]|\r\n )*\r\n", re.MULTILINE)
-_END: Final = b"END:VCALENDAR\r\n"
+_CALENDAR_FOOTER: Final = b"END:VCALENDAR\r\n"
 _LINE_BYTES: Final = 75  # RFC 5545, 3.1: without the line break
 
 
@@ -63,7 +63,7 @@ class CalendarFile(NamedTuple):
 class Invite:
     """The calendar file of one event, in one language, for one method."""
 
-    __slots__ = ("_after", "_encoded", "_unencoded_tail", "method")
+    __slots__ = ("_encoded_prefix", "_suffix", "_unencoded_tail", "method")
 
     def __init__(
         self,
@@ -75,18 +75,25 @@ class Invite:
         join_url: str = "",
     ) -> None:
         self.method = method
-        before, self._after = _event_lines(
+        before, self._suffix = _event_lines(
             event, locale, organizer, page_url, join_url, cancelled=method == CANCEL
         )
-        before = _begin(method) + before
+        before = _calendar_header(method) + before
         # Encode whole base64 lines of the common prefix once. The remainder is encoded per recipient.
         full_lines_size = len(before) // BASE64_LINE_BYTES * BASE64_LINE_BYTES
-        self._encoded, self._unencoded_tail = base64_lines(before[:full_lines_size]), before[full_lines_size:]
+        self._encoded_prefix, self._unencoded_tail = (
+            base64_lines(before[:full_lines_size]),
+            before[full_lines_size:],
+        )
 
     def files(self, entry: Entry) -> list[CalendarFile]:
         """Return the recipient's calendar file, as a list of one."""
-        personal = _identity(entry.uid, entry.sequence, entry.stamp_ms) + _attendee(entry.name, entry.email)
-        content = self._encoded + base64_lines(self._unencoded_tail + personal + self._after + _END)
+        personal = _identity_lines(entry.uid, entry.sequence, entry.stamp_ms) + _attendee_line(
+            entry.name, entry.email
+        )
+        content = self._encoded_prefix + base64_lines(
+            self._unencoded_tail + personal + self._suffix + _CALENDAR_FOOTER
+        )
         return [CalendarFile("invite.ics", self.method, content)]
 
 
@@ -136,23 +143,31 @@ def calendar_files(
 ) -> list[CalendarFile]:
     """Return the calendar files of a mail. `organizer` and `attendee` are (name, address) pairs."""
     sends_invitations = len(entries) <= (1 if in_one_file else limits.MAIL_INVITATIONS_MAX)
-    attendee_line = _attendee(*attendee) if sends_invitations else b""  # PUBLISH allows none
+    attendee_line = _attendee_line(*attendee) if sends_invitations else b""  # PUBLISH allows none
     components = []
     for entry in entries:
         page_url = f"{base_url}/e/{entry.event.id}"
         before, after = _event_lines(
             entry.event, locale, organizer, page_url, entry.join_url, cancelled=entry.cancelled
         )
-        components.append(before + _identity(entry.uid, entry.sequence, stamp_ms) + attendee_line + after)
+        components.append(
+            before + _identity_lines(entry.uid, entry.sequence, stamp_ms) + attendee_line + after
+        )
     if not sends_invitations:
         return [
-            CalendarFile("dates.ics", PUBLISH, base64_lines(b"".join([_begin(PUBLISH), *components, _END])))
+            CalendarFile(
+                "dates.ics",
+                PUBLISH,
+                base64_lines(b"".join([_calendar_header(PUBLISH), *components, _CALENDAR_FOOTER])),
+            )
         ]
     files = []
     for number, (entry, component) in enumerate(zip(entries, components, strict=True), 1):
         method = CANCEL if entry.cancelled else REQUEST
         name = f"{number}-{entry.event.spec.starts_local[:10]}.ics"
-        files.append(CalendarFile(name, method, base64_lines(_begin(method) + component + _END)))
+        files.append(
+            CalendarFile(name, method, base64_lines(_calendar_header(method) + component + _CALENDAR_FOOTER))
+        )
     return files
 
 
@@ -166,15 +181,17 @@ def with_organizer(file: bytes, address: str) -> bytes:
 
 
 @lru_cache
-def _begin(method: str) -> bytes:
-    return bytes(new_calendar(method).to_ical()).removesuffix(_END)
+def _calendar_header(method: str) -> bytes:
+    return bytes(new_calendar(method).to_ical()).removesuffix(_CALENDAR_FOOTER)
 
 
-def _identity(uid: str, sequence: int, stamp_ms: int) -> bytes:
-    return f"UID:{uid}\r\nSEQUENCE:{sequence}\r\nDTSTAMP:{_stamp(stamp_ms // 1000)}\r\n".encode("ascii")
+def _identity_lines(uid: str, sequence: int, stamp_ms: int) -> bytes:
+    return f"UID:{uid}\r\nSEQUENCE:{sequence}\r\nDTSTAMP:{_format_timestamp(stamp_ms // 1000)}\r\n".encode(
+        "ascii"
+    )
 
 
-def _attendee(name: str, email: str) -> bytes:
+def _attendee_line(name: str, email: str) -> bytes:
     return fold_line(
         f'ATTENDEE;CN="{_parameter(name)}";CUTYPE=INDIVIDUAL;ROLE=REQ-PARTICIPANT;'
         f"PARTSTAT=ACCEPTED;RSVP=FALSE:{_mailto(email)}"
@@ -210,8 +227,8 @@ def _cached_event_lines(
     entry = build_calendar_entry(title, venue, times_ms, page_url, cancelled=cancelled, join_url=join_url)
     name, address = organizer
     entry.add("organizer", icalendar.vCalAddress(_mailto(address), params={"CN": _parameter(name)}))
-    entry.add(_PERSONAL, "1")
-    before, _, after = entry.to_ical().partition(f"{_PERSONAL}:1\r\n".encode())
+    entry.add(_RECIPIENT_MARKER, "1")
+    before, _, after = entry.to_ical().partition(f"{_RECIPIENT_MARKER}:1\r\n".encode())
     assert after, "the entry has its marker"
     return before, after
 
@@ -235,13 +252,15 @@ def fold_line(line: str) -> bytes:
 
 
 @lru_cache(maxsize=1_024)
-def _stamp(second: int) -> str:
+def _format_timestamp(second: int) -> str:
     return utc_datetime(second * 1000).strftime("%Y%m%dT%H%M%SZ")
 
 
 def _mailto(address: str) -> str:
     """An address as a URI (RFC 6068). It is escaped, because a `?` in it would add headers."""
-    return f"mailto:{address if _PLAIN.fullmatch(address) else quote(address, safe=_IN_MAILTO)}"
+    return "mailto:" + (
+        address if _URI_SAFE_ADDRESS.fullmatch(address) else quote(address, safe=_MAILTO_SAFE_CHARS)
+    )
 
 
 def _parameter(value: str) -> str:

@@ -19,7 +19,7 @@ from veltrix.domain import limits
 from veltrix.domain.validation.event import Fault
 
 FILTERS: Final = frozenset({"upper", "lower", "title", "capitalize", "trim", "e", "escape"})
-_LOOP: Final = frozenset({"index", "index0", "first", "last", "length"})
+_LOOP_ATTRIBUTES: Final = frozenset({"index", "index0", "first", "last", "length"})
 """The attributes of Jinja2's `loop` variable that templates may use."""
 _VALUE_CHARS: Final = 500  # the assumed length of a value when the size of the output is estimated
 _COMPOUND: Final = (
@@ -32,7 +32,7 @@ _COMPOUND: Final = (
     nodes.Tuple,
     nodes.List,
 )
-_NAMES: Final[Mapping[type[nodes.Node], str]] = {
+_CONSTRUCT_NAMES: Final[Mapping[type[nodes.Node], str]] = {
     nodes.Macro: "macro",
     nodes.CallBlock: "call",
     nodes.Assign: "set",
@@ -68,7 +68,7 @@ class Vocabulary:
     """The variables whose values are the same for all recipients."""
     personal: frozenset[str]
     """The variables that differ by recipient. They can be output, but not tested or filtered."""
-    placed: bool = True
+    allows_personal: bool = True
     """Whether personal variables are allowed at all. They are not allowed in a subject."""
 
 
@@ -157,7 +157,7 @@ class _Checker:
 
     def _check_body(self, body: list[nodes.Node], times: int, depth: int) -> None:
         for node in body:
-            self._count(times, depth)
+            self._add_steps(times, depth)
             if isinstance(node, nodes.Output):
                 for part in node.nodes:
                     self._check_output(part, times, depth)
@@ -216,13 +216,13 @@ class _Checker:
         if (
             isinstance(node, nodes.Name)
             and node.name in self._vocabulary.personal
-            and self._vocabulary.placed
+            and self._vocabulary.allows_personal
         ):
             return
         self._check_expression(node, times, depth + 1)
 
     def _check_expression(self, node: nodes.Node, times: int, depth: int) -> None:
-        self._count(times, depth)
+        self._add_steps(times, depth)
         if isinstance(node, nodes.Const):
             return
         if isinstance(node, nodes.Name):
@@ -231,14 +231,16 @@ class _Checker:
             if node.node is None or node.name not in FILTERS or node.args or node.kwargs:
                 filters = ", ".join(sorted(FILTERS))
                 raise self._fault(node, "template_filter", given=node.name, expected=filters)
-            self._count(times * (self._longest_literal // _VALUE_CHARS), depth)
+            self._add_steps(times * (self._longest_literal // _VALUE_CHARS), depth)
             for operand in _filter_operands(node):
                 self._check_expression(operand, times, depth + 1)
         elif isinstance(node, nodes.Getattr):
             if not isinstance(node.node, nodes.Name) or node.node.name != "loop" or not self._loop_variables:
                 raise self._unsupported(node)
-            if node.attr not in _LOOP:
-                raise self._fault(node, "template_loop", given=node.attr, expected=", ".join(sorted(_LOOP)))
+            if node.attr not in _LOOP_ATTRIBUTES:
+                raise self._fault(
+                    node, "template_loop", given=node.attr, expected=", ".join(sorted(_LOOP_ATTRIBUTES))
+                )
         elif isinstance(node, _COMPOUND):
             for child in node.iter_child_nodes():
                 self._check_expression(child, times, depth + 1)
@@ -250,11 +252,12 @@ class _Checker:
         if name in self._vocabulary.common or name in self._loop_variables:
             return
         allowed = sorted(
-            self._vocabulary.common | (self._vocabulary.personal if self._vocabulary.placed else set())
+            self._vocabulary.common
+            | (self._vocabulary.personal if self._vocabulary.allows_personal else set())
         )
         if name not in self._vocabulary.personal:
             raise self._fault(node, "template_unknown", given=name, expected=", ".join(allowed))
-        if not self._vocabulary.placed:
+        if not self._vocabulary.allows_personal:
             raise self._fault(node, "template_personal", given=name, expected=", ".join(allowed))
         raise self._fault(node, "template_placed", given=name, example=f"{{{{ {name} }}}}")
 
@@ -263,9 +266,9 @@ class _Checker:
             return self._fault(node, "template_call")
         if isinstance(node, nodes.Getattr | nodes.Getitem):
             return self._fault(node, "template_part")
-        return self._fault(node, "template_no", what=_NAMES.get(type(node), type(node).__name__))
+        return self._fault(node, "template_no", what=_CONSTRUCT_NAMES.get(type(node), type(node).__name__))
 
-    def _count(self, times: int, depth: int) -> None:
+    def _add_steps(self, times: int, depth: int) -> None:
         if depth > limits.TEMPLATE_DEPTH_MAX:
             raise _too_deep(self._field)
         self._steps += times

@@ -30,7 +30,7 @@ from veltrix.notification.mail.custom_text_language import (
     render_custom_template,
     variables_in,
 )
-from veltrix.notification.mail.mime import CLOSE, OPEN, EncodedTemplate, blank, clean
+from veltrix.notification.mail.mime import BLANK_END, BLANK_START, EncodedTemplate, blank, clean
 from veltrix.observability.logging import get_logger
 from veltrix.ports.notification.previews import Draft, Variable
 from veltrix.ports.notification.settings import NoticeTemplate, NotificationSettingsStore
@@ -110,20 +110,22 @@ TEMPLATE_VOCABULARY: Final = Vocabulary(
     frozenset(variable.name for variable in VARIABLES if not variable.personal),
     frozenset(variable.name for variable in VARIABLES if variable.personal),
 )
-FLAGS: Final = tuple(
+BOOLEAN_VARIABLES: Final = tuple(
     name
     for name in sorted(TEMPLATE_VOCABULARY.common)
     if name.startswith("has_")
     or name in ("single", "may_confirm", "priced", "by_transfer", "by_online", "approved", "is_late")
 )
-_SUBJECT: Final = Vocabulary(TEMPLATE_VOCABULARY.common, TEMPLATE_VOCABULARY.personal, placed=False)
+_SUBJECT_VOCABULARY: Final = Vocabulary(
+    TEMPLATE_VOCABULARY.common, TEMPLATE_VOCABULARY.personal, allows_personal=False
+)
 
 _SAMPLE_STATUSES: Final = (
     RegistrationStatus.CONFIRMED,
     RegistrationStatus.HELD,
     RegistrationStatus.WAITLISTED,
 )
-_REJECTED: Final = re.compile(
+_ACTIVE_HTML: Final = re.compile(
     r"<\s*(script|iframe|object|embed|form|base|meta)\b|javascript:|\son[a-z]+\s*=", re.IGNORECASE
 )
 """Active HTML content, which a custom text must not contain."""
@@ -142,27 +144,27 @@ class CustomText:
             _check_source(field, source)
         if not draft.text.strip():
             raise TemplateFault("text", "template_empty")
-        self._subject = compile_template("subject", draft.subject, _SUBJECT, html=False)
+        self._subject = compile_template("subject", draft.subject, _SUBJECT_VOCABULARY, html=False)
         self._text = compile_template("text", draft.text, TEMPLATE_VOCABULARY, html=False)
         self._html: Template | None = None
         if draft.html:
-            rejected = _REJECTED.search(draft.html)
+            rejected = _ACTIVE_HTML.search(draft.html)
             if rejected is not None:
                 raise TemplateFault("html", "mail_html", given=rejected.group(0).strip())
             self._html = compile_template("html", draft.html, TEMPLATE_VOCABULARY, html=True)
 
     @cached_property
-    def used(self) -> frozenset[str]:
+    def used_personal_variables(self) -> frozenset[str]:
         """The personal variables that both the plain text and the HTML use."""
         sources = self.draft.text, self.draft.html or self.draft.text
         return TEMPLATE_VOCABULARY.personal.intersection(*map(variables_in, sources))
 
-    def try_out(self) -> None:
+    def render_samples(self) -> None:
         """Render the text with sample values for every variant of its kind. Raises `TemplateFault`."""
         for values in samples(NoticeKind(self.draft.kind)):
-            self.rendered(values)
+            self.render(values)
 
-    def rendered(self, values: Mapping[str, Any]) -> MailText:
+    def render(self, values: Mapping[str, Any]) -> MailText:
         """Render and encode the template. `values` are the same for all recipients."""
         subject, text, html = self.with_blanks(values)
         return MailText(subject, EncodedTemplate(text), EncodedTemplate(html))
@@ -179,9 +181,9 @@ class CustomText:
             NO_BREAK, " "
         )
         if self.draft.kind == NoticeKind.MESSAGE and self._html is None:
-            text, html = _render_markdown(text, _brand(values))
+            text, html = _render_markdown(text, _brand_html(values))
         elif self._html is None:
-            html = _text_to_html_page(escape(text), _brand(values))
+            html = _text_to_html_page(escape(text), _brand_html(values))
         else:
             marked = {name: Markup(placeholder) for name, placeholder in blanks.items()}  # noqa: S704 - a fixed text
             html = render_custom_template("html", self._html, {**values, **marked})
@@ -189,7 +191,7 @@ class CustomText:
             html = _BLOCK_TAG.sub(r'\g<0> dir="auto"', html)
         return subject, _with_final_newline(text), _with_final_newline(html)
 
-    def on_page(self, values: Mapping[str, Any], name: str, link: str) -> tuple[str, Markup]:
+    def render_for_page(self, values: Mapping[str, Any], name: str, link: str) -> tuple[str, Markup]:
         """Render a message's subject and HTML for a web page.
 
         Of the personal values, only name and link are set.
@@ -324,7 +326,7 @@ def samples(kind: NoticeKind) -> Iterator[dict[str, Any]]:
                     "status": status.value,
                     "addon": "Workshop" if has_optional_values else "",
                     "addon_status": "waiting" if has_optional_values else "",
-                    **dict.fromkeys(FLAGS, has_optional_values),
+                    **dict.fromkeys(BOOLEAN_VARIABLES, has_optional_values),
                     "single": single,
                 }
 
@@ -333,7 +335,7 @@ def _check_source(field: str, source: str) -> None:
     max_chars = limits.TEMPLATE_SUBJECT_MAX_CHARS if field == "subject" else limits.TEMPLATE_MAX_CHARS
     if len(source) > max_chars:
         raise TemplateFault(field, "many_characters", count=len(source), most=max_chars)
-    if OPEN in source or CLOSE in source or "\0" in source:
+    if BLANK_START in source or BLANK_END in source or "\0" in source:
         raise TemplateFault(field, "mail_character")
     if field == "subject" and ("\n" in source or "\r" in source):
         raise TemplateFault(field, "several_lines")
@@ -369,7 +371,7 @@ _PAGE: Final = (
 )
 
 
-def _brand(values: Mapping[str, Any]) -> str:
+def _brand_html(values: Mapping[str, Any]) -> str:
     """The organizer's logo, or name, as HTML; empty without one."""
     if not values.get("logo"):
         return _PARAGRAPH.format(f"<b>{escape(values['brand'])}</b>") if values.get("brand") else ""

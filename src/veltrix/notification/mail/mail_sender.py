@@ -19,16 +19,16 @@ from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.formatting.formats import written_language
 from veltrix.notification.mail.direct_mails import open_direct_mail, with_sender
 from veltrix.notification.mail.invoices import mailed_invoices
-from veltrix.notification.mail.renderer import MailImpossible, Renderer
+from veltrix.notification.mail.renderer import Renderer, UnrenderableMail
 from veltrix.notification.notice_data import NoticeData, NoticeDataLoader
-from veltrix.notification.retry import MAIL, Schedule
+from veltrix.notification.retry import MAIL_SCHEDULE, Schedule
 from veltrix.notification.sender import NoMessage, PreparedMessage
 from veltrix.notification.stores import NotificationStores
 from veltrix.observability.logging import get_logger
 from veltrix.ports.notification.accounts import MailAccount
 from veltrix.ports.notification.attachments import Attachment, Attachments
 from veltrix.ports.notification.channel import NOTICE_HEADER, Attempt, Mail, MailTransport
-from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus
+from veltrix.ports.notification.notices import ClaimedNotice, Notice, NoticeStatus
 from veltrix.ports.notification.settings import EVERY_CATEGORY, USER_CHOSEN_REASONS, Reason
 
 _log = get_logger("notification")
@@ -52,21 +52,23 @@ class MailSender:
     transport: MailTransport
     hold_unknown: bool
     stores: NotificationStores
-    schedule: Schedule = MAIL
+    schedule: Schedule = MAIL_SCHEDULE
     attachments: Attachments | None = None
     _hashes: AddressHashes = field(init=False)
 
     def __post_init__(self) -> None:
         self._hashes = AddressHashes.from_secret(self.renderer.signer.secret)
 
-    async def prepare(self, claimed: Sequence[Claimed]) -> list[Callable[[], PreparedMessage | NoMessage]]:
+    async def prepare(
+        self, claimed: Sequence[ClaimedNotice]
+    ) -> list[Callable[[], PreparedMessage | NoMessage]]:
         """Load the notices' data, and return a message builder for each.
 
         Mails that are in the wrong queue, because an account was added or removed, are rerouted and requeued.
         """
         notices, router = [claim.notice for claim in claimed], self.stores.router
         accounts = await router.accounts_for(notices) if router else [None for _ in notices]
-        correctly_routed, organizers_to_reroute = list[Claimed](), list[str]()
+        correctly_routed, organizers_to_reroute = list[ClaimedNotice](), list[str]()
         for claim, account in zip(claimed, accounts, strict=True):
             if router and claim.notice.own_account != (account is not None):
                 organizers_to_reroute.append(claim.notice.organizer)
@@ -99,7 +101,7 @@ class MailSender:
         """Delete the transport's stored copies of these notices' mails."""
         await self.transport.forget(notices)
 
-    async def _load(self, claimed: Sequence[Claimed]) -> dict[str, _Content]:
+    async def _load(self, claimed: Sequence[ClaimedNotice]) -> dict[str, _Content]:
         """Return the content of each claimed notice, by notice id."""
         to_render = [claim for claim in claimed if not claim.notice.is_direct]
         notices = [claim.notice for claim in to_render]
@@ -162,7 +164,7 @@ class MailSender:
             files = files_or_wait_s
         try:
             return self.renderer.mail(data, files, sender)
-        except MailImpossible as error:
+        except UnrenderableMail as error:
             return NoMessage(NoticeStatus.DEAD, f"no mail can be written: {error}")
         except Exception as error:  # one person's data must not stop the others' mails
             _log.exception("rendering_failed", notice=notice.id, kind=notice.kind, event=notice.event)
@@ -230,13 +232,13 @@ async def _suppressed_categories(
                 len(CATEGORIES) + 2,  # row limit, with two more for "all mail" and invitations
             )
             reasons = set(USER_CHOSEN_REASONS if position else Reason)
-            if _is_owed_to_entrant(content):
+            if _is_mandatory_draw_mail(content):
                 reasons.remove(Reason.MANUAL)
             categories |= {row.category for row in rows if row.address == address and row.reason in reasons}
     return frozenset(categories)
 
 
-def _is_owed_to_entrant(content: _Content) -> bool:
+def _is_mandatory_draw_mail(content: _Content) -> bool:
     """Return whether this is a mandatory mail to a confirmed entrant of a draw (a ticket lottery).
 
     Such mails ignore manual suppressions. Otherwise the organizer could hide from an entrant that the entry

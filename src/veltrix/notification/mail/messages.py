@@ -33,13 +33,13 @@ _decoder = msgspec.msgpack.Decoder(MessageContent)
 _UNSUBSCRIBE: Final = "unsubscribe"
 
 
-def message_text(draft: Draft) -> CustomText:
+def compile_message(draft: Draft) -> CustomText:
     """Compile a message in one language, adding an unsubscribe footer if it has no such link.
 
     Raises `TemplateFault`.
     """
     custom = CustomText(draft)
-    if _UNSUBSCRIBE in custom.used:
+    if _UNSUBSCRIBE in custom.used_personal_variables:
         return custom
     footer = as_message_template(texts_in(language_of(draft.locale), "documents")["message"]["footer"])
     return CustomText(replace(draft, text=f"{draft.text.rstrip()}\n\n--\n{footer}\n"))
@@ -73,7 +73,7 @@ class MessageTexts:
         Raises `TemplateFault`.
         """
         cache = cls()
-        cache._by_seq[0] = _Message(b"", {draft.locale: message_text(draft) for draft in drafts})
+        cache._by_seq[0] = _Message(b"", {draft.locale: compile_message(draft) for draft in drafts})
         return cache
 
     async def prepare(self, notices: Iterable[Notice]) -> None:
@@ -101,7 +101,9 @@ class MessageTexts:
     def shows_balance(self, notice: Notice) -> bool:
         """Return whether the notice is a message that lists its recipient's tickets and balance."""
         message = self._by_seq.get(notice.seq) if notice.kind == NoticeKind.MESSAGE else None
-        return message is not None and any("seats" in text.used for text in message.texts.values())
+        return message is not None and any(
+            "seats" in text.used_personal_variables for text in message.texts.values()
+        )
 
     def find(self, notice: Notice, locale: str, default: str) -> CustomText | None:
         """Return the message's template in the recipient's `locale`, the event's `default`, or else any
@@ -125,7 +127,7 @@ class MessageTexts:
             return _Message(payload, texts)
         for text in content.texts:
             try:
-                texts[text.locale] = message_text(draft_of(text))
+                texts[text.locale] = compile_message(draft_of(text))
             except TemplateFault as fault:  # another version of Veltrix accepted it
                 _log.warning(
                     "template_unusable", organizer=organizer, kind=NoticeKind.MESSAGE.value, error=str(fault)

@@ -27,13 +27,13 @@ BASE64_LINE_BYTES: Final = 57
 
 # A blank is a placeholder for a personal value: a name between these two private-use characters, which no
 # other text may contain.
-OPEN: Final = "\ue000"
-CLOSE: Final = "\ue001"
-_BLANK: Final = re.compile(f"{OPEN}([a-z_]+){CLOSE}")
+BLANK_START: Final = "\ue000"
+BLANK_END: Final = "\ue001"
+_BLANK: Final = re.compile(f"{BLANK_START}([a-z_]+){BLANK_END}")
 
 _PLAIN_QP: Final = re.compile(r"[!-<>-~](?:[ -<>-~]{0,70}[!-<>-~])?")
 """A short line that quoted-printable encoding leaves unchanged."""
-_SAME_IN_BOTH: Final = re.compile(r"[!#-%(-;?-~](?:[ !#-%(-;?-~]{0,70}[!#-%(-;?-~])?")
+_NEEDS_NO_ESCAPING: Final = re.compile(r"[!#-%(-;?-~](?:[ !#-%(-;?-~]{0,70}[!#-%(-;?-~])?")
 """A short line that needs neither quoted-printable encoding nor HTML escaping."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -88,7 +88,7 @@ def encode_plain_and_html(text: str, plain: str | None = None) -> tuple[Encoded,
     """
     if not text:
         return NOTHING, NOTHING
-    if _SAME_IN_BOTH.fullmatch(text):
+    if _NEEDS_NO_ESCAPING.fullmatch(text):
         same = text, len(text), None
         return same, same
     return encode_quoted_printable(text if plain is None else plain), encode_quoted_printable(escape(text))
@@ -97,24 +97,26 @@ def encode_plain_and_html(text: str, plain: str | None = None) -> tuple[Encoded,
 class EncodedTemplate:
     """A text with blanks whose literal parts are encoded."""
 
-    __slots__ = ("_begin", "_rest")
+    __slots__ = ("_blanks_and_literals", "_first_literal")
 
     def __init__(self, text: str) -> None:
         begin, *pieces = _BLANK.split(text)
-        self._begin = _literal(begin)
-        self._rest = [(name, _literal(piece)) for name, piece in zip(pieces[::2], pieces[1::2], strict=True)]
+        self._first_literal = _literal(begin)
+        self._blanks_and_literals = [
+            (name, _literal(piece)) for name, piece in zip(pieces[::2], pieces[1::2], strict=True)
+        ]
 
     @property
     def blanks(self) -> frozenset[str]:
         """The names of its blanks."""
-        return frozenset(name for name, _ in self._rest)
+        return frozenset(name for name, _ in self._blanks_and_literals)
 
     def fill(self, values: Mapping[str, Encoded]) -> str:
         """The text with every blank filled. Raises `KeyError` for a blank without a value, which is a bug."""
-        text, first_length, last_length = self._begin
+        text, first_length, last_length = self._first_literal
         out = [text]
         column = first_length if last_length is None else last_length
-        for name, literal in self._rest:
+        for name, literal in self._blanks_and_literals:
             for text, first_length, last_length in (values[name], literal):
                 if text:
                     if column and column + first_length >= LINE_MAX_CHARS:
@@ -127,7 +129,7 @@ class EncodedTemplate:
 
 def blank(name: str) -> str:
     """The placeholder of a personal value while a template is rendered for all recipients."""
-    return f"{OPEN}{name}{CLOSE}"
+    return f"{BLANK_START}{name}{BLANK_END}"
 
 
 def fill_blanks(text: str, values: Mapping[str, str]) -> str:
@@ -137,7 +139,11 @@ def fill_blanks(text: str, values: Mapping[str, str]) -> str:
 
 def without_blanks(text: str) -> str:
     """A text without the two characters that mark blanks."""
-    return text.replace(OPEN, "").replace(CLOSE, "") if OPEN in text or CLOSE in text else text
+    return (
+        text.replace(BLANK_START, "").replace(BLANK_END, "")
+        if BLANK_START in text or BLANK_END in text
+        else text
+    )
 
 
 def clean(text: str) -> str:

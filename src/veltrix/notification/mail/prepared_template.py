@@ -19,7 +19,7 @@ from veltrix.domain.draws.protocol import short_entry
 from veltrix.domain.events.event import Change, Day, Event, EventStatus
 from veltrix.domain.languages import best_tag
 from veltrix.domain.mail.announcements import ScheduleMove, changes_since
-from veltrix.domain.mail.kinds import NoticeKind, choice_in
+from veltrix.domain.mail.kinds import NoticeKind, subscription_category
 from veltrix.domain.mail.spec import CANCEL, REQUEST, Layout
 from veltrix.domain.money.refunds import full_refund_for
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
@@ -79,19 +79,19 @@ class Details(NamedTuple):
     - `has_new_code`: the recipient's ticket got a new code.
     """
 
-    linked: bool = False
+    has_ticket_link: bool = False
     addon: str = ""
     addon_status: str = ""
     has_giver: bool = False
     by_transfer: bool = False
     by_online: bool = False
     has_earlier: bool = False
-    practises: bool = False
-    renewed: bool = False
+    is_test_mode: bool = False
+    has_new_code: bool = False
 
 
 _NO_DETAILS: Final = Details()
-_NO_ENTRY: Final = dict.fromkeys(("entry_id", "entry_code", "place"), mime.NOTHING)
+_NO_DRAW_ENTRY: Final = dict.fromkeys(("entry_id", "entry_code", "place"), mime.NOTHING)
 
 
 class Variant(NamedTuple):
@@ -112,16 +112,16 @@ class Variant(NamedTuple):
 
     kind: NoticeKind
     status: RegistrationStatus
-    single: bool
+    is_attendee: bool
     locale: str
     today_ms: int
     details: Details | None = None
     moved_from: str = ""
-    by_card: bool = False
-    for_dates: bool = False
-    with_others: bool = False
-    visit_back: bool = False
-    instead_of: str = ""
+    paid_by_pass: bool = False
+    is_multi_date_invoice: bool = False
+    is_part_of_booking: bool = False
+    is_visit_returned: bool = False
+    rebooked_from: str = ""
     transferred: bool = False
     ticket_count: int = 1
     amount_label: str = ""
@@ -142,7 +142,7 @@ class Variant(NamedTuple):
     moved_slots: tuple[str, ...] = ()
     """The keys of the reader's slots that have moved, and are now at the time of `overlapped_slots`."""
     overlapped_slots: tuple[str, ...] = ()
-    reduced: bool = False
+    is_price_reduced: bool = False
     join_url: str = ""
     """The link to join online, if the registration is valid."""
     has_new_join_url: bool = False
@@ -159,14 +159,14 @@ class Variant(NamedTuple):
     is_donation: bool = False
     suspicious: bool = False
     """Whether the order was flagged as suspicious, and needs confirmation or has ended for that reason."""
-    is_late: bool = False
+    is_late_entry: bool = False
     """Whether the recipient's entry is missing from the draw's list. `entries` is the size of that list."""
     entries: int = 0
-    beacon_given_up: bool = False
+    drawn_without_beacon: bool = False
     """Whether the draw (ticket lottery) was made without the public randomness beacon."""
     sender: str = ""
     """The address of the organizer's mail account, if the mail goes through it."""
-    own_moves: tuple[ScheduleMove, ...] = ()
+    schedule_moves: tuple[ScheduleMove, ...] = ()
     """The changes to the times of the recipient's own days or slots."""
     changed_version: int = 0
     """The version of the event whose change the mail announces."""
@@ -189,14 +189,14 @@ class PersonalValues:
     """The URL of the recipient's registration or ticket, or empty."""
     deadline_ms: int
     """The deadline to show, or 0 for none."""
-    seats: Sequence[TicketLine]
-    entry: Entry | None
+    tickets: Sequence[TicketLine]
+    calendar_entry: Entry | None
     """The recipient's part of the calendar entry."""
     unsubscribe: str = ""
     """The URL for opting out of optional mails, or empty."""
-    giver: str = ""
+    giver_name: str = ""
     """The name of the person who registered the recipient or transferred the ticket."""
-    earlier: str = ""
+    earlier_registration_url: str = ""
     """The URL of the recipient's earlier registration for the event."""
     balance: Balance | None = None
     files: Sequence[Attachment] = ()
@@ -207,7 +207,7 @@ class PersonalValues:
     decline_note: str = ""
     entry_id: str = ""
     """The id of the recipient's entry in a draw."""
-    place: int = 0
+    draw_rank: int = 0
     """The recipient's rank in the draw, or 0."""
     schedule: Sequence[ScheduleEntry] = ()
     """The recipient's schedule. A calendar file is attached for its slots."""
@@ -238,7 +238,7 @@ class PreparedTemplate:
         self._is_custom = custom is not None
         self._fmt = Formatter(self.language, variant.today_ms, read_later=True)
         # Only mails with a category can be unsubscribed from.
-        self._optional = bool(variant.kind.spec.category)
+        self._can_unsubscribe = bool(variant.kind.spec.category)
         self._lines = TicketLines(  # only the contact sees prices
             texts,
             event,
@@ -246,23 +246,25 @@ class PreparedTemplate:
             self._fmt,
             sender.domain,
             sender.base_url,
-            priced=not variant.single,
-            by_card=variant.by_card,
+            shows_prices=not variant.is_attendee,
+            paid_by_pass=variant.paid_by_pass,
             paid_elsewhere=variant.paid_elsewhere,
             itemized=self._is_custom,
         )
         self._day = spec.day(variant.day)
         ticket_spec = spec.with_days(variant.ticket_days) if variant.ticket_days else spec
-        self._shown = spec.on_day(period) if (period := variant.span or self._day) else ticket_spec
-        self._own_days = [
+        self._shown_spec = spec.on_day(period) if (period := variant.span or self._day) else ticket_spec
+        self._recipient_days = [
             day for day in ticket_spec.days if day.key in variant.days
         ] or ticket_spec.scheduled_days()
-        holds_ticket = layout.link and not (variant.transferred or self._is_gone(variant))
+        holds_ticket = layout.link and not (variant.transferred or self._are_tickets_void(variant))
         self._join_url = variant.join_url if holds_ticket and layout.method != CANCEL else ""
         self.calendar_method = _calendar_method(layout, variant.status, event)
         self.invite = self._invite(variant, sender)
         details = variant.details or _NO_DETAILS
-        self.has_link = variant.transferred or (layout.link and (details.linked or not variant.single))
+        self.has_link = variant.transferred or (
+            layout.link and (details.has_ticket_link or not variant.is_attendee)
+        )
         values = self._values(variant, details) | self._draw_values(variant) | self._change_values(variant)
         values |= branding_values(branding, sender.base_url, with_cover=layout.cover)
         values["is_donation"] = variant.is_donation
@@ -274,7 +276,7 @@ class PreparedTemplate:
         if custom is None:
             self._text = texts.mail(variant.kind, self.language, values | self._card_values(variant))
         else:
-            self._text = custom.rendered(values)
+            self._text = custom.render(values)
         self._headers = common_headers(self._text.subject, self._text_language)
 
     def _invite(self, variant: Variant, sender: SenderIdentity) -> Invite | DayInvites | None:
@@ -283,12 +285,12 @@ class PreparedTemplate:
         if method is None or variant.span:
             return None
         if event.spec.days:
-            days = self._own_days if self._day is None else (self._day,)
+            days = self._recipient_days if self._day is None else (self._day,)
             return DayInvites(event, days, self._locale, method, organizer, base_url, self._join_url)
         return Invite(event, self._locale, method, organizer, f"{base_url}/e/{event.id}", self._join_url)
 
     def _values(self, variant: Variant, details: Details) -> dict[str, object]:
-        spec = self._shown
+        spec = self._shown_spec
         when = spec.starts_ms(), spec.ends_ms(), spec.time_zone
         starts, ends = format_iso_local(when[0], spec.time_zone), format_iso_local(when[1], spec.time_zone)
         holds = spec.holds
@@ -305,10 +307,10 @@ class PreparedTemplate:
             "time": starts[11:16],
             "end_date": ends[:10],
             "end_time": ends[11:16],
-            "single": variant.single,
+            "single": variant.is_attendee,
             "amount_label": variant.amount_label,
             "has_codes": self.layout.codes,
-            "gone": self._is_gone(variant),
+            "gone": self._are_tickets_void(variant),
             "status": str(variant.status),
             "ticketed": variant.status is _CONFIRMED,
             "may_confirm": held and spec.payment is None and (holds is None or holds.registrant_may_confirm),
@@ -318,8 +320,8 @@ class PreparedTemplate:
             "has_deadline": self.layout.deadline and held,
             "has_card": spec.sells_passes,
             "has_invite": self.calendar_method is not None,
-            "has_unsubscribe": bool(choice_in(variant.kind)),
-            "optional": self._optional,
+            "has_unsubscribe": bool(subscription_category(variant.kind)),
+            "optional": self._can_unsubscribe,
             "addon": clean(ticket_kind_label(self._event.spec, details.addon, self._fmt, self._locale)),
             **self._slot_values(variant),
             "addon_status": details.addon_status,
@@ -328,11 +330,11 @@ class PreparedTemplate:
             "by_online": details.by_online,
             "has_earlier": details.has_earlier,
             "ticket_count": variant.ticket_count,
-            "practises": details.practises,
-            "renewed": details.renewed,
+            "practises": details.is_test_mode,
+            "renewed": details.has_new_code,
             "series_date": self._series_date(variant),
-            "instead_of": self._format_local_time(variant.instead_of) if variant.instead_of else "",
-            "by_card": variant.by_card,
+            "instead_of": self._format_local_time(variant.rebooked_from) if variant.rebooked_from else "",
+            "by_card": variant.paid_by_pass,
             "paid_elsewhere": variant.paid_elsewhere,
             "approved": variant.approved,
             "provisional": variant.provisional,
@@ -341,10 +343,12 @@ class PreparedTemplate:
             "has_decline_note": variant.has_decline_note,
             "has_declined": variant.has_declined,
             "may_pay_online": spec.payment is not None and spec.payment.online is not None,
-            "visit_back": variant.visit_back,
-            "with_others": variant.with_others,
+            "visit_back": variant.is_visit_returned,
+            "with_others": variant.is_part_of_booking,
             "transferred": variant.transferred,
-            "may_take_other": spec.series is not None and not variant.single and variant.status in ACTIVE,
+            "may_take_other": spec.series is not None
+            and not variant.is_attendee
+            and variant.status in ACTIVE,
         }
 
     def _day_values(self, variant: Variant) -> dict[str, object]:
@@ -355,16 +359,18 @@ class PreparedTemplate:
             "moved_from": self._format_local_time(variant.moved_from) if is_moved else "",
             "is_later_day": day is not None and day.starts_local != spec.starts_local,
             "day_is_refunded": day is not None and day.refund is not None,
-            "reduced": variant.reduced,
+            "reduced": variant.is_price_reduced,
             "days_cancelled": variant.days_cancelled,
             "lapsed": variant.lapsed,
         }
 
     def _change_values(self, variant: Variant) -> dict[str, object]:
         changes = variant.changes(self._event)
-        text = change_text(changes, self._event.spec, self._locale, self._fmt, variant.own_moves)
+        text = change_text(changes, self._event.spec, self._locale, self._fmt, variant.schedule_moves)
         return {
-            "slot_moves": tuple(map(clean, slot_move_lines(variant.own_moves, self._event.spec, self._fmt))),
+            "slot_moves": tuple(
+                map(clean, slot_move_lines(variant.schedule_moves, self._event.spec, self._fmt))
+            ),
             "change": clean(text.headline),
             "change_instead": clean(text.instead),
             "change_note": clean(text.note),
@@ -377,8 +383,8 @@ class PreparedTemplate:
             "draw_time": event_moment(spec.draw.closes_ms, spec, self._fmt) if spec.draw else "",
             "commitment": spec.draw.commitment if spec.draw else "",
             "entries": self._fmt.count(variant.entries) if variant.entries else "",
-            "is_late": variant.is_late,
-            "beacon_given_up": variant.beacon_given_up,
+            "is_late": variant.is_late_entry,
+            "beacon_given_up": variant.drawn_without_beacon,
         }
 
     def _card_values(self, variant: Variant) -> dict[str, object]:
@@ -386,14 +392,14 @@ class PreparedTemplate:
 
         They are empty for an invoice for several dates.
         """
-        lists_days = self._shown.days and (self.layout.tickets or self.layout.method == REQUEST)
+        lists_days = self._shown_spec.days and (self.layout.tickets or self.layout.method == REQUEST)
         if lists_days:
-            card = days_card(self._shown.with_days(self._own_days), self._locale, self._fmt)
+            card = days_card(self._shown_spec.with_days(self._recipient_days), self._locale, self._fmt)
         else:
             is_cancelled = self._event.status is EventStatus.CANCELLED
-            card = event_card(self._shown, self._locale, self._fmt, is_cancelled=is_cancelled)
+            card = event_card(self._shown_spec, self._locale, self._fmt, is_cancelled=is_cancelled)
         fields = ("when", "venue", "venue_url", "month", "day", "months", "dates", "date_count", "weekday")
-        values = {name: "" if variant.for_dates else getattr(card, name) for name in fields}
+        values = {name: "" if variant.is_multi_date_invoice else getattr(card, name) for name in fields}
         values["calendar"] = self._calendar_note()
         offers_link = self.calendar_method is not None or variant.kind is NoticeKind.PAYMENT_RECORDED
         values["join_url"] = self._join_url if offers_link else ""
@@ -404,10 +410,14 @@ class PreparedTemplate:
 
         The note exists because mail programs handle only one day by themselves.
         """
-        if self.invite is None or self._day is not None or len(self._own_days) <= 1:
+        if self.invite is None or self._day is not None or len(self._recipient_days) <= 1:
             return ""
         action = "remove" if self.layout.method == CANCEL else "add" if self.layout.codes else "update"
-        return f"{action}_files" if len(self._own_days) <= limits.MAIL_INVITATIONS_MAX else f"{action}_list"
+        return (
+            f"{action}_files"
+            if len(self._recipient_days) <= limits.MAIL_INVITATIONS_MAX
+            else f"{action}_list"
+        )
 
     def refund_terms(self, registration: Registration, balance: Balance, now_ms: int) -> str:
         """Return the refund terms to show.
@@ -428,10 +438,10 @@ class PreparedTemplate:
         deadline = event_deadline(offer.until_ms, spec, self._fmt)
         key = "shared/full_refund_unused" if registration.checked_in() else "shared/full_refund"
         terms = mail_wording(self.language, key, {"deadline": deadline})
-        names_payer = balance.statement.others_minor and not balance.refunds_others
+        names_payer = balance.statement.others_minor and not balance.refunds_previous_holder
         return f"{terms} {mail_wording(self.language, 'shared/refund_to_payer')}" if names_payer else terms
 
-    def _is_gone(self, variant: Variant) -> bool:
+    def _are_tickets_void(self, variant: Variant) -> bool:
         """Return whether the mail's tickets are no longer valid.
 
         Tickets of a cancelled event keep their status, so the event is checked too.
@@ -469,7 +479,7 @@ class PreparedTemplate:
         html = dict(plain)
         payment, tickets = Lines(), Lines()
         if personal.missing_files:
-            self._lines.upload_link(
+            self._lines.add_upload_link(
                 tickets if self._is_custom else payment, personal.missing_files, personal.link
             )
         if self.layout.seats and self._is_custom:
@@ -487,18 +497,21 @@ class PreparedTemplate:
         if personal.decline_note:
             plain["decline_note"], html["decline_note"] = encode_plain_and_html(clean(personal.decline_note))
         self._fill_in_draw_entry(personal, plain, html)
-        if personal.earlier:
-            plain["earlier"], html["earlier"] = encode_plain_and_html(personal.earlier)
-        if personal.giver:
-            giver = clean(personal.giver)
+        if personal.earlier_registration_url:
+            plain["earlier"], html["earlier"] = encode_plain_and_html(personal.earlier_registration_url)
+        if personal.giver_name:
+            giver = clean(personal.giver_name)
             plain["giver"], html["giver"] = encode_plain_and_html(giver, mime.isolate_right_to_left(giver))
         deadline = self._deadline(personal.deadline_ms) if personal.deadline_ms else ""
         plain["deadline"], html["deadline"] = encode_plain_and_html(deadline, deadline.replace(NO_BREAK, " "))
         headers, subject = self._headers, self._text.subject
         # The subject still contains a blank, for the recipient's amount.
-        if mime.OPEN in subject:
+        if mime.BLANK_START in subject:
             headers = common_headers(mime.fill_blanks(subject, {"amount": amount}), self._text_language)
-        to, unsubscribe = mime.mailbox(name, personal.email), personal.unsubscribe if self._optional else ""
+        to, unsubscribe = (
+            mime.mailbox(name, personal.email),
+            personal.unsubscribe if self._can_unsubscribe else "",
+        )
         return compose(
             personal_headers(self._sender, to, personal.notice, personal.created_ms, unsubscribe) + headers,
             self._text.text.fill(plain),
@@ -508,9 +521,11 @@ class PreparedTemplate:
         )
 
     def _attachments(self, personal: PersonalValues) -> list[str]:
-        calendars = self.invite.files(personal.entry) if self.invite and personal.entry else []
-        if personal.schedule and personal.entry:
-            calendars += self._slot_files(personal.schedule, personal.entry)
+        calendars = (
+            self.invite.files(personal.calendar_entry) if self.invite and personal.calendar_entry else []
+        )
+        if personal.schedule and personal.calendar_entry:
+            calendars += self._slot_files(personal.schedule, personal.calendar_entry)
         return [*map(calendar_part, calendars), *(pdf_part(file) for file in personal.files if file.content)]
 
     def _slot_files(self, schedule: Sequence[ScheduleEntry], entry: Entry) -> list[CalendarFile]:
@@ -529,13 +544,13 @@ class PreparedTemplate:
         self, personal: PersonalValues, plain: dict[str, mime.Encoded], html: dict[str, mime.Encoded]
     ) -> None:
         if not personal.entry_id:
-            plain.update(_NO_ENTRY)
-            html.update(_NO_ENTRY)
+            plain.update(_NO_DRAW_ENTRY)
+            html.update(_NO_DRAW_ENTRY)
             return
         plain["entry_id"], html["entry_id"] = encode_plain_and_html(personal.entry_id)
         plain["entry_code"], html["entry_code"] = encode_plain_and_html(short_entry(personal.entry_id))
         plain["place"], html["place"] = encode_plain_and_html(
-            self._fmt.count(personal.place) if personal.place else ""
+            self._fmt.count(personal.draw_rank) if personal.draw_rank else ""
         )
 
     def _main_amount(self, balance: Balance | None) -> str:
@@ -557,40 +572,44 @@ class PreparedTemplate:
         """Add the lines of the `seats` variable of custom templates: tickets, sums, payment and invoices."""
         balance = personal.balance
         if self._join_url:
-            self._lines.join_link(lines, self._join_url)
-        self._lines.tickets(lines, personal.seats, personal.notice, pictures)
+            self._lines.add_join_link(lines, self._join_url)
+        self._lines.add_tickets(lines, personal.tickets, personal.notice, pictures)
         if balance is not None:
-            self._lines.sums(lines, balance.sums(), balance.statement.currency)
-            self._lines.payment(lines, balance, personal.notice, pictures)
+            self._lines.add_sums(lines, balance.sums(), balance.statement.currency)
+            self._lines.add_payment(lines, balance, personal.notice, pictures)
         if not self.layout.ended and not (balance and balance.has_money):
-            self._lines.costs(lines, personal.seats)
-        self._lines.files(lines, personal.files, personal.file_urls)
+            self._lines.add_totals(lines, personal.tickets)
+        self._lines.add_invoice_links(lines, personal.files, personal.file_urls)
 
     def _add_built_in_text_lines(
         self, above: Lines, below: Lines, personal: PersonalValues, pictures: list[str]
     ) -> None:
         """Add the lines that the built-in text shows above and below its button."""
-        layout, balance, tickets = self.layout, personal.balance, personal.seats
+        layout, balance, tickets = self.layout, personal.balance, personal.tickets
         if balance is not None and balance.hides_prices:
             tickets = [ticket.without_prices() for ticket in tickets]
         if balance is not None:
-            self._lines.payment(above, balance, personal.notice, pictures)
+            self._lines.add_payment(above, balance, personal.notice, pictures)
         if layout.tickets and not layout.codes:
-            tickets = [ticket._replace(ticket="") for ticket in tickets]
-            self._lines.tickets(below, tickets, personal.notice, pictures)
+            tickets = [ticket._replace(code="") for ticket in tickets]
+            self._lines.add_tickets(below, tickets, personal.notice, pictures)
         if balance is not None and balance.has_money:
             sums = balance.other_sums() if layout.sums else {}
-            self._lines.sums(below, sums, balance.statement.currency)
+            self._lines.add_sums(below, sums, balance.statement.currency)
         elif layout.tickets and layout.sums and not layout.ended:
-            self._lines.costs(below, personal.seats)
+            self._lines.add_totals(below, personal.tickets)
         if layout.codes:  # QR codes are large, so they come last
-            self._lines.tickets(below, tickets, personal.notice, pictures)
-        self._lines.files(below, personal.files, personal.file_urls)
+            self._lines.add_tickets(below, tickets, personal.notice, pictures)
+        self._lines.add_invoice_links(below, personal.files, personal.file_urls)
 
 
 def _layout(variant: Variant, custom: CustomText | None) -> Layout:
     layout = variant.kind.spec.layout
-    if variant.kind is NoticeKind.MESSAGE and custom is not None and "seats" not in custom.used:
+    if (
+        variant.kind is NoticeKind.MESSAGE
+        and custom is not None
+        and "seats" not in custom.used_personal_variables
+    ):
         layout = replace(layout, seats=False)  # also omits the QR code images
     if variant.is_donation:
         layout = replace(layout, method=None, codes=False, tickets=layout.tickets or layout.codes)

@@ -49,7 +49,7 @@ from veltrix.notification.mail.custom_texts import (
     check_locale,
     status_of,
 )
-from veltrix.notification.mail.messages import MessageTexts, message_text
+from veltrix.notification.mail.messages import MessageTexts, compile_message
 from veltrix.notification.mail.mime import clean, encode_quoted_printable, fill_blanks
 from veltrix.notification.mail.prepared_template import (
     Details,
@@ -68,10 +68,10 @@ from veltrix.ports.notification.previews import Draft, Letter, MailPreview, Read
 from veltrix.ports.notification.settings import NoticeTemplate
 from veltrix.texts import DEFAULT, LANGUAGES, texts
 
-_REGISTRATION: Final = "reg_00000000000000000000000000000000"
-_EVENT: Final = "evt_00000000000000000000000000000000"
+_SAMPLE_REGISTRATION_ID: Final = "reg_00000000000000000000000000000000"
+_SAMPLE_EVENT_ID: Final = "evt_00000000000000000000000000000000"
 _SAMPLE_SIGNER: Final = Signer(b"a key that opens no door at all.")
-_TICKET: Final = _SAMPLE_SIGNER.ticket(_EVENT, 1, 1)
+_SAMPLE_TICKET_CODE: Final = _SAMPLE_SIGNER.ticket(_SAMPLE_EVENT_ID, 1, 1)
 _SAMPLE_TIME_MS: Final = 1_900_000_000_000
 _compile_cached = lru_cache(limits.MESSAGES_CACHED)(CustomText)
 
@@ -98,7 +98,7 @@ class TemplatePreviews:
         if faults:
             return faults
         try:
-            CustomText(draft).try_out()
+            CustomText(draft).render_samples()
         except TemplateFault as error:
             return [error.fault]
         return []
@@ -108,14 +108,14 @@ class TemplatePreviews:
         custom = CustomText(draft)
         template = self._template(draft, _event_or_sample(None), custom)
         warnings: list[str] = []
-        if template.layout.link and "link" not in custom.used:
+        if template.layout.link and "link" not in custom.used_personal_variables:
             warnings.append("no 'link': without it people cannot get to their registration")
-        if template.layout.deadline and "deadline" not in custom.used:
+        if template.layout.deadline and "deadline" not in custom.used_personal_variables:
             warnings.append("no 'deadline': people do not learn until when they must act")
         delivers_tickets = status_of(NoticeKind(draft.kind)) is RegistrationStatus.CONFIRMED
-        if template.layout.seats and delivers_tickets and "seats" not in custom.used:
+        if template.layout.seats and delivers_tickets and "seats" not in custom.used_personal_variables:
             warnings.append("no 'seats': people do not get their ticket codes")
-        if spec_of(draft.kind).category and "unsubscribe" not in custom.used:
+        if spec_of(draft.kind).category and "unsubscribe" not in custom.used_personal_variables:
             warnings.append("no 'unsubscribe': only mail programs with a button of their own can offer it")
         return warnings
 
@@ -127,7 +127,7 @@ class TemplatePreviews:
         """Return the faults in a message's language and the first fault in its text."""
         faults = [fault.fault for fault in check_locale(draft)]
         try:
-            message_text(draft).try_out()
+            compile_message(draft).render_samples()
         except TemplateFault as error:
             faults.append(error.fault)
         return faults
@@ -184,7 +184,7 @@ class TemplatePreviews:
         try:
             custom = _compile_cached(draft)
             values = PreparedTemplate(self.texts, event, variant, self.sender, custom).values
-            return custom.on_page(values, name, link)
+            return custom.render_for_page(values, name, link)
         except TemplateFault:
             return None
 
@@ -203,32 +203,52 @@ class TemplatePreviews:
         shown_event = _event_or_sample(event)
         custom = None
         if draft.text:
-            custom = message_text(draft) if draft.kind == NoticeKind.MESSAGE else CustomText(draft)
+            custom = compile_message(draft) if draft.kind == NoticeKind.MESSAGE else CustomText(draft)
         template = self._template(draft, shown_event, custom, branding)
         base_url = self.sender.base_url
         ticket_type = shown_event.spec.categories[0]
         personal = PersonalValues(
             notice=identity,
             created_ms=_SAMPLE_TIME_MS,
-            name=_sample(template.language, "person"),
+            name=_sample_text(template.language, "person"),
             email=address,
-            registration=_REGISTRATION,
+            registration=_SAMPLE_REGISTRATION_ID,
             link=f"{base_url}/r/r1sample" if template.layout.link else "",
             deadline_ms=shown_event.spec.starts_ms() - limits.DAY_MS,
-            seats=[
+            tickets=[
                 TicketLine(
-                    1, 1, ticket_type.key, ticket_type.price_minor, ticket_type.currency, "", "", _TICKET
+                    1,
+                    1,
+                    ticket_type.key,
+                    ticket_type.price_minor,
+                    ticket_type.currency,
+                    "",
+                    "",
+                    _SAMPLE_TICKET_CODE,
                 ),
                 TicketLine(
-                    2, 2, ticket_type.key, ticket_type.price_minor, ticket_type.currency, "", "Robin", _TICKET
+                    2,
+                    2,
+                    ticket_type.key,
+                    ticket_type.price_minor,
+                    ticket_type.currency,
+                    "",
+                    "Robin",
+                    _SAMPLE_TICKET_CODE,
                 ),
             ],
-            entry=Entry(_REGISTRATION, 1, _SAMPLE_TIME_MS, _sample(template.language, "person"), address)
+            calendar_entry=Entry(
+                _SAMPLE_REGISTRATION_ID,
+                1,
+                _SAMPLE_TIME_MS,
+                _sample_text(template.language, "person"),
+                address,
+            )
             if template.invite
             else None,
             unsubscribe=f"{base_url}/u/sample" if spec_of(draft.kind).category else "",
-            entry_id=entry_id(_REGISTRATION),
-            place=1,
+            entry_id=entry_id(_SAMPLE_REGISTRATION_ID),
+            draw_rank=1,
         )
         return template.write(personal)
 
@@ -252,7 +272,7 @@ class TemplatePreviews:
         variant = Variant(
             notice.kind,
             status_of(notice.kind),
-            single=False,
+            is_attendee=False,
             locale=locale,
             today_ms=order.changed_ms,
             details=details,
@@ -310,7 +330,7 @@ class TemplatePreviews:
         variant = Variant(
             kind,
             status_of(kind),
-            single=False,
+            is_attendee=False,
             locale=locale_of(event, draft.locale),
             today_ms=_SAMPLE_TIME_MS,
             ticket_count=2,
@@ -321,14 +341,16 @@ class TemplatePreviews:
 
 
 def _event_or_sample(event: Event | None) -> Event:
-    return event or Event(_EVENT, "", _sample_event(), "", _SAMPLE_TIME_MS, _SAMPLE_TIME_MS, EventStatus.OPEN)
+    return event or Event(
+        _SAMPLE_EVENT_ID, "", _sample_event(), "", _SAMPLE_TIME_MS, _SAMPLE_TIME_MS, EventStatus.OPEN
+    )
 
 
 @cache
 def _sample_event() -> EventSpec:
     """An event with a title, venue and ticket in every language."""
     title, venue, ticket = (
-        Text(DEFAULT, {language: _sample(language, name) for language in LANGUAGES})
+        Text(DEFAULT, {language: _sample_text(language, name) for language in LANGUAGES})
         for name in ("event", "venue", "ticket")
     )
     return EventSpec(
@@ -343,7 +365,7 @@ def _sample_event() -> EventSpec:
     )
 
 
-def _sample(language: str, name: str) -> str:
+def _sample_text(language: str, name: str) -> str:
     return str(texts(language, "documents")["sample"][name])
 
 

@@ -32,18 +32,24 @@ from veltrix.domain.facts import (
     INVITATION_DECLINED,
     LAPSED,
     LATE_PAYMENT,
+    SEATS_CHANGED,
     SLOT_CANCELLED,
-    SPOTS_CHANGED,
     SUSPICIOUS,
     Fact,
     FactKind,
 )
 from veltrix.domain.mail.announcements import schedule_moves
-from veltrix.domain.mail.kinds import NoticeKind, choice_in, spec_of
+from veltrix.domain.mail.kinds import NoticeKind, spec_of, subscription_category
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.money.unpaid import asks_for_mail_code, needs_mail_code, was_asked_to_confirm
-from veltrix.domain.notices import changes_only_join_url, day_of, drawn_place, only_moved_rows, with_new_codes
+from veltrix.domain.notices import (
+    changes_only_join_url,
+    day_of,
+    drawn_place,
+    only_moved_rows,
+    reissued_attendee_tickets,
+)
 from veltrix.domain.orders.registration import (
     ACTIVE,
     SEATED,
@@ -54,16 +60,16 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.passes import has_visit, pass_terms_of
+from veltrix.domain.passes import consumes_visit, pass_terms_of
 from veltrix.domain.slots.schedule import (
     ScheduleEntry,
     as_scheduled,
     has_only_cancelled_days,
-    in_order_of_time,
     overlapping_slots,
     party_schedule,
     slot_entry,
     slots_span,
+    sorted_by_slot,
     stranded_tickets,
 )
 from veltrix.domain.slots.timetable import find_slot
@@ -102,7 +108,7 @@ _LOCALES_MAX = 1_024
 _LOCALE_MAX_CHARS = 35  # RFC 5646, 4.4.1
 
 
-class MailImpossible(Exception):
+class UnrenderableMail(Exception):
     """This notice can never be written as a mail. The message says why, without personal data."""
 
 
@@ -126,24 +132,26 @@ class Renderer:
         self._addresses = AddressHashes.from_secret(self.signer.secret)
 
     def mail(self, data: NoticeData, files: Sequence[Attachment] = (), sender: str = "") -> Mail:
-        """Render the mail for a notice, with the invoices in `files` attached. Raises `MailImpossible`.
+        """Render the mail for a notice, with the invoices in `files` attached. Raises `UnrenderableMail`.
 
         `sender` is the address of the organizer's own mail account, or empty if no such account is used.
         """
         notice, registration, person = data.notice, data.registration, data.person
         recipient = mailable_email(person.email)
         if recipient is None:
-            raise MailImpossible("invalid e-mail address")
+            raise UnrenderableMail("invalid e-mail address")
         is_attendee = data.is_for_attendee
-        event, asks_for_code = data.event, _asks_for_code(data)
+        event, asks_for_code = data.event, _asks_to_confirm_order(data)
         kind = NoticeKind.HELD if asks_for_code else NoticeKind(notice.kind)
-        variant = _variant(data, kind, self._locale(event, person.locale), files, single=is_attendee)
+        variant = _variant(data, kind, self._locale(event, person.locale), files, is_attendee=is_attendee)
         custom = self._custom_text(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
-        shows_tickets = not variant.for_dates and not variant.transferred
+        shows_tickets = not variant.is_multi_date_invoice and not variant.transferred
         tickets = _shown_tickets(data) if shows_tickets else []
         admission_count = sum(ticket.admits for ticket in registration.tickets())
-        lines = self._lines(tickets, data, kind)
-        shows_money = kind.spec.layout.seats and not (is_attendee or variant.for_dates or asks_for_code)
+        lines = self._ticket_lines(tickets, data, kind)
+        shows_money = kind.spec.layout.seats and not (
+            is_attendee or variant.is_multi_date_invoice or asks_for_code
+        )
         balance = _balance(data, kind) if shows_money else None
         variant = variant._replace(
             sender=sender,
@@ -168,18 +176,22 @@ class Renderer:
             registration=notice.registration,
             link=self._main_url(data, tickets[0][1] if is_attendee else None, template),
             deadline_ms=deadline_ms or 0,
-            seats=lines,
-            entry=self._calendar_entry(data, tickets[0][1].number if is_attendee else None, recipient)
+            tickets=lines,
+            calendar_entry=self._calendar_entry(
+                data, tickets[0][1].number if is_attendee else None, recipient
+            )
             if template.invite or event.spec.programme
             else None,
             schedule=schedule if template.calendar_method else _changed_slot(data, kind),
             unsubscribe=self._unsubscribe_url(notice, person.email),
-            giver=data.names.get(data.giver, "") if data.giver else "",
-            earlier="" if data.earlier is None else self._registration_url(data.earlier),
+            giver_name=data.names.get(data.giver_key_id, "") if data.giver_key_id else "",
+            earlier_registration_url=""
+            if data.earlier_registration is None
+            else self._registration_url(data.earlier_registration),
             balance=balance,
             decline_note=person.decline_note,
             entry_id=entry_id(registration.id) if registration.entry else "",
-            place=drawn_place(registration),
+            draw_rank=drawn_place(registration),
             files=files,
             missing_files=_missing_files(data, tickets, template) if event.spec.form.questions else "",
             file_urls=[self._invoice_url(data, file) for file in files],
@@ -187,7 +199,7 @@ class Renderer:
         return Mail(notice.id, sender or self.envelope_sender(notice.id), recipient, template.write(personal))
 
     def _custom_text(self, notice: Notice, variant: Variant, locale: str, event: Event) -> CustomText | None:
-        """The organizer's text for this mail, if there is one. Raises `MailImpossible`."""
+        """The organizer's text for this mail, if there is one. Raises `UnrenderableMail`."""
         if variant.provisional or variant.suspicious:
             return None  # a custom text would not explain this case
         if variant.status is RegistrationStatus.ENTERED and not variant.kind.spec.for_entrants:
@@ -199,15 +211,15 @@ class Renderer:
             return None if has_note and custom and "change_note" not in custom.draft.text else custom
         custom = self.messages.find(notice, locale, default)
         if custom is None:
-            raise MailImpossible("the message cannot be read")
+            raise UnrenderableMail("the message cannot be read")
         return custom
 
     def _main_url(self, data: NoticeData, ticket: Ticket | None, template: PreparedTemplate) -> str:
         """Return the URL of the mail's main button, or an empty string if there is no button."""
         url_prefix, registration = f"{self.sender.base_url}/r/", data.registration
-        if data.rebooked is not None:
-            return url_prefix + buyer_link(self.signer, data.rebooked)
-        if _asks_for_code(data) or data.notice.kind == NoticeKind.UNVERIFIED:
+        if data.rebooked_buyer is not None:
+            return url_prefix + buyer_link(self.signer, data.rebooked_buyer)
+        if _asks_to_confirm_order(data) or data.notice.kind == NoticeKind.UNVERIFIED:
             code = self.signer.mail_code(registration.id, registration.holder, registration.person)
             return f"{self._registration_url(registration)}?code={code}"
         return url_prefix + self._recipient_link(data, ticket) if template.has_link else ""
@@ -232,12 +244,12 @@ class Renderer:
     def _unsubscribe_url(self, notice: Notice, email: str) -> str:
         """Return the recipient's unsubscribe URL, or an empty string if this mail has none."""
         # The category of mail that the link unsubscribes from.
-        category = choice_in(notice.kind)
+        category = subscription_category(notice.kind)
         canonical = canonical_email(email) if category else None
         if canonical is None:
             return ""
         organizer = notice.organizer
-        token = self.signer.choice(organizer, self._addresses.of(organizer, canonical), category)
+        token = self.signer.unsubscribe_token(organizer, self._addresses.of(organizer, canonical), category)
         return f"{self.sender.base_url}/u/{quote(organizer, safe='')}/{category}/{token}"
 
     def envelope_sender(self, notice: str) -> str:
@@ -245,7 +257,7 @@ class Renderer:
         if self.sender.bounces is None:
             return self.sender.address
         local, _, domain = self.sender.bounces.rpartition("@")
-        return f"{local}+{self.signer.bounce(notice)}@{domain}"
+        return f"{local}+{self.signer.bounce_token(notice)}@{domain}"
 
     def _locale(self, event: Event, locale: str) -> str:
         locale = locale[:_LOCALE_MAX_CHARS]
@@ -268,31 +280,32 @@ class Renderer:
             except TemplateFault as fault:  # it was checked when it was saved, but not with this event
                 _log.warning("template_failed", event=event.id, kind=variant.kind, error=str(fault))
                 if variant.kind is NoticeKind.MESSAGE:
-                    raise MailImpossible(f"the message's {fault}") from None
+                    raise UnrenderableMail(f"the message's {fault}") from None
                 template = PreparedTemplate(self.texts, event, variant, self.sender, branding=branding)
             if len(self._templates) >= _TEMPLATES_MAX:
                 del self._templates[next(iter(self._templates))]
             self._templates[key] = template
         return template
 
-    def _lines(
+    def _ticket_lines(
         self, tickets: Sequence[tuple[int, Ticket]], data: NoticeData, kind: NoticeKind
     ) -> list[TicketLine]:
         lines = [
-            self._line(index, ticket, data, kind, single=data.is_for_attendee) for index, ticket in tickets
+            self._ticket_line(index, ticket, data, kind, is_attendee=data.is_for_attendee)
+            for index, ticket in tickets
         ]
         if pass_terms_of(data.event.spec, data.registration):  # the code of a pass is not valid for check-in
-            lines = [line._replace(ticket="") for line in lines]
+            lines = [line._replace(code="") for line in lines]
         if any(ticket.addon is not UNSET for ticket in data.registration.seats):
             lines = [line._replace(addons=_addons(line.number, data, kind)) for line in lines]
         return lines
 
-    def _line(
-        self, index: int, ticket: Ticket, data: NoticeData, kind: NoticeKind, *, single: bool
+    def _ticket_line(
+        self, index: int, ticket: Ticket, data: NoticeData, kind: NoticeKind, *, is_attendee: bool
     ) -> TicketLine:
         """Return a ticket's line as the recipient may see it, without another holder's code and name."""
         registration = data.registration
-        is_visible = single or ticket.box is None or is_named_by_contact(ticket)
+        is_visible = is_attendee or ticket.box is None or is_named_by_contact(ticket)
         mark = ""
         if not ticket.active:
             mark = "cancelled" if ticket.passed_on is UNSET else "given_away"
@@ -314,15 +327,15 @@ class Renderer:
             ticket.price_minor,
             ticket.currency,
             mark,
-            "" if single or not is_visible else _attendee_name(data, index, ticket),
+            "" if is_attendee or not is_visible else _attendee_name(data, index, ticket),
             code,
-            0 if ticket.code is UNSET else _full_minor(ticket, data.event.spec),
-            spot=registration.seat_of(ticket) if is_visible else None,
+            0 if ticket.code is UNSET else _undiscounted_price_minor(ticket, data.event.spec),
+            seat=registration.seat_of(ticket) if is_visible else None,
         )
 
     def _calendar_entry(self, data: NoticeData, ticket_number: int | None, recipient: str) -> Entry:
         # Adding the skipped ticket numbers keeps the sequence rising after a restore; see `calendar.py`.
-        uid, sequence = data.registration.id, data.seq + data.skipped
+        uid, sequence = data.registration.id, data.seq + data.skipped_ticket_numbers
         if ticket_number is not None:
             uid = f"{uid}-{ticket_number}"  # not the contact's entry: both may be in one calendar
         else:
@@ -348,23 +361,23 @@ def _missing_files(
     return missing_files_text(data.event.spec.form, registration, personal_data, template.language)
 
 
-def _asks_for_code(data: NoticeData) -> bool:
+def _asks_to_confirm_order(data: NoticeData) -> bool:
     """Return whether to ask the contact to confirm a provisional order instead of sending the usual text."""
     is_for_contact = data.payload is data.registration.box
     return needs_mail_code(data.registration) and spec_of(data.notice.kind).asks_for_code and is_for_contact
 
 
 def _variant(
-    data: NoticeData, kind: NoticeKind, locale: str, files: Sequence[Attachment], *, single: bool
+    data: NoticeData, kind: NoticeKind, locale: str, files: Sequence[Attachment], *, is_attendee: bool
 ) -> Variant:
     """Return the template variant for a notice."""
     registration, person = data.registration, data.person
     today_ms = data.notice.created_ms // limits.DAY_MS * limits.DAY_MS  # the same at every attempt
     variant = Variant(
-        kind, registration.status, single, locale, today_ms, is_donation=registration.is_donation
+        kind, registration.status, is_attendee, locale, today_ms, is_donation=registration.is_donation
     )
     if kind is NoticeKind.INVOICE:
-        variant = variant._replace(for_dates=_covers_other_occurrences(registration, files))
+        variant = variant._replace(is_multi_date_invoice=_covers_other_occurrences(registration, files))
     if data.previous_holder is not None:
         status = registration.status if kind is NoticeKind.HANDED_OVER else RegistrationStatus.CANCELLED
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
@@ -380,29 +393,35 @@ def _variant(
     if registration.entry:
         draw = data.event.draw
         variant = variant._replace(
-            is_late=registration.status in ACTIVE and not registration.entry.listed,
+            is_late_entry=registration.status in ACTIVE and not registration.entry.listed,
             entries=draw.entries if draw else 0,
-            beacon_given_up=draw is not None and draw.given_up_ms is not None,
+            drawn_without_beacon=draw is not None and draw.given_up_ms is not None,
         )
     if kind is NoticeKind.EXPIRED and registration.approved:
         variant = variant._replace(was_application=True)
     if data.fact.reason == INVITATION_DECLINED:
         variant = variant._replace(has_declined=True)
-    if kind in (NoticeKind.HELD, NoticeKind.EXPIRED) and not single and asks_for_mail_code(registration):
+    if kind in (NoticeKind.HELD, NoticeKind.EXPIRED) and not is_attendee and asks_for_mail_code(registration):
         variant = variant._replace(provisional=True, suspicious=was_asked_to_confirm(registration))
     if data.fact.reason == SUSPICIOUS and kind is NoticeKind.CANCELLED:
         variant = variant._replace(suspicious=True)
     # The registration was booked with a pass for several visits.
     if registration.visit:
         variant = variant._replace(
-            by_card=True, visit_back=not single and _is_pass_visit_returned(data, kind)
+            paid_by_pass=True, is_visit_returned=not is_attendee and _is_pass_visit_returned(data, kind)
         )
     if person.instead_of is not None and kind in (NoticeKind.CONFIRMED, NoticeKind.HELD):
-        variant = variant._replace(instead_of=person.instead_of.starts)
+        variant = variant._replace(rebooked_from=person.instead_of.starts)
     if registration.booking and kind in (NoticeKind.EXPIRED, NoticeKind.CANCELLED):
-        variant = variant._replace(with_others=True)
+        variant = variant._replace(is_part_of_booking=True)
     has_addons = any(ticket.addon is not UNSET for ticket in registration.seats)
-    if has_addons or single or data.giver or data.earlier or registration.payment is not UNSET:
+    if (
+        has_addons
+        or is_attendee
+        or data.giver_key_id
+        or data.earlier_registration
+        or registration.payment is not UNSET
+    ):
         variant = variant._replace(details=_details(kind, data))
     if kind is NoticeKind.EVENT_CHANGED:
         version = (data.fact.event_after or data.event).version
@@ -420,7 +439,9 @@ def _with_day(variant: Variant, data: NoticeData) -> Variant:
     moved_from = (
         day_after_move.moved_from if day_after_move and variant.kind is NoticeKind.DAY_MOVED else None
     )
-    return variant._replace(day=day.key, moved_from=moved_from or "", reduced=fact.reason == DAY_REFUND)
+    return variant._replace(
+        day=day.key, moved_from=moved_from or "", is_price_reduced=fact.reason == DAY_REFUND
+    )
 
 
 def _schedule(data: NoticeData, day: str, ticket_numbers: Sequence[int]) -> list[ScheduleEntry]:
@@ -446,7 +467,9 @@ def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedu
         days=tuple(day.key for day in spec.coming_days(data.notice.created_ms)),
         ticket_days=spec.days if spec.days != data.event.spec.days else (),
         span=span,
-        own_moves=schedule_moves(data.event, schedule, event_after_move.version) if event_after_move else (),
+        schedule_moves=schedule_moves(data.event, schedule, event_after_move.version)
+        if event_after_move
+        else (),
         slot_cancelled=data.fact.reason == SLOT_CANCELLED,
         needs_slot=data.fact.reason == SLOT_CANCELLED and _has_lost_last_slot(data),
         days_cancelled=data.fact.reason == DAYS_CANCELLED,
@@ -471,7 +494,7 @@ def _with_moved_slots(variant: Variant, data: NoticeData, lines: Sequence[Ticket
     spec, registration, moved_rows = data.event.spec, data.registration, only_moved_rows(data.fact)
     moved_tickets = [
         ticket
-        for ticket in in_order_of_time(spec, registration.active_tickets())
+        for ticket in sorted_by_slot(spec, registration.active_tickets())
         if ticket.slot and row_key_of(ticket.slot) in moved_rows
         if (ticket.addon.ticket if ticket.addon else ticket.number) in ticket_numbers
     ]
@@ -518,11 +541,13 @@ def _is_pass_visit_returned(data: NoticeData, kind: NoticeKind) -> bool:
     """Return whether the visit is credited back to the recipient's pass, or can be after an event change."""
     if data.pass_is_gone or data.registration.is_passed_on:
         return False
-    return kind in (NoticeKind.EVENT_CANCELLED, NoticeKind.EVENT_CHANGED) or not has_visit(data.registration)
+    return kind in (NoticeKind.EVENT_CANCELLED, NoticeKind.EVENT_CHANGED) or not consumes_visit(
+        data.registration
+    )
 
 
 def _has_moved(ticket: Ticket, fact: Fact) -> bool:
-    if fact.reason == SPOTS_CHANGED and fact.previous is not None:
+    if fact.reason == SEATS_CHANGED and fact.previous is not None:
         return fact.previous.reserved_seats().get(ticket.number, UNSET) != ticket.spot
     return fact.seat in (ticket.number, ticket.part_of)
 
@@ -551,14 +576,14 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
         addons = []
     addons = [ticket for ticket in addons if ticket.addon is not UNSET]
     return _payment_details(kind, data)._replace(
-        linked=any(
+        has_ticket_link=any(
             ticket.person is not UNSET and ticket.box is data.payload for ticket in registration.seats
         ),
         addon=addons[0].kind if len(addons) == 1 else "",
         addon_status=addons[0].addon.status.value if addons and addons[0].addon else "",
-        has_giver=data.giver in data.names,
-        has_earlier=data.earlier is not None,
-        renewed=any(ticket.box is data.payload for ticket in with_new_codes(data.fact)),
+        has_giver=data.giver_key_id in data.names,
+        has_earlier=data.earlier_registration is not None,
+        has_new_code=any(ticket.box is data.payload for ticket in reissued_attendee_tickets(data.fact)),
     )
 
 
@@ -575,7 +600,7 @@ def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
             by_online, by_transfer = sources[-1] is MoneySource.PROVIDER, sources[-1] is MoneySource.TRANSFER
     elif kind is NoticeKind.DAY_CANCELLED:
         by_online = any(line.automatic_minor for line in statement_of(data.event, data.registration).payments)
-    return Details(by_transfer=by_transfer, by_online=by_online, practises=data.registration.is_test_mode)
+    return Details(by_transfer=by_transfer, by_online=by_online, is_test_mode=data.registration.is_test_mode)
 
 
 def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine, ...]:
@@ -583,7 +608,7 @@ def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[Add
     registration, spec = data.registration, data.event.spec
     lines: list[AddOnLine] = []
     reminder_day = day_of(data.fact, spec) if kind is NoticeKind.REMINDER else None
-    for item in in_order_of_time(spec, registration.seats):
+    for item in sorted_by_slot(spec, registration.seats):
         addon, slot = item.addon, find_slot(spec, item.slot)
         if reminder_day and slot and slot.row.day != reminder_day.key:
             continue
@@ -608,11 +633,13 @@ def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[Add
             mark = "full"
         else:
             continue
-        lines.append(AddOnLine(item.kind, item.price_minor, item.currency, mark, _full_minor(item, spec)))
+        lines.append(
+            AddOnLine(item.kind, item.price_minor, item.currency, mark, _undiscounted_price_minor(item, spec))
+        )
     return tuple(lines)
 
 
-def _full_minor(ticket: Ticket, spec: EventSpec) -> int:
+def _undiscounted_price_minor(ticket: Ticket, spec: EventSpec) -> int:
     """Return a ticket's price before its discount code, or 0 if there was no discount."""
     if ticket.code is UNSET:
         return 0
@@ -632,12 +659,12 @@ def _shown_tickets(data: NoticeData) -> list[tuple[int, Ticket]]:
     return [
         (index, ticket)
         for index, ticket in enumerate(data.registration.seats)
-        if ticket.addon is UNSET and _is_shown(ticket, data, single=data.is_for_attendee)
+        if ticket.addon is UNSET and _is_shown(ticket, data, is_attendee=data.is_for_attendee)
     ]
 
 
-def _is_shown(ticket: Ticket, data: NoticeData, *, single: bool) -> bool:
-    if single:
+def _is_shown(ticket: Ticket, data: NoticeData, *, is_attendee: bool) -> bool:
+    if is_attendee:
         if ticket.box is None:
             return False
         is_own = data.notice.recipient == ticket.person and ticket.active  # they may have several tickets
@@ -664,7 +691,7 @@ def _balance(data: NoticeData, kind: NoticeKind) -> Balance | None:
     refunds = balance.statement.sent_refunds
     balance = balance._replace(
         this_refund_minor=refunds[-1].amount_minor if kind is NoticeKind.REFUNDED and refunds else 0,
-        booked=buyer is None and data.person.booked_with_others(data.registration),
+        is_part_of_booking=buyer is None and data.person.booked_with_others(data.registration),
         hides_refunds=data.fact.kind in (FactKind.EVENT_DAY_CANCELLED, FactKind.EVENT_DAY_MOVED),
     )
     label, minor = balance.main_amount(kind)

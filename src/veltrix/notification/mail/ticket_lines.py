@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from veltrix.domain.events.event import BankTransfer, Event, EventStatus, TicketType
-from veltrix.domain.events.programme import split_seat_kind
+from veltrix.domain.events.programme import split_ticket_kind_key
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.orders import BuyerContact
@@ -56,22 +56,22 @@ class TicketLine(NamedTuple):
     """A ticket as shown in a mail."""
 
     number: int
-    place: int
+    position: int
     """The ticket's position within its registration."""
-    category: str
+    ticket_kind: str
     """The value of `Ticket.kind`, which identifies the ticket type."""
     price_minor: int
     currency: str
-    mark: str
+    status_label: str
     """The key of a status label, such as "cancelled" or "changed"; empty for no label."""
     attendee: str
     """The attendee's name; empty if it is not shown."""
-    ticket: str
+    code: str
     """The signed ticket code; empty if it is not shown."""
-    full_minor: int = 0
+    undiscounted_minor: int = 0
     """The price before a discount; 0 without a discount."""
     addons: Sequence[AddOnLine] = ()
-    spot: str | None = None
+    seat: str | None = None
     """The reserved seat, if any."""
 
     def without_prices(self) -> TicketLine:
@@ -83,11 +83,11 @@ class TicketLine(NamedTuple):
 class AddOnLine(NamedTuple):
     """An add-on of a ticket."""
 
-    category: str
+    ticket_kind: str
     price_minor: int
     currency: str
-    mark: str
-    full_minor: int = 0
+    status_label: str
+    undiscounted_minor: int = 0
 
 
 class Balance(NamedTuple):
@@ -101,11 +101,11 @@ class Balance(NamedTuple):
     """The payment reference for a bank transfer; empty for other methods."""
     at_door: bool = False
     """Whether the order is paid at the door and the event has not ended."""
-    refunds_others: bool = False
+    refunds_previous_holder: bool = False
     """Whether a refund for the recipient's tickets goes to a previous holder."""
     this_refund_minor: int = 0
     """The amount of the refund that this mail announces, or 0."""
-    booked: bool = False
+    is_part_of_booking: bool = False
     """Whether the order was booked together with other occurrences, which may be unpaid too."""
     terms: str = ""
     """The refund terms as text; empty if they are not shown."""
@@ -130,7 +130,7 @@ class Balance(NamedTuple):
         """Whether the amount due is part of a booking, whose page shows the real amount and payment
         reference.
         """
-        return self.booked and self.statement.due_minor > 0
+        return self.is_part_of_booking and self.statement.due_minor > 0
 
     @property
     def hides_prices(self) -> bool:
@@ -186,19 +186,19 @@ class Balance(NamedTuple):
 class _Row(NamedTuple):
     """The inputs of a rendered line, used as its cache key."""
 
-    category: str
+    ticket_kind: str
     price_minor: int
     currency: str
-    mark: str
-    named: bool
+    status_label: str
+    shows_attendee: bool
     """Whether the line shows an attendee's name."""
-    ticketed: bool
+    shows_code: bool
     """Whether the line shows a ticket code."""
-    full_minor: int = 0
-    extended: bool = False
+    undiscounted_minor: int = 0
+    has_addons: bool = False
     """Whether the ticket has add-ons."""
-    addon: bool = False
-    has_spot: bool = False
+    is_addon: bool = False
+    has_seat: bool = False
 
 
 def balance_of(
@@ -273,8 +273,8 @@ class TicketLines:
         domain: str,
         base_url: str,
         *,
-        priced: bool,
-        by_card: bool,
+        shows_prices: bool,
+        paid_by_pass: bool,
         paid_elsewhere: bool,
         itemized: bool,
     ) -> None:
@@ -285,8 +285,8 @@ class TicketLines:
         self._language = fmt.language
         self._domain = domain
         self._base_url = base_url
-        self._priced = priced
-        self._by_card = by_card
+        self._shows_prices = shows_prices
+        self._paid_by_pass = paid_by_pass
         self._paid_elsewhere = paid_elsewhere
         self._itemized = itemized
         self._has_qr_codes = itemized or not is_joined_by_link(event.spec)
@@ -294,17 +294,19 @@ class TicketLines:
         self._sums: dict[tuple[str, int, str], Lines] = {}
         self._transfers: dict[tuple[bool, bool], MailText] = {}
 
-    def tickets(self, lines: Lines, tickets: Sequence[TicketLine], notice: str, pictures: list[str]) -> None:
+    def add_tickets(
+        self, lines: Lines, tickets: Sequence[TicketLine], notice: str, pictures: list[str]
+    ) -> None:
         """Add the tickets to `lines`, and their QR codes to `pictures`."""
         if tickets and not self._itemized:
             lines.new_paragraph()
         for ticket in tickets:
             row = self._row(ticket)
-            number = f" {ticket.place}" if len(tickets) > 1 else ""
-            values = {"number": encoded_ascii(number), "ticket": encoded_ascii(ticket.ticket)}
-            if ticket.ticket and self._has_qr_codes:
+            number = f" {ticket.position}" if len(tickets) > 1 else ""
+            values = {"number": encoded_ascii(number), "ticket": encoded_ascii(ticket.code)}
+            if ticket.code and self._has_qr_codes:
                 picture = f"ticket-{ticket.number}.{notice}@{self._domain}"
-                png = ticket_qr_code(self._base_url, self._event.id, ticket.ticket).png()
+                png = ticket_qr_code(self._base_url, self._event.id, ticket.code).png()
                 pictures.append(_inline_image_part(f"ticket-{ticket.number}", picture, png))
                 values["picture"] = encode_quoted_printable(picture)
             attendee = clean(ticket.attendee)
@@ -312,8 +314,8 @@ class TicketLines:
                 attendee, mime.isolate_right_to_left(attendee)
             )
             in_html = {"attendee": attendee_html}
-            if ticket.spot:
-                seat = clean(ticket_seats_label(self._event.spec, [ticket.spot], self._language))
+            if ticket.seat:
+                seat = clean(ticket_seats_label(self._event.spec, [ticket.seat], self._language))
                 values["spot"], in_html["spot"] = encode_plain_and_html(seat, seat)
             if ticket.addons:
                 plain, html = self._addons(ticket.addons)
@@ -325,7 +327,7 @@ class TicketLines:
             values |= in_html
             lines.html.append(row.html.fill(values))
 
-    def sums(self, lines: Lines, sums: Mapping[str, int], currency: str) -> None:
+    def add_sums(self, lines: Lines, sums: Mapping[str, int], currency: str) -> None:
         """Add a line for each non-zero amount."""
         amounts = [(label, minor) for label, minor in sums.items() if minor]
         if amounts and not self._itemized:
@@ -343,21 +345,21 @@ class TicketLines:
             lines.text += line.text
             lines.html += line.html
 
-    def costs(self, lines: Lines, tickets: Sequence[TicketLine]) -> None:
+    def add_totals(self, lines: Lines, tickets: Sequence[TicketLine]) -> None:
         """Add the total price of several tickets in each currency, for events that do not track payments."""
-        if len(tickets) <= 1 or not self._priced:
+        if len(tickets) <= 1 or not self._shows_prices:
             return
         totals = Counter[str]()
         for ticket in tickets:
-            if ticket.mark != "cancelled":
+            if ticket.status_label != "cancelled":
                 totals[ticket.currency] += ticket.price_minor
                 for addon in ticket.addons:
-                    if addon.mark in ("", "changed"):
+                    if addon.status_label in ("", "changed"):
                         totals[addon.currency] += addon.price_minor
         for currency, minor in totals.items():
-            self.sums(lines, {"total": minor}, currency)
+            self.add_sums(lines, {"total": minor}, currency)
 
-    def payment(self, lines: Lines, balance: Balance, notice: str, pictures: list[str]) -> None:
+    def add_payment(self, lines: Lines, balance: Balance, notice: str, pictures: list[str]) -> None:
         """Add the payment instructions and the notes about refunds."""
         statement, terms, wording_keys = balance.statement, self._event.spec.payment, []
         if balance.pays_together:
@@ -368,7 +370,7 @@ class TicketLines:
             )
         elif statement.needs_refund_account and not balance.hides_refunds:
             wording_keys.append("refund_account")
-        if balance.refunds_others and not balance.hides_refunds:
+        if balance.refunds_previous_holder and not balance.hides_refunds:
             wording_keys.append("refund_to_payer")
         if (
             statement.due_minor
@@ -382,16 +384,16 @@ class TicketLines:
         for sentence in filter(None, (" ".join(sentences), balance.terms)):
             lines.add(self._texts.sentence(self._language), sentence=sentence)
 
-    def upload_link(self, lines: Lines, missing: str, url: str) -> None:
+    def add_upload_link(self, lines: Lines, missing: str, url: str) -> None:
         lines.add(self._texts.sentence(self._language), sentence=missing)
         title = texts(self._language, "pages")["question"]["upload"]
         lines.add(self._texts.file(self._language), title=title, url=url)
 
-    def join_link(self, lines: Lines, url: str) -> None:
+    def add_join_link(self, lines: Lines, url: str) -> None:
         title = mail_wording(self._language, "links/join_online")
         lines.add(self._texts.file(self._language), title=title, url=url)
 
-    def files(self, lines: Lines, files: Sequence[Attachment], urls: Sequence[str]) -> None:
+    def add_invoice_links(self, lines: Lines, files: Sequence[Attachment], urls: Sequence[str]) -> None:
         """Add a link for each invoice, preceded by its notes and by an explanation of cancellations."""
         notes = [note for file in files for note in file.notes]
         if any(file.cancels for file in files):
@@ -406,7 +408,13 @@ class TicketLines:
         # `addon[:4]` is the ticket type, price, currency and status label, as in `_Row`.
         rows = [
             self._cached_row(
-                _Row(*addon[:4], named=False, ticketed=False, full_minor=addon.full_minor, addon=True)
+                _Row(
+                    *addon[:4],
+                    shows_attendee=False,
+                    shows_code=False,
+                    undiscounted_minor=addon.undiscounted_minor,
+                    is_addon=True,
+                )
             )
             for addon in addons
         ]
@@ -446,11 +454,11 @@ class TicketLines:
         key = (
             *ticket[2:6],
             ticket.attendee != "",
-            ticket.ticket != "",
-            ticket.full_minor,
+            ticket.code != "",
+            ticket.undiscounted_minor,
             ticket.addons != (),
             False,
-            ticket.spot is not None,
+            ticket.seat is not None,
         )
         row = self._rows.get(key)
         return self._cached_row(_Row(*key)) if row is None else row
@@ -470,9 +478,9 @@ class TicketLines:
 
         `column` formats prices with cents, for HTML tables and custom templates.
         """
-        ticket_type = self._event.spec.ticket_type(split_seat_kind(key.category)[0])
-        priced = self._priced and key.mark != "given_away"  # its price is in no total
-        priced = priced and not (self._by_card and not key.addon)
+        ticket_type = self._event.spec.ticket_type(split_ticket_kind_key(key.ticket_kind)[0])
+        priced = self._shows_prices and key.status_label != "given_away"  # its price is in no total
+        priced = priced and not (self._paid_by_pass and not key.is_addon)
         itemized, money = (
             priced and self._itemized,
             partial(self._fmt.money, currency=key.currency, column=column),
@@ -483,23 +491,23 @@ class TicketLines:
         if free and self._paid_elsewhere and ticket_type is not None and ticket_type.may_cost:
             free = mail_wording(self._language, "marks/paid_elsewhere")
         values: dict[str, object] = {
-            "category": clean(ticket_kind_label(self._event.spec, key.category, self._fmt, self._locale)),
+            "category": clean(ticket_kind_label(self._event.spec, key.ticket_kind, self._fmt, self._locale)),
             "price": money(key.price_minor) if priced and key.price_minor else free,
-            "full": money(key.full_minor) if key.full_minor and itemized else "",
+            "full": money(key.undiscounted_minor) if key.undiscounted_minor and itemized else "",
             "tax": _tax(ticket_type, key, self._language) if itemized else "",
-            "mark": key.mark,
+            "mark": key.status_label,
             "numbered": self._itemized,
         }
-        if key.addon:
+        if key.is_addon:
             return self._texts.addon(self._language, values)
         values |= {
-            "named": key.named,
-            "ticketed": key.ticketed,
-            "has_qr": key.ticketed and self._has_qr_codes,
-            "extended": key.extended,
-            "has_spot": key.has_spot,
+            "named": key.shows_attendee,
+            "ticketed": key.shows_code,
+            "has_qr": key.shows_code and self._has_qr_codes,
+            "extended": key.has_addons,
+            "has_spot": key.has_seat,
         }
-        return self._texts.seat(self._language, values)
+        return self._texts.ticket(self._language, values)
 
 
 def encoded_ascii(text: str) -> mime.Encoded:

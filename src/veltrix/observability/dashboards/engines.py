@@ -42,12 +42,12 @@ _AVAILABILITY: Final = Row(
         Panel(
             "Processes that reach each engine",
             "100 %",
-            Unit.SHARE,
+            Unit.RATIO,
             [Query("avg by (engine) (veltrix_engine_up)", "{{engine}}")],
             "VeltrixEngineUnreachable",
             Kind.STAT,
             good_above(0.5, 1),
-            empty=_CLUSTER_ONLY,
+            no_data_reason=_CLUSTER_ONLY,
             width=12,
         ),
         Panel(
@@ -63,7 +63,7 @@ _AVAILABILITY: Final = Row(
             "VeltrixCertificateExpires",
             Kind.STAT,
             good_above(3 * 86_400, 21 * 86_400),
-            empty="no certificate is configured",
+            no_data_reason="no certificate is configured",
             width=6,
         ),
         Panel(
@@ -78,7 +78,9 @@ _AVAILABILITY: Final = Row(
             "VeltrixDiskFull",
             Kind.STAT,
             good_above(2**30, 50 * 2**30),
-            empty="only a deployment on one machine has files; use node_exporter for the disks of engines",
+            no_data_reason=(
+                "only a deployment on one machine has files; use node_exporter for the disks of engines"
+            ),
             width=6,
         ),
     ],
@@ -92,7 +94,7 @@ _KAFKA: Final = Row(
             Unit.NUMBER,
             [Query(f"max by (broker) (veltrix_kafka_broker_up{{{_INSTANCE_FILTER}}})", "{{broker}}")],
             "VeltrixBrokerDown",
-            empty=_CLUSTER_ONLY,
+            no_data_reason=_CLUSTER_ONLY,
         ),
         Panel(
             "Longest round trip to brokers",
@@ -105,8 +107,8 @@ _KAFKA: Final = Row(
                 )
             ],
             "VeltrixAppendsSlow",
-            levels=good_below(0.1, 1),
-            empty=_CLUSTER_ONLY,
+            thresholds=good_below(0.1, 1),
+            no_data_reason=_CLUSTER_ONLY,
         ),
         Panel(
             "Errors, time-outs, retries",
@@ -118,7 +120,7 @@ _KAFKA: Final = Row(
                 Query(_rate("veltrix_kafka_broker_retries_total", "broker"), "retries {{broker}}"),
             ],
             "VeltrixKafkaLost",
-            empty=_CLUSTER_ONLY,
+            no_data_reason=_CLUSTER_ONLY,
         ),
         Panel(
             "Records queued in clients",
@@ -131,8 +133,8 @@ _KAFKA: Final = Row(
                 )
             ],
             "VeltrixAppendsSlow",
-            levels=good_below(1_000, 50_000),
-            empty=_CLUSTER_ONLY,
+            thresholds=good_below(1_000, 50_000),
+            no_data_reason=_CLUSTER_ONLY,
         ),
         Panel(
             "Bytes to and from brokers",
@@ -143,7 +145,7 @@ _KAFKA: Final = Row(
                 Query(_rate("veltrix_kafka_client_received_bytes_total", "client"), "received {{client}}"),
             ],
             "VeltrixKafkaLost",
-            empty=_CLUSTER_ONLY,
+            no_data_reason=_CLUSTER_ONLY,
             width=16,
         ),
     ],
@@ -157,8 +159,8 @@ _POSTGRES: Final = Row(
             Unit.SECONDS,
             [Query(_quantile(0.99, "veltrix_postgres_call_seconds", "kind, le"), "{{kind}}")],
             "VeltrixPostgresLost",
-            levels=good_below(0.05, 0.5),
-            empty=_CLUSTER_ONLY,
+            thresholds=good_below(0.05, 0.5),
+            no_data_reason=_CLUSTER_ONLY,
         ),
         Panel(
             "Connections of the pools",
@@ -171,7 +173,7 @@ _POSTGRES: Final = Row(
                 )
             ],
             "VeltrixPoolExhausted",
-            empty=_CLUSTER_ONLY,
+            no_data_reason=_CLUSTER_ONLY,
             stacked=True,
         ),
         Panel(
@@ -185,7 +187,7 @@ _POSTGRES: Final = Row(
                 )
             ],
             "VeltrixPoolExhausted",
-            empty=_CLUSTER_ONLY,
+            no_data_reason=_CLUSTER_ONLY,
         ),
         Panel(
             "Calls and connections that failed",
@@ -196,7 +198,7 @@ _POSTGRES: Final = Row(
                 Query(_rate("veltrix_postgres_connects_failed_total", "why"), "connections {{why}}"),
             ],
             "VeltrixConnectsFail",
-            empty=_CLUSTER_ONLY,
+            no_data_reason=_CLUSTER_ONLY,
         ),
         Panel(
             "Wait for a connection, 99 of 100",
@@ -204,8 +206,8 @@ _POSTGRES: Final = Row(
             Unit.SECONDS,
             [Query(_quantile(0.99, "veltrix_postgres_pool_wait_seconds"))],
             "VeltrixPoolExhausted",
-            levels=good_below(0.01, 0.1),
-            empty=_CLUSTER_ONLY,
+            thresholds=good_below(0.01, 0.1),
+            no_data_reason=_CLUSTER_ONLY,
         ),
         Panel(
             "Changes of the primary in the last hour",
@@ -219,8 +221,8 @@ _POSTGRES: Final = Row(
                 )
             ],
             "VeltrixFailovers",
-            empty=_CLUSTER_ONLY,
-            levels=good_below(1, 2),
+            no_data_reason=_CLUSTER_ONLY,
+            thresholds=good_below(1, 2),
         ),
     ],
 )
@@ -238,9 +240,9 @@ _ETCD: Final = Row(
                 )
             ],
             "VeltrixLeaseUnsure",
-            levels=good_above(0, 1),
+            thresholds=good_above(0, 1),
             description="Notification holds no lease.",
-            empty=_CLUSTER_ONLY,
+            no_data_reason=_CLUSTER_ONLY,
         ),
         Panel(
             "Leases lost in the last hour",
@@ -253,15 +255,15 @@ _ETCD: Final = Row(
                 )
             ],
             "VeltrixLeaseUnsure",
-            empty=_CLUSTER_ONLY,
+            no_data_reason=_CLUSTER_ONLY,
         ),
         Panel(
             "Version of the cluster settings",
             "the same in every process",
-            Unit.TIMES,
+            Unit.UNITLESS,
             [Query(f"veltrix_settings_version{{{_INSTANCE_FILTER}}}", "{{instance}}")],
             "VeltrixSettingsDiffer",
-            empty=_CLUSTER_ONLY,
+            no_data_reason=_CLUSTER_ONLY,
         ),
     ],
 )

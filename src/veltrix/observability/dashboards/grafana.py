@@ -15,7 +15,7 @@ from grafana_foundation_sdk.models import common
 from grafana_foundation_sdk.models import dashboard as model
 from grafana_foundation_sdk.models.prometheus import PromQueryFormat
 
-from veltrix.observability.dashboards.model import Board, Grid, Kind, Panel, Place, Query, Variable
+from veltrix.observability.dashboards.model import Board, Grid, GridPosition, Kind, Panel, Query, Variable
 from veltrix.observability.rules.model import RUNBOOKS
 
 TAG: Final = "veltrix"
@@ -86,7 +86,7 @@ def _variable(variable: Variable) -> builder.QueryVariable:
     )
 
 
-def _panel(panel: Panel, panel_id: int, place: Place) -> _PanelBuilder:
+def _panel(panel: Panel, panel_id: int, place: GridPosition) -> _PanelBuilder:
     panel_builder = _PANEL_BUILDERS[panel.kind](panel)
     panel_builder.id(panel_id).title(panel.heading).unit(panel.unit.value).datasource(SOURCE)
     panel_builder.grid_pos(_position(place)).description(_description(panel))
@@ -101,7 +101,7 @@ def _panel(panel: Panel, panel_id: int, place: Place) -> _PanelBuilder:
     panel_builder.thresholds(
         builder.ThresholdsConfig().mode(model.ThresholdsMode.ABSOLUTE).steps(_steps(panel))
     )
-    if panel.empty:
+    if panel.no_data_reason:
         panel_builder.no_value("none")
     for index, query in enumerate(panel.queries):
         panel_builder.with_target(_query(panel, query, chr(ord("A") + index)))
@@ -109,12 +109,12 @@ def _panel(panel: Panel, panel_id: int, place: Place) -> _PanelBuilder:
 
 
 def _description(panel: Panel) -> str:
-    parts = [panel.description, f"Empty: {panel.empty}" if panel.empty else ""]
+    parts = [panel.description, f"Empty: {panel.no_data_reason}" if panel.no_data_reason else ""]
     return "\n\n".join(filter(None, parts))
 
 
 def _steps(panel: Panel) -> list[model.Threshold]:
-    levels = [model.Threshold(value=level.value, color=level.colour) for level in panel.levels]
+    levels = [model.Threshold(value=level.value, color=level.colour) for level in panel.thresholds]
     return levels or [model.Threshold(value=None, color="text")]
 
 
@@ -131,13 +131,13 @@ def _query(panel: Panel, query: Query, ref: str) -> prometheus.Dataquery:
     return query_builder
 
 
-def _position(place: Place) -> model.GridPos:
+def _position(place: GridPosition) -> model.GridPos:
     return model.GridPos(h=place.height, w=place.width, x=place.x, y=place.y)
 
 
 def _stat(panel: Panel) -> stat.Panel:
     calculation = common_builder.ReduceDataOptions().calcs(["lastNotNull"])
-    mode = common.BigValueColorMode.BACKGROUND if panel.levels else common.BigValueColorMode.VALUE
+    mode = common.BigValueColorMode.BACKGROUND if panel.thresholds else common.BigValueColorMode.VALUE
     return (
         stat.Panel()
         .reduce_options(calculation)
@@ -172,7 +172,7 @@ def _lines(panel: Panel) -> timeseries.Panel:
         panel_builder = panel_builder.stacking(
             common_builder.StackingConfig().mode(common.StackingMode.NORMAL)
         )
-    if panel.levels:
+    if panel.thresholds:
         style = common_builder.GraphThresholdsStyleConfig().mode(common.GraphThresholdsStyleMode.DASHED)
         panel_builder = panel_builder.thresholds_style(style)
     return panel_builder

@@ -18,7 +18,7 @@ from veltrix.observability.dashboards.model import (
     good_above,
     good_below,
 )
-from veltrix.observability.rules.alerts import OLDEST
+from veltrix.observability.rules.alerts import OLDEST_UNDECIDED_AGE
 
 _NOW: Final = Row(
     "Now",
@@ -62,7 +62,7 @@ _NOW: Final = Row(
             "Longest wait",
             "below ten seconds",
             Unit.SECONDS,
-            [Query(f"max({OLDEST})")],
+            [Query(f"max({OLDEST_UNDECIDED_AGE})")],
             "VeltrixOldestUndecided",
             Kind.STAT,
             good_below(10, 60),
@@ -78,7 +78,7 @@ _NOW: Final = Row(
         ),
     ],
 )
-_STAMPEDE: Final = Row(
+_LOAD: Final = Row(
     "Load",
     [
         Panel(
@@ -111,7 +111,7 @@ _STAMPEDE: Final = Row(
                 for share, name in ((0.5, "median"), (0.99, "99 of 100"))
             ],
             "VeltrixOldestUndecided",
-            levels=good_below(1, 10),
+            thresholds=good_below(1, 10),
         ),
         Panel(
             "Undecided commands by partition",
@@ -157,7 +157,7 @@ _STAMPEDE: Final = Row(
         Panel(
             "CPU of the busiest process",
             "below 90 %",
-            Unit.SHARE,
+            Unit.RATIO,
             [
                 Query(
                     'max by (service) (rate(process_cpu_seconds_total{job="veltrix"}[$__rate_interval]))',
@@ -165,7 +165,7 @@ _STAMPEDE: Final = Row(
                 )
             ],
             "VeltrixEventLoopLag",
-            levels=good_below(0.8, 0.95),
+            thresholds=good_below(0.8, 0.95),
         ),
         Panel(
             "Live updates",
@@ -194,7 +194,7 @@ HOT_EVENT: Final = Board(
     "veltrix-hot-event",
     "Veltrix: opening of a popular event",
     "Load and waiting times while registration for a popular event opens.",
-    [_NOW, _STAMPEDE],
+    [_NOW, _LOAD],
     refresh="5s",
     since="now-15m",
 )

@@ -17,13 +17,13 @@ class Unit(StrEnum):
 
     NUMBER = "short"
     SECONDS = "s"
-    SHARE = "percentunit"
+    RATIO = "percentunit"
     PER_SECOND = "cps"
     REQUESTS_PER_SECOND = "reqps"
     BYTES = "bytes"
     BYTES_PER_SECOND = "Bps"
-    INSTANT = "dateTimeAsIso"
-    TIMES = "none"
+    TIMESTAMP = "dateTimeAsIso"
+    UNITLESS = "none"
 
 
 class Kind(StrEnum):
@@ -63,16 +63,16 @@ class Panel:
     """One chart, number or table on a dashboard."""
 
     title: str
-    good: str
+    normal_values: str
     """A description of normal values, which is appended to the title."""
     unit: Unit
     queries: Sequence[Query]
     runbook: str
     """The name of the alert whose runbook applies if the values are not normal."""
     kind: Kind = Kind.LINES
-    levels: Sequence[Level] = ()
+    thresholds: Sequence[Level] = ()
     description: str = ""
-    empty: str = ""
+    no_data_reason: str = ""
     """Why the panel may have no data on a healthy platform."""
     width: int = 0
     """The width in grid columns; 0 selects the default for the panel's kind."""
@@ -81,7 +81,7 @@ class Panel:
     @property
     def heading(self) -> str:
         """The displayed title."""
-        return f"{self.title} — good: {self.good}"
+        return f"{self.title} — good: {self.normal_values}"
 
     @property
     def size(self) -> tuple[int, int]:
@@ -126,7 +126,7 @@ class Board:
             yield from row.panels
 
 
-class Place(NamedTuple):
+class GridPosition(NamedTuple):
     """A position on the grid."""
 
     x: int
@@ -141,24 +141,24 @@ class Grid:
 
     _x: int = 0
     _y: int = 0
-    _line: int = field(default=0)
+    _line_height: int = field(default=0)
     """The height of the current line of panels."""
 
-    def heading(self) -> Place:
+    def heading(self) -> GridPosition:
         """The position of a row's heading."""
         self._start_new_line()
-        place = Place(0, self._y, COLUMNS, 1)
+        place = GridPosition(0, self._y, COLUMNS, 1)
         self._y += 1
         return place
 
-    def panel(self, width: int, height: int) -> Place:
+    def panel(self, width: int, height: int) -> GridPosition:
         """The position of a panel: next to the previous one if it fits."""
         if self._x + width > COLUMNS:
             self._start_new_line()
-        place = Place(self._x, self._y, width, height)
+        place = GridPosition(self._x, self._y, width, height)
         self._x += width
-        self._line = max(self._line, height)
+        self._line_height = max(self._line_height, height)
         return place
 
     def _start_new_line(self) -> None:
-        self._x, self._y, self._line = 0, self._y + self._line, 0
+        self._x, self._y, self._line_height = 0, self._y + self._line_height, 0

@@ -35,7 +35,7 @@ _WORK: Final = Row(
             Unit.SECONDS,
             [Query("max by (kind) (veltrix_oldest_due_seconds)", "{{kind}}")],
             "VeltrixWorkStalled",
-            levels=_AGE_LEVELS,
+            thresholds=_AGE_LEVELS,
             width=12,
         ),
         Panel(
@@ -104,7 +104,7 @@ _JOURNAL: Final = Row(
             Unit.SECONDS,
             [Query("max(veltrix_journal_lag_seconds)", "lag")],
             "VeltrixJournalLag",
-            levels=_AGE_LEVELS,
+            thresholds=_AGE_LEVELS,
             width=12,
         ),
     ],

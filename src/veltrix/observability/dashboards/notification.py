@@ -71,7 +71,7 @@ _DELIVERY: Final = Row(
                 for share, name in ((0.5, "median"), (0.99, "99 of 100"), (0.999, "999 of 1000"))
             ],
             "VeltrixNoticesBudgetBurns",
-            levels=good_below(30, 60),
+            thresholds=good_below(30, 60),
             width=12,
         ),
         Panel(
@@ -127,7 +127,7 @@ _QUEUES: Final = Row(
                 for share, name in ((0.5, "median"), (0.99, "99 of 100"))
             ],
             "VeltrixNoticesLate",
-            levels=good_below(5, 30),
+            thresholds=good_below(5, 30),
         ),
         Panel(
             "Waiting to be sent, by channel",
@@ -135,7 +135,7 @@ _QUEUES: Final = Row(
             Unit.NUMBER,
             [Query("max by (channel) (veltrix_notices_waiting)", "{{channel}}")],
             "VeltrixNoticesLate",
-            empty="no notice had to wait since the start",
+            no_data_reason="no notice had to wait since the start",
         ),
         Panel(
             "Held for an operator",
@@ -143,7 +143,7 @@ _QUEUES: Final = Row(
             Unit.NUMBER,
             [Query("max(veltrix_notices_held)", "held")],
             "VeltrixNoticesHeld",
-            levels=good_below(0.5, 1),
+            thresholds=good_below(0.5, 1),
         ),
         Panel(
             "Circuit breakers by state",

@@ -19,7 +19,7 @@ from veltrix.observability.dashboards.model import (
     good_above,
     good_below,
 )
-from veltrix.observability.rules.alerts import OLDEST, UNDECIDED
+from veltrix.observability.rules.alerts import OLDEST_UNDECIDED_AGE, UNDECIDED
 
 _HEALTH: Final = Row(
     "Health",
@@ -36,7 +36,7 @@ _HEALTH: Final = Row(
         Panel(
             "Reachable processes",
             "all of them",
-            Unit.SHARE,
+            Unit.RATIO,
             [Query('sum(up{job="veltrix"}) / count(up{job="veltrix"})')],
             "VeltrixProcessDown",
             Kind.STAT,
@@ -54,7 +54,7 @@ _HEALTH: Final = Row(
             "Oldest undecided command",
             "below a second",
             Unit.SECONDS,
-            [Query(f"max({OLDEST})")],
+            [Query(f"max({OLDEST_UNDECIDED_AGE})")],
             "VeltrixOldestUndecided",
             Kind.STAT,
             good_below(1, 10),
@@ -84,7 +84,7 @@ _HEALTH: Final = Row(
             [Query('ALERTS{alertname=~"Veltrix.*"}')],
             "VeltrixServiceGone",
             Kind.TABLE,
-            empty="no alert fires",
+            no_data_reason="no alert fires",
             width=24,
         ),
     ],
@@ -96,7 +96,7 @@ _OBJECTIVES: Final = Row(
         Panel(
             "Remaining 30-day error budget",
             "above 50 %",
-            Unit.SHARE,
+            Unit.RATIO,
             [Query("veltrix:objective_budget_left:ratio30d", "{{objective}}")],
             "VeltrixAcceptedBudgetBurns",
             Kind.STAT,
@@ -109,7 +109,7 @@ _OBJECTIVES: Final = Row(
         Panel(
             "Burn rate over the last hour",
             "below 1",
-            Unit.TIMES,
+            Unit.UNITLESS,
             [Query("veltrix:objective_burn:rate1h", "{{objective}}")],
             "VeltrixDecidedBudgetBurns",
             Kind.STAT,
@@ -120,10 +120,10 @@ _OBJECTIVES: Final = Row(
         Panel(
             "Burn rate over five minutes",
             "below 1, and never long above 14.4",
-            Unit.TIMES,
+            Unit.UNITLESS,
             [Query("veltrix:objective_burn:rate5m", "{{objective}}")],
             "VeltrixNoticesBudgetBurns",
-            levels=good_below(1, 14.4),
+            thresholds=good_below(1, 14.4),
             width=12,
         ),
         Panel(
@@ -184,7 +184,7 @@ _FLOW: Final = Row(
                 for share, name in ((0.5, "median"), (0.99, "99 of 100"), (0.999, "999 of 1000"))
             ],
             "VeltrixDecidedBudgetBurns",
-            levels=good_below(0.05, 1),
+            thresholds=good_below(0.05, 1),
             description="Values above 10 s are shown as 10 s.",
         ),
         Panel(
@@ -193,7 +193,7 @@ _FLOW: Final = Row(
             Unit.NUMBER,
             [Query(f"max by (partition) ({UNDECIDED})", "partition {{partition}}")],
             "VeltrixLag",
-            levels=good_below(1_000, 5_000),
+            thresholds=good_below(1_000, 5_000),
         ),
     ],
 )
@@ -204,7 +204,7 @@ _PROCESSES: Final = Row(
         Panel(
             "CPU used",
             "below one core each",
-            Unit.SHARE,
+            Unit.RATIO,
             [
                 Query(
                     'rate(process_cpu_seconds_total{job="veltrix", instance=~"$instance"}[$__rate_interval])',
@@ -212,7 +212,7 @@ _PROCESSES: Final = Row(
                 )
             ],
             "VeltrixEventLoopLag",
-            levels=good_below(0.8, 0.95),
+            thresholds=good_below(0.8, 0.95),
         ),
         Panel(
             "Delay of the event loop",
@@ -226,7 +226,7 @@ _PROCESSES: Final = Row(
                 )
             ],
             "VeltrixEventLoopLag",
-            levels=good_below(0.05, 0.25),
+            thresholds=good_below(0.05, 0.25),
         ),
         Panel(
             "Clocks",
@@ -250,7 +250,7 @@ _PROCESSES: Final = Row(
         Panel(
             "Use of limited resources",
             "below 80 %",
-            Unit.SHARE,
+            Unit.RATIO,
             [
                 Query(
                     'veltrix_bound_used{instance=~"$instance"} / veltrix_bound_max{instance=~"$instance"}',
@@ -258,12 +258,12 @@ _PROCESSES: Final = Row(
                 )
             ],
             "VeltrixBoundReached",
-            levels=good_below(0.5, 0.8),
+            thresholds=good_below(0.5, 0.8),
         ),
         Panel(
             "Open files in use",
             "below 80 %",
-            Unit.SHARE,
+            Unit.RATIO,
             [
                 Query(
                     'process_open_fds{job="veltrix", instance=~"$instance"}'
@@ -272,7 +272,7 @@ _PROCESSES: Final = Row(
                 )
             ],
             "VeltrixOpenFiles",
-            levels=good_below(0.5, 0.8),
+            thresholds=good_below(0.5, 0.8),
         ),
         Panel(
             "Warnings and errors logged",
@@ -290,7 +290,7 @@ _PROCESSES: Final = Row(
         Panel(
             "Running since",
             "the last deployment",
-            Unit.INSTANT,
+            Unit.TIMESTAMP,
             [
                 Query(
                     'process_start_time_seconds{job="veltrix", instance=~"$instance"} * 1000', "{{instance}}"

@@ -9,10 +9,12 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.observability.dashboards.model import PARTITION, Board, Panel, Query, Row, Unit, good_below
-from veltrix.observability.rules.alerts import OLDEST
+from veltrix.observability.rules.alerts import OLDEST_UNDECIDED_AGE
 
 _PARTITION_FILTER: Final = 'partition=~"$partition"'
-_OLDEST: Final = " or ".join(f"{metric}{{{_PARTITION_FILTER}}}" for metric in OLDEST.split(" or "))
+_FILTERED_OLDEST_AGE: Final = " or ".join(
+    f"{metric}{{{_PARTITION_FILTER}}}" for metric in OLDEST_UNDECIDED_AGE.split(" or ")
+)
 
 
 def _quantiles(metric: str) -> list[Query]:
@@ -36,16 +38,16 @@ _LAG: Final = Row(
                 )
             ],
             "VeltrixLag",
-            levels=good_below(1_000, 5_000),
+            thresholds=good_below(1_000, 5_000),
             description="As the partition's owner counts them.",
         ),
         Panel(
             "Oldest undecided command",
             "below a second",
             Unit.SECONDS,
-            [Query(f"max by (partition) ({_OLDEST})", "partition {{partition}}")],
+            [Query(f"max by (partition) ({_FILTERED_OLDEST_AGE})", "partition {{partition}}")],
             "VeltrixOldestUndecided",
-            levels=good_below(1, 10),
+            thresholds=good_below(1, 10),
             description="From the partition's owner, or estimated by registration while there is none.",
         ),
         Panel(
@@ -73,7 +75,7 @@ _LAG: Final = Row(
                 )
             ],
             "VeltrixFactsUnpublished",
-            levels=good_below(100, 1_000),
+            thresholds=good_below(100, 1_000),
         ),
         Panel(
             "From append to decided and published",
@@ -81,7 +83,7 @@ _LAG: Final = Row(
             Unit.SECONDS,
             _quantiles("veltrix_decision_seconds"),
             "VeltrixDecidedBudgetBurns",
-            levels=good_below(0.05, 1),
+            thresholds=good_below(0.05, 1),
             description="Values above 10 s are shown as 10 s.",
         ),
         Panel(
@@ -128,7 +130,7 @@ _BATCHES: Final = Row(
             Unit.SECONDS,
             _quantiles("veltrix_batch_commit_seconds"),
             "VeltrixPostgresLost",
-            levels=good_below(0.05, 0.5),
+            thresholds=good_below(0.05, 0.5),
         ),
         Panel(
             "Commands in a batch, on average",
@@ -154,7 +156,7 @@ _BATCHES: Final = Row(
                 )
             ],
             "VeltrixQuarantined",
-            empty="no command is refused",
+            no_data_reason="no command is refused",
             width=12,
         ),
         Panel(
@@ -163,12 +165,12 @@ _BATCHES: Final = Row(
             Unit.PER_SECOND,
             [Query("sum by (why) (rate(veltrix_commits_failed_total[$__rate_interval]))", "{{why}}")],
             "VeltrixPostgresLost",
-            levels=good_below(0.01, 1),
+            thresholds=good_below(0.01, 1),
             width=12,
         ),
     ],
 )
-_TICKING: Final = Row(
+_DUE_WORK: Final = Row(
     "Due work",
     [
         Panel(
@@ -187,7 +189,7 @@ _TICKING: Final = Row(
             Unit.SECONDS,
             _quantiles("veltrix_tick_seconds"),
             "VeltrixTickerStands",
-            levels=good_below(0.5, 5),
+            thresholds=good_below(0.5, 5),
         ),
         Panel(
             "Rounds of the ticker that failed",
@@ -195,11 +197,11 @@ _TICKING: Final = Row(
             Unit.PER_SECOND,
             [Query("sum by (why) (rate(veltrix_ticks_failed_total[$__rate_interval]))", "{{why}}")],
             "VeltrixTickerStands",
-            levels=good_below(0.01, 1),
+            thresholds=good_below(0.01, 1),
         ),
     ],
 )
-_OWNING: Final = Row(
+_OWNERSHIP: Final = Row(
     "Ownership",
     [
         Panel(
@@ -230,7 +232,7 @@ _OWNING: Final = Row(
             Unit.NUMBER,
             [Query("sum by (instance) (veltrix_partitions_failed)", "{{instance}}")],
             "VeltrixPartitionFailed",
-            levels=good_below(0.5, 1),
+            thresholds=good_below(0.5, 1),
         ),
         Panel(
             "Duration of takeovers",
@@ -244,7 +246,7 @@ _OWNING: Final = Row(
                 )
             ],
             "VeltrixOwnersChange",
-            levels=good_below(1, 5),
+            thresholds=good_below(1, 5),
         ),
         Panel(
             "Invariant checks",
@@ -265,6 +267,6 @@ PROCESSING: Final = Board(
     "veltrix-processing",
     "Veltrix: processing by partition",
     "Lag, speed, batches and owners, by partition.",
-    [_LAG, _BATCHES, _TICKING, _OWNING],
+    [_LAG, _BATCHES, _DUE_WORK, _OWNERSHIP],
     [PARTITION],
 )

@@ -54,7 +54,7 @@ _REQUESTS: Final = Row(
         Panel(
             "Share of server errors",
             "below 0.01 %",
-            Unit.SHARE,
+            Unit.RATIO,
             [
                 Query(
                     "veltrix:objective_errors:rate5m{objective="
@@ -62,7 +62,7 @@ _REQUESTS: Final = Row(
                 )
             ],
             "VeltrixAcceptedBudgetBurns",
-            levels=good_below(0.0001, 0.00144),
+            thresholds=good_below(0.0001, 0.00144),
             description="Of requests that write, over five minutes.",
         ),
         Panel(
@@ -71,7 +71,7 @@ _REQUESTS: Final = Row(
             Unit.SECONDS,
             _quantiles("veltrix_http_request_seconds", f"{_INSTANCE}, {_WRITES}"),
             "VeltrixDecidedBudgetBurns",
-            levels=good_below(0.25, 1),
+            thresholds=good_below(0.25, 1),
             description="Includes the wait for the decision.",
         ),
         Panel(
@@ -100,7 +100,7 @@ _REQUESTS: Final = Row(
                 )
             ],
             "VeltrixEventLoopLag",
-            levels=good_below(0.5, 1),
+            thresholds=good_below(0.5, 1),
             width=12,
         ),
     ],
@@ -128,7 +128,7 @@ _WAITING: Final = Row(
             Unit.SECONDS,
             _quantiles("veltrix_log_append_seconds"),
             "VeltrixAppendsSlow",
-            levels=good_below(0.05, 0.5),
+            thresholds=good_below(0.05, 0.5),
         ),
         Panel(
             "Wait for a decision",
@@ -136,7 +136,7 @@ _WAITING: Final = Row(
             Unit.SECONDS,
             _quantiles("veltrix_decision_wait_seconds"),
             "VeltrixOldestUndecided",
-            levels=good_below(0.1, 1),
+            thresholds=good_below(0.1, 1),
         ),
         Panel(
             "Waits by outcome",
@@ -164,7 +164,7 @@ _WAITING: Final = Row(
             Unit.NUMBER,
             [Query(f"veltrix_http_stream_clients{{{_INSTANCE}}}", "{{instance}}")],
             "VeltrixTurnedAway",
-            levels=good_below(16_000, 20_000),
+            thresholds=good_below(16_000, 20_000),
         ),
     ],
 )
@@ -208,7 +208,7 @@ _REFUSED: Final = Row(
                 )
             ],
             "VeltrixAppendsFail",
-            levels=good_below(0.01, 1),
+            thresholds=good_below(0.01, 1),
         ),
         Panel(
             "Keys in reserve for personal data",

@@ -234,7 +234,7 @@ INTAKE: Final = Group(
 
 # From the partition's owner or, while there is none, estimated by registration.
 UNDECIDED: Final = "veltrix_undecided_commands or veltrix_undecided_estimate"
-OLDEST: Final = "veltrix_oldest_undecided_seconds or veltrix_oldest_undecided_estimate_seconds"
+OLDEST_UNDECIDED_AGE: Final = "veltrix_oldest_undecided_seconds or veltrix_oldest_undecided_estimate_seconds"
 
 DECIDING: Final = Group(
     "veltrix-deciding",
@@ -262,7 +262,7 @@ DECIDING: Final = Group(
         Alert(
             name="VeltrixOldestUndecided",
             severity=Severity.CRITICAL,
-            expr=f"max by (partition) ({OLDEST}) > 10",
+            expr=f"max by (partition) ({OLDEST_UNDECIDED_AGE}) > 10",
             hold="30s",
             summary="Commands of a partition have waited too long for a decision.",
             description=(

@@ -25,7 +25,7 @@ IDENTITY_FILE: Final = "tls.pem"
 CERTIFICATE_DAYS: Final = 2 * 365
 _AUTHORITY_DAYS: Final = 30 * 365
 _AUTHORITY_NAME: Final = x509.Name.from_rfc4514_string("CN=Cluster authority,O=Veltrix")
-_SIGNS_CERTIFICATES: Final = x509.KeyUsage(
+_AUTHORITY_KEY_USAGE: Final = x509.KeyUsage(
     digital_signature=False,
     content_commitment=False,
     key_encipherment=False,
@@ -47,7 +47,7 @@ class Tls(NamedTuple):
     identity: str
 
     @classmethod
-    def within(cls, directory: Path) -> Tls:
+    def in_directory(cls, directory: Path) -> Tls:
         return cls(str(directory / AUTHORITY_FILE), str(directory / IDENTITY_FILE))
 
 
@@ -66,7 +66,7 @@ class Credentials:
         authority = (
             _certificate_builder(_AUTHORITY_NAME, key, _AUTHORITY_DAYS)
             .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-            .add_extension(_SIGNS_CERTIFICATES, critical=True)
+            .add_extension(_AUTHORITY_KEY_USAGE, critical=True)
         )
         files = {AUTHORITY_FILE: _sign_as_pem(authority, key), "ca.key": _pem(key), "seed": os.urandom(32)}
         staging = self.directory.with_suffix(".new")

@@ -59,7 +59,7 @@ class Generator:
     listen: str = ""
 
     def tls(self, node: Node) -> Tls | None:
-        return Tls.within(self.config_directory(node)) if self.credentials else None
+        return Tls.in_directory(self.config_directory(node)) if self.credentials else None
 
     def kafka_files(self, node: Node) -> Files:
         brokers = [
@@ -70,20 +70,23 @@ class Generator:
                 peer.ports["controller"],
                 self.state_directory(peer),
             )
-            for peer in self.topology.of(Kind.KAFKA)
+            for peer in self.topology.nodes_of(Kind.KAFKA)
         ]
         broker = brokers[node.number - 1]
         settings = kafka.properties(broker, brokers)
         if tls := self.tls(node):
             settings |= kafka.security(broker, tls, self.listen or node.address)
-        return {"server.properties": assignments(settings), **self._certificate(node.kind, node.address)}
+        return {
+            "server.properties": format_assignments(settings),
+            **self._certificate(node.kind, node.address),
+        }
 
     def etcd_members(self) -> list[etcd.EtcdMember]:
         return [
             etcd.EtcdMember(
                 node.name, node.address, node.ports["client"], node.ports["peer"], self.state_directory(node)
             )
-            for node in self.topology.of(Kind.ETCD)
+            for node in self.topology.nodes_of(Kind.ETCD)
         ]
 
     def etcd_files(self, node: Node) -> Files:
@@ -92,7 +95,7 @@ class Generator:
             members[node.number - 1], members, self.topology.identity, self.tls(node), self.listen
         )
         variables = {f"ETCD_{name.upper().replace('-', '_')}": value for name, value in flags.items()}
-        files = {"etcd.env": assignments(variables), **self._certificate(node.kind, node.address)}
+        files = {"etcd.env": format_assignments(variables), **self._certificate(node.kind, node.address)}
         if self.credentials:
             files[etcd.TOKEN_KEY_FILE] = self.credentials.password("etcd_tokens")
         return files
@@ -112,9 +115,10 @@ class Generator:
             self.postgres_node(node), bin_directory, endpoints, self.listen or node.address
         )
         if self.credentials and (tls := self.tls(node)):
-            settings = merged(settings, postgres.security(tls, self.credentials))
+            settings = merge_settings(settings, postgres.security(tls, self.credentials))
         return {
-            "patroni.yml": json.dumps(merged(settings, overrides), indent=2) + "\n",  # JSON is valid YAML
+            "patroni.yml": json.dumps(merge_settings(settings, overrides), indent=2)
+            + "\n",  # JSON is valid YAML
             # Patroni uses etcd's JSON gateway, which refuses a certificate that names a user.
             **self._certificate("", node.address, "localhost"),
         }
@@ -127,7 +131,7 @@ class Generator:
             "data": {"directory": str(self.state_directory(node))},
         }
         configuration = self.configuration(
-            self.config_directory(node), _ROLES[node.kind], merged(node_settings, overrides)
+            self.config_directory(node), _ROLES[node.kind], merge_settings(node_settings, overrides)
         )
         return {"veltrix.toml": configuration, **self._certificate(node.kind)}
 
@@ -155,14 +159,14 @@ class Generator:
                 "replication": min(3, len(brokers)),
                 "min_insync": min(2, len(brokers)),
                 # A process that restarts after a crash needs a second partition until its old lease ends.
-                "reply_partitions": 2 * len(self.topology.of(Kind.REGISTRATION)),
+                "reply_partitions": 2 * len(self.topology.nodes_of(Kind.REGISTRATION)),
             },
             "postgres": {"hosts": self.topology.endpoints(Kind.POSTGRES), "user": role},
             "etcd": {"endpoints": self.topology.endpoints(Kind.ETCD)},
             "secrets": {"master_key_file": str(directory / "master.key")},
         }
         if self.credentials:
-            tls = Tls.within(directory)
+            tls = Tls.in_directory(directory)
             mutual_tls = {
                 "ca_file": tls.authority,
                 "certificate_file": tls.identity,
@@ -173,22 +177,22 @@ class Generator:
             password = self.credentials.password(role)
             sections["postgres"] |= {"password": password, "tls": "verify-full", "ca_file": tls.authority}
         return "\n".join(
-            f"[{name}]\n{_toml_table(table)}" for name, table in merged(sections, overrides).items()
+            f"[{name}]\n{_toml_table(table)}" for name, table in merge_settings(sections, overrides).items()
         )
 
     def _certificate(self, user: str, *hosts: str) -> Files:
         return self.credentials.issue(user, hosts) if self.credentials else {}
 
 
-def merged(settings: Settings, overrides: Settings) -> dict[str, Any]:
+def merge_settings(settings: Settings, overrides: Settings) -> dict[str, Any]:
     """Return nested settings with the overrides applied."""
     return dict(settings) | {
-        name: merged(settings.get(name, {}), value) if isinstance(value, Mapping) else value
+        name: merge_settings(settings.get(name, {}), value) if isinstance(value, Mapping) else value
         for name, value in overrides.items()
     }
 
 
-def assignments(settings: Mapping[str, str]) -> str:
+def format_assignments(settings: Mapping[str, str]) -> str:
     """Return a line NAME=VALUE for each setting."""
     return "".join(f"{name}={value}\n" for name, value in settings.items())
 

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from veltrix.adapters.master_key import create_master_key
 from veltrix.ops.cluster_files.credentials import IDENTITY_FILE, Credentials, Files, write_private
-from veltrix.ops.cluster_files.generator import OWNER, TEMPLATES, Generator, merged
+from veltrix.ops.cluster_files.generator import OWNER, TEMPLATES, Generator, merge_settings
 from veltrix.ops.cluster_files.inputs import HOSTS_FILE, PUBLIC_CERTIFICATE, Inputs
 from veltrix.ops.cluster_files.kafka import cluster_id
 from veltrix.ops.cluster_files.postgres import SUPERUSER
@@ -83,7 +83,7 @@ def _node_folders(generator: Generator, inputs: Inputs, host: str, master_key: b
     yield _Folder(_CONFIG / Kind.KAFKA, generator.kafka_files(nodes[Kind.KAFKA]), "kafka")
     patroni = generator.patroni_files(nodes[Kind.POSTGRES], Path("/opt/postgresql/bin"), _PATRONI)
     yield _Folder(_CONFIG / Kind.POSTGRES, patroni, "postgres")
-    settings = merged(_BEHIND_HAPROXY, inputs.settings)
+    settings = merge_settings(_BEHIND_HAPROXY, inputs.settings)
     for service in SERVICES:
         files = generator.service_files(nodes[service], settings)
         if service in (Kind.REGISTRATION, Kind.NOTIFICATION):

@@ -63,10 +63,10 @@ class Topology:
     identity: str
     nodes: Sequence[Node]
 
-    def of(self, *kinds: Kind) -> list[Node]:
+    def nodes_of(self, *kinds: Kind) -> list[Node]:
         """Return the nodes of these kinds, in the order of the kinds."""
         return [node for kind in kinds for node in self.nodes if node.kind is kind]
 
     def endpoints(self, kind: Kind, port: str = "client") -> list[str]:
         """Return where the nodes of a kind listen."""
-        return [node.endpoint(port) for node in self.of(kind)]
+        return [node.endpoint(port) for node in self.nodes_of(kind)]

@@ -9,7 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from veltrix.config import Config, Loaded
+from veltrix.config import Config, LoadedConfig
 from veltrix.ops.findings import Finding, Level, Verdict, danger, unknown
 from veltrix.ops.preflight.configuration import (
     judge_backups,
@@ -26,7 +26,7 @@ TIMEOUT_S: Final = 4.0
 _SEVERITY: Final = {level: place for place, level in enumerate(Level)}
 
 
-async def examine(loaded_config: Loaded, *, processes: int | None = None) -> Verdict:
+async def examine(loaded_config: LoadedConfig, *, processes: int | None = None) -> Verdict:
     """Check a configuration, its files and its engines.
 
     `processes` is the planned number of Veltrix processes (default: those that are connected).
@@ -88,10 +88,10 @@ async def _check_mail_server(config: Config) -> list[Finding]:
 
 async def examine_engines(config: Config, processes: int | None) -> list[Finding]:
     """Check the running Kafka, PostgreSQL and etcd."""
-    from veltrix.app.cluster_extra import require_extra
+    from veltrix.app.cluster_extra import require_cluster_libraries
 
     try:
-        require_extra()
+        require_cluster_libraries()
     except PortError as error:
         return [
             unknown(

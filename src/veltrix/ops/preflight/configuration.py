@@ -14,13 +14,13 @@ from pathlib import Path
 from typing import Final
 
 from veltrix.app.process import http_processes_of
-from veltrix.config import Config, Loaded, Source
+from veltrix.config import Config, LoadedConfig, Source
 from veltrix.config.kinds import SecretText
 from veltrix.config.model import SETTINGS, is_loopback
 from veltrix.domain import limits
 from veltrix.ops.findings import Finding, advice, danger
 
-CLIENTS_WAIT_S: Final = 30.0
+CLIENT_TIMEOUT_S: Final = 30.0
 """How long most clients and proxies wait for a response."""
 LEADER_ELECTION_S: Final = 6.0
 """Time until Kafka has a new leader that clients use, with the settings of docs/operators/cluster.md."""
@@ -289,13 +289,13 @@ def _check_timeouts(config: Config) -> Iterator[Finding]:
             'set it to "10 s"',
         )
     longest_s = max(config.http.wait_default_s, kafka.delivery_timeout_s)
-    if longest_s >= CLIENTS_WAIT_S:
+    if longest_s >= CLIENT_TIMEOUT_S:
         yield advice(
             "outlives_clients",
             "kafka.delivery_timeout, http.wait_default",
             f"{kafka.delivery_timeout_s:g} s, {config.http.wait_default_s:g} s",
-            f"most clients and proxies time out after {CLIENTS_WAIT_S:g} s",
-            f"keep both below {CLIENTS_WAIT_S:g} s",
+            f"most clients and proxies time out after {CLIENT_TIMEOUT_S:g} s",
+            f"keep both below {CLIENT_TIMEOUT_S:g} s",
         )
     if postgres.statement_timeout_s >= FAILOVER_S:
         yield advice(
@@ -397,7 +397,7 @@ _SECTIONS_WITH_KEYS: Final = ("kafka", "postgres", "etcd")
 _SECTIONS_WITH_PASSWORDS: Final = ("smtp", "openid", *_SECTIONS_WITH_KEYS)
 
 
-def judge_files(loaded_config: Loaded) -> Iterator[Finding]:
+def judge_files(loaded_config: LoadedConfig) -> Iterator[Finding]:
     """Check that only the owner can read and write files with secrets."""
     config = loaded_config.config
     for path, description in _secret_files(loaded_config):
@@ -431,7 +431,7 @@ def _is_shared_only_with_service(path: Path, mode: int, data: Path) -> bool:
     )
 
 
-def _secret_files(loaded_config: Loaded) -> Iterator[tuple[Path, str]]:
+def _secret_files(loaded_config: LoadedConfig) -> Iterator[tuple[Path, str]]:
     config = loaded_config.config
     configured = [key for key in _secret_keys(config) if loaded_config.origins[key].source is Source.FILE]
     inline_secrets = [key for key in configured if not _has_password_file(config, key)]

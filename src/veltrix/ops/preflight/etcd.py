@@ -30,11 +30,11 @@ def judge_etcd(config: Config, inspection: Inspection) -> Iterator[Finding]:
         )
         return
     yield from _check_members(inspection)
-    if inspection.least_lease_s is not None and inspection.least_lease_s > config.etcd.lease_ttl_s:
+    if inspection.min_lease_ttl_s is not None and inspection.min_lease_ttl_s > config.etcd.lease_ttl_s:
         yield danger(
             "lease_ttl",
             "the shortest lease that etcd grants, against etcd.lease_ttl",
-            f"{inspection.least_lease_s} s against {config.etcd.lease_ttl_s:g} s",
+            f"{inspection.min_lease_ttl_s} s against {config.etcd.lease_ttl_s:g} s",
             "a dead process is replaced only after this time; etcd derives it from its election timeout",
             "run the members with --heartbeat-interval=50 --election-timeout=500",
         )
@@ -63,11 +63,11 @@ def _check_server(server: Server) -> Iterator[Finding]:
         yield danger(
             "etcd_version", name, server.version, "Veltrix supports etcd 3.4 and newer", "upgrade it"
         )
-    if server.complaints:
+    if server.alarms:
         yield danger(
             "etcd_complains",
             name,
-            "; ".join(server.complaints),
+            "; ".join(server.alarms),
             "while an alarm is active, etcd rejects writes: no takeovers, no new settings",
             "compact, defragment and disarm the alarm (etcdctl alarm disarm)",
         )

@@ -14,8 +14,8 @@ from veltrix.ops.preflight.configuration import remote_endpoints
 
 MIN_BROKERS: Final = 3
 SESSION_MAX_MS: Final = 6_000
-PREPARE: Final = "run veltrix cluster prepare"
-LOST_LOG: Final = "stop all services, then run veltrix cluster prepare and veltrix restore --new-log"
+PREPARE_REMEDY: Final = "run veltrix cluster prepare"
+LOST_LOG_REMEDY: Final = "stop all services, then run veltrix cluster prepare and veltrix restore --new-log"
 
 _SETTING_RISKS: Final = {
     "unclean.leader.election.enable": (
@@ -41,7 +41,7 @@ _SETTING_RISKS: Final = {
 
 def judge_kafka(config: Config, settings: KafkaSettings, cluster: Cluster) -> Iterator[Finding]:
     """Check the brokers and the topics."""
-    for address, reason in cluster.silent:
+    for address, reason in cluster.unresponsive:
         yield danger(
             "kafka_unreachable",
             f"the bootstrap server {address}",
@@ -197,9 +197,10 @@ def _check_topic(
             "all requests get 503, and no process can start without it"
             if is_command_log
             else "no process can start without it",
-            f"for a new cluster {PREPARE}; if the topic was lost, restore it or replace it: {LOST_LOG}"
+            f"for a new cluster {PREPARE_REMEDY}; if the topic was lost, restore it or "
+            f"replace it: {LOST_LOG_REMEDY}"
             if is_command_log
-            else PREPARE,
+            else PREPARE_REMEDY,
         )
         return
     durable = topic.name != f"{config.kafka.topic_prefix}.replies"
@@ -230,7 +231,9 @@ def _check_topic(
     for setting, value in unsafe_settings(topic, expected_settings).items():
         actual = topic.settings.get(setting)
         code, reason = _SETTING_RISKS[setting]
-        yield danger(code, f"{setting} of {topic.name}", f"{actual}; should be {value}", reason, PREPARE)
+        yield danger(
+            code, f"{setting} of {topic.name}", f"{actual}; should be {value}", reason, PREPARE_REMEDY
+        )
 
 
 def _check_partition_counts(
@@ -250,7 +253,7 @@ def _check_partition_counts(
                 "processes refuse to start"
                 if topic is not replies
                 else "reply slots and partitions do not match",
-                f"{PREPARE}, which adds partitions"
+                f"{PREPARE_REMEDY}, which adds partitions"
                 if topic.partitions < count
                 else "correct the configuration",
             )

@@ -14,8 +14,8 @@ from veltrix.ops.findings import Finding, advice, danger, judge_clock, unknown
 
 MIN_VERSION: Final = 15
 KEEPALIVE_MAX_S: Final = 60
-SENDER_MAX_MS: Final = 10_000
-_WEAK_COMMITS: Final = {
+WAL_SENDER_TIMEOUT_MAX_MS: Final = 10_000
+_UNSAFE_COMMIT_LEVELS: Final = {
     "off": "commits are acknowledged before they are on disk: a crash loses them",
     "local": "commits do not wait for a standby: a failover loses them",
     "remote_write": "standbys acknowledge before commits are on disk: a power failure of two machines "
@@ -120,12 +120,12 @@ def _check_server(server: Server) -> Iterator[Finding]:
             "clients from there need no password, or send it unencrypted",
             "write hostssl … scram-sha-256",
         )
-    yield from judge_clock(name, server.clock_ahead_s, server.clock_slack_s)
+    yield from judge_clock(name, server.clock_ahead_s, server.clock_error_s)
 
 
 def _check_timeouts(server: Server, name: str) -> Iterator[Finding]:
     """Check how soon a lost client or standby is noticed."""
-    idle_s = server.number("tcp_keepalives_idle")
+    idle_s = server.numeric_setting("tcp_keepalives_idle")
     if idle_s == 0 or idle_s > KEEPALIVE_MAX_S:
         yield advice(
             "tcp_keepalives",
@@ -134,8 +134,8 @@ def _check_timeouts(server: Server, name: str) -> Iterator[Finding]:
             "connections of lost clients and replicas keep their locks this long",
             "set tcp_keepalives_idle=3, _interval=1, _count=3 and tcp_user_timeout=5s",
         )
-    sender_ms = server.number("wal_sender_timeout")
-    if sender_ms == 0 or sender_ms > SENDER_MAX_MS:
+    sender_ms = server.numeric_setting("wal_sender_timeout")
+    if sender_ms == 0 or sender_ms > WAL_SENDER_TIMEOUT_MAX_MS:
         yield advice(
             "wal_sender_timeout",
             f"wal_sender_timeout of {name}",
@@ -175,12 +175,12 @@ def _check_replication(server: Server, host_count: int, database: str) -> Iterat
     else:
         yield from _check_synchronous_standbys(server, standby_names, name)
     for role, level in _commit_levels(server):
-        if level in _WEAK_COMMITS:
+        if level in _UNSAFE_COMMIT_LEVELS:
             yield danger(
                 "asynchronous",
                 f"synchronous_commit for {role} at {name}",
                 level,
-                _WEAK_COMMITS[level],
+                _UNSAFE_COMMIT_LEVELS[level],
                 "set it to on, for the server and for the role (ALTER ROLE … RESET synchronous_commit)",
             )
 
@@ -217,15 +217,17 @@ def _commit_levels(server: Server) -> Iterator[tuple[str, str]]:
     default = server.settings.get("synchronous_commit", "on")
     yield "everybody", default
     for role in service_roles():
-        override = server.of_roles.get(role, {}).get("synchronous_commit")
+        override = server.role_settings.get(role, {}).get("synchronous_commit")
         if override is not None and override != default:
             yield role, override
 
 
 def _check_roles(server: Server, database: str) -> Iterator[Finding]:
     role = server.role
-    if role.superuser or role.owns or role.powers:
-        privilege = "superuser" if role.superuser else "owner" if role.owns else ", ".join(role.powers)
+    if role.superuser or role.owns_schemas or role.privileges:
+        privilege = (
+            "superuser" if role.superuser else "owner" if role.owns_schemas else ", ".join(role.privileges)
+        )
         yield danger(
             "powerful_role",
             f"the role {role.name} ({database})",
@@ -250,7 +252,7 @@ def _check_statement_timeouts(server: Server) -> Iterator[Finding]:
     unlimited = [
         role
         for role in service_roles()
-        if server.of_roles.get(role, {}).get("statement_timeout", default) == "0"
+        if server.role_settings.get(role, {}).get("statement_timeout", default) == "0"
     ]
     if unlimited:
         yield advice(
@@ -262,7 +264,7 @@ def _check_statement_timeouts(server: Server) -> Iterator[Finding]:
         )
 
 
-def processes_seen(servers: Sequence[Server]) -> int:
+def count_connected_processes(servers: Sequence[Server]) -> int:
     return len({session for server in servers if server.primary for session, _, _ in server.sessions})
 
 
@@ -270,7 +272,7 @@ def judge_pools(
     config: Config, ledger_servers: Sequence[Server], vault_servers: Sequence[Server], processes: int | None
 ) -> Iterator[Finding]:
     """Check that the connection pools of all processes fit into max_connections."""
-    connected_count = max(processes_seen(ledger_servers), processes_seen(vault_servers))
+    connected_count = max(count_connected_processes(ledger_servers), count_connected_processes(vault_servers))
     process_count = max(1, connected_count) if processes is None else processes
     demands: Counter[str] = Counter()
     primaries: dict[str, Server] = {}
@@ -281,8 +283,10 @@ def judge_pools(
                 primaries[server.address] = server
     for address, demand in demands.items():
         server = primaries[address]
-        limit = server.number("max_connections")
-        reserved = server.number("superuser_reserved_connections") + server.number("reserved_connections")
+        limit = server.numeric_setting("max_connections")
+        reserved = server.numeric_setting("superuser_reserved_connections") + server.numeric_setting(
+            "reserved_connections"
+        )
         if demand > limit - reserved:
             pools = demand // (process_count * config.postgres.pool_max)
             yield danger(

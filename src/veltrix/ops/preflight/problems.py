@@ -21,7 +21,7 @@ from veltrix.config import Config
 from veltrix.config.trial import is_trial
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
-from veltrix.ops.findings import CheckResult, failed, of_findings, ok, skipped, warning
+from veltrix.ops.findings import CheckResult, failed, ok, results_from_findings, skipped, warning
 from veltrix.ops.preflight.configuration import judge_safeguards
 from veltrix.ops.stores import opened_trace_stores
 from veltrix.ports.errors import PortError
@@ -38,7 +38,7 @@ async def examine_problems(config: Config) -> list[CheckResult]:
             return [*results, skipped("trial copy", reason, "check these on the live server")]
         if config.replica.url and all(result.name != ProblemKind.REPLICA for result in results):
             results.append(_check_replica_status(config))
-        return results + of_findings(judge_safeguards(config))
+        return results + results_from_findings(judge_safeguards(config))
     from veltrix.adapters.postgres import PostgresTables
     from veltrix.app.engines import command_pool
 

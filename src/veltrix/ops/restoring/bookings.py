@@ -30,7 +30,7 @@ async def recover_bookings(session: RestoreSession) -> None:
     features, bookings = session.features, defaultdict[tuple[str, str], dict[str, str]](dict)
     passes, orders_by_visit = list[tuple[str, Registration]](), dict[str, Registration]()
     with suppress(DecryptionError):  # expected after `--new-keys`, and reported separately
-        async for event, registration in _registrations(session.base.ports.queries):
+        async for event, registration in _registrations(session.foundation.ports.queries):
             if event.spec.series is not None:
                 await features.series.rebooking.resume(registration, event)
             if registration.booking is not UNSET:  # keep the first per event; later ones are transfers

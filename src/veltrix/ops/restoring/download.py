@@ -25,7 +25,7 @@ from veltrix.adapters.sqlite.litestream.replica import Replica
 from veltrix.adapters.sqlite.litestream.state import Claim, Session
 from veltrix.adapters.sqlite.recovery.stamps import SIDE_DATABASES
 from veltrix.adapters.sqlite.uploaded_files import FILES, needed_names, stored_names
-from veltrix.adapters.sqlite.vault import master_key_mark
+from veltrix.adapters.sqlite.vault import master_key_fingerprint
 from veltrix.app.data_directory import REPLICA, DataDirectory, Restoring
 from veltrix.ops.audit import Step
 from veltrix.ops.restoring.later_erasures import later_erasures
@@ -60,14 +60,14 @@ def download(data: DataDirectory, replica: Replica, at: str, key: bytes, step: S
         _download_other_databases(litestream, staging, step)
         _refuse_damaged(data, staging)
         # The vault stores a value derived from the master key, by which a wrong key is detected.
-        if master_key_mark(staging / VAULT) != derive(key, "mark"):
+        if master_key_fingerprint(staging / VAULT) != derive(key, "mark"):
             raise Mismatch("this is not the master key of the replica; give the key that was saved with it")
         if create_master_key(data.key_file, key) != key:
             raise Mismatch(f"{data.key_file} is another key than the replica's; move it away")
         # The operator supplied the master key, so a copy of it exists elsewhere.
         data.note_key_saved()
         # The marker keeps the services from starting until the restore is complete.
-        data.mark(marker)
+        data.mark_restoring(marker)
         for stale in data.path.glob("[!.]*.db*"):
             stale.unlink()
         for name in litestream.files:
@@ -76,7 +76,7 @@ def download(data: DataDirectory, replica: Replica, at: str, key: bytes, step: S
         # Save the replica's latest session. This server's own session then gets a higher generation number,
         # and so supersedes it, even if the clock is wrong.
         Claim(sessions[-1]).save(data.path)
-        data.mark(replace(marker, copied=True))
+        data.mark_restoring(replace(marker, copied=True))
 
 
 @contextmanager

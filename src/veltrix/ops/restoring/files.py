@@ -51,7 +51,7 @@ async def replace_files(config: Config) -> dict[str, str]:
                     raise Mismatch(
                         f"{name} of this backup is damaged; move {data.path} away, and restore another"
                     )
-                data.mark(data.restoring or Restoring())
+                data.mark_restoring(data.restoring or Restoring())
                 set_aside(data.path / name)
                 actions[name] = f"was damaged, and is {'rebuilt' if name in rebuildable else 'now empty'}"
         if is_from_backup:
@@ -61,9 +61,9 @@ async def replace_files(config: Config) -> dict[str, str]:
             return actions
         data.refuse_short_log()
         for name in outdated_databases(data.path):
-            data.mark(data.restoring or Restoring())
+            data.mark_restoring(data.restoring or Restoring())
             with staging_directory(data) as staging:
-                actions[name] = await _replace(data, name, _copies(config, name, staging))
+                actions[name] = await _replace_database(data, name, _available_copies(config, name, staging))
         _fetch_uploads(config)
     return actions
 
@@ -83,7 +83,7 @@ def _latest_backup(directory: Path) -> Path | None:
     return Path(pointer_file.read_text("utf-8").strip()) if pointer_file.is_file() else None
 
 
-async def _replace(data: DataDirectory, name: str, copies: Iterator[tuple[str, Path]]) -> str:
+async def _replace_database(data: DataDirectory, name: str, copies: Iterator[tuple[str, Path]]) -> str:
     """Replace a database with the first intact, newer copy, and return a description of the outcome."""
     path = data.path / name
     exists = path.exists()
@@ -99,7 +99,7 @@ async def _replace(data: DataDirectory, name: str, copies: Iterator[tuple[str, P
     return "is older than the log, and has no newer copy" if exists else "has no copy, and is now empty"
 
 
-def _copies(config: Config, name: str, staging: Path) -> Iterator[tuple[str, Path]]:
+def _available_copies(config: Config, name: str, staging: Path) -> Iterator[tuple[str, Path]]:
     """Yield the origin and path of each available copy of a database, newest first."""
     if config.replica.url:
         with suppress(Mismatch), closing(replica_of(config)) as replica:

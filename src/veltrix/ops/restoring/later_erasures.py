@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from veltrix.adapters.sqlite import log
-from veltrix.adapters.sqlite.database import rows_of
+from veltrix.adapters.sqlite.database import query_file
 from veltrix.domain import limits
 from veltrix.domain.commands import KIND_OF, Envelope, ErasePerson
 from veltrix.domain.events.event import Event
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
     from veltrix.organizers.privacy.data_subject import DataSubject
 
-_END_ID: Final = 2**63 - 1
+_MAX_ROW_ID: Final = 2**63 - 1
 """SQLite's largest row id."""
 
 
@@ -50,8 +50,8 @@ def _appended_erasures(restored_log: Path, damaged_log: Path) -> dict[str, bytes
     records, previous_id = dict[str, bytes](), -1
     try:
         for first_id, last_id in [
-            *rows_of(restored_log, log.KIND, "records", id_ranges_query),
-            (_END_ID, _END_ID),
+            *query_file(restored_log, log.KIND, "records", id_ranges_query),
+            (_MAX_ROW_ID, _MAX_ROW_ID),
         ]:
             if first_id > previous_id + 1:
                 records |= _read_erasures(damaged_log, previous_id, first_id)
@@ -64,10 +64,10 @@ def _appended_erasures(restored_log: Path, damaged_log: Path) -> dict[str, bytes
     return records
 
 
-def _read_erasures(path: Path, after: int = -1, before: int = _END_ID) -> dict[str, bytes]:
+def _read_erasures(path: Path, after: int = -1, before: int = _MAX_ROW_ID) -> dict[str, bytes]:
     query = f"SELECT value FROM records WHERE instr(value, CAST('{KIND_OF[ErasePerson]}' AS BLOB))"  # noqa: S608 - a constant
     records = {}
-    for (record,) in rows_of(path, log.KIND, "records", f"{query} AND id > {after} AND id < {before}"):
+    for (record,) in query_file(path, log.KIND, "records", f"{query} AND id > {after} AND id < {before}"):
         with suppress(WireError):
             envelope = decode_command(record)
             if isinstance(envelope.body, ErasePerson):
@@ -82,7 +82,7 @@ async def repeat_later_erasures(records: Sequence[bytes], session: RestoreSessio
     """
     from veltrix.server.wiring.personal_data import erasure_operations  # loads all features
 
-    foundation, by_event = session.base, defaultdict[str, list[Envelope]](list)
+    foundation, by_event = session.foundation, defaultdict[str, list[Envelope]](list)
     operations = erasure_operations(foundation, session.features)
     for envelope in map(decode_command, records):
         by_event[envelope.event].append(envelope)
@@ -97,16 +97,16 @@ async def repeat_later_erasures(records: Sequence[bytes], session: RestoreSessio
             )
 
 
-async def find_erased(erasures: Sequence[Envelope], session: RestoreSession) -> list[DataSubject]:
+async def find_people_to_erase(erasures: Sequence[Envelope], session: RestoreSession) -> list[DataSubject]:
     """Identify the people whose erasures are about to be replayed, while their addresses are readable."""
     from veltrix.server.wiring.personal_data import erasure_operations
 
-    operations, subjects = erasure_operations(session.base, session.features), list["DataSubject"]()
+    operations, subjects = erasure_operations(session.foundation, session.features), list["DataSubject"]()
     for event_id in {erasure.event for erasure in erasures}:
-        view = await session.base.ports.queries.event(event_id)
-        if view is None or not await session.base.ports.vault.existing([view.event.hash_key]):
+        view = await session.foundation.ports.queries.event(event_id)
+        if view is None or not await session.foundation.ports.vault.existing([view.event.hash_key]):
             continue  # the event is newer than the backup
-        cached_event = await session.base.event_cache.latest(event_id)
+        cached_event = await session.foundation.event_cache.latest(event_id)
         addresses = {address async for address in _addresses(session, cached_event.event)}
         for erasure in erasures:
             if erasure.event == event_id:
@@ -118,20 +118,20 @@ async def erase_records(subjects: Sequence[DataSubject], session: RestoreSession
     """Delete the personal data that destroying encryption keys does not erase, such as invitations."""
     from veltrix.server.wiring.personal_data import erasure_operations
 
-    operations = erasure_operations(session.base, session.features)
+    operations = erasure_operations(session.foundation, session.features)
     for subject in subjects:
         await operations.erase_in_stores(subject)
 
 
 async def _addresses(session: RestoreSession, event: Event) -> AsyncIterator[str]:
     """Yield the e-mail addresses of an event's contacts, attendees and invitees."""
-    ports = session.base.ports
+    ports = session.foundation.ports
     async for page in registration_pages(ports.queries, Filter(event.id), limits.PAGE_MAX_ROWS):
         payloads = [payload for registration in page for payload, owner in payloads_of(registration) if owner]
         for person in filter(None, await decrypt_payloads(ports.vault, event.id, payloads)):
             for individual in (person, *person.attendees):
                 if individual is not None and individual.email:
                     yield individual.email
-    async for block in session.base.stores.invitations.blocks(event.organizer, event.id):
+    async for block in session.foundation.stores.invitations.blocks(event.organizer, event.id):
         for invitation in block.invitations:
             yield invitation.email

@@ -44,6 +44,6 @@ async def unreadable_data(config: Config) -> list[OpenItem]:
 
 async def report_lost_period(report: RestoreReport, repeat: tuple[str, ...], session: RestoreSession) -> None:
     """Add the period since the backup to `report`. `repeat` names the actions that organizers must redo."""
-    if restore := await session.base.stores.restores.last():
+    if restore := await session.foundation.stores.restores.last():
         since, until = format_timestamp(restore.backup_ms), format_timestamp(restore.restored_ms)
         report.lost_period = LostPeriod(since, until, repeat)

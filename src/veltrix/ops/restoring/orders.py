@@ -25,12 +25,14 @@ from veltrix.schemas.registration_responses import format_timestamp
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
 
-_ASK_FOR_FILE: Final = "The organizer asks for each file again. The event lists it among its missing files."
-_CHECK_INVOICE: Final = (
+_MISSING_FILE_REMEDY: Final = (
+    "The organizer asks for each file again. The event lists it among its missing files."
+)
+_HELD_INVOICE_REMEDY: Final = (
     "The lost server may have mailed another invoice for this payment, so the mail with ticket and invoice "
     "is held. Release it if the buyer has no ticket. Otherwise drop it, and note both numbers in the books."
 )
-_ENTER_AGAIN: Final = (
+_LATER_ORDER_REMEDY: Final = (
     "The organizer looks for each order on the new server, and enters or refunds it there. The listed "
     "invoices belong in the books, and must not be issued again."
 )
@@ -42,13 +44,13 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
     An invoice issued during the restore may duplicate one that the lost server sent, so the mails of its
     partition are held for the operator.
     """
-    foundation, restore = session.base, await session.base.stores.restores.last()
+    foundation, restore = session.foundation, await session.foundation.stores.restores.last()
     assert restore is not None, "take_precautions has saved the restore"
     new_range = invoice_range(restore.restored_ms)
     async for event, order in _orders(foundation.ports.queries):
         if new_invoices := [invoice.name for invoice in order.invoices or () if invoice.range == new_range]:
             text = f"invoice {new_invoices[-1]} may replace a lost one"
-            report.open_items.append(_item("held_invoice", event, order, text, _CHECK_INVOICE))
+            report.open_items.append(_item("held_invoice", event, order, text, _HELD_INVOICE_REMEDY))
             if head := await stores.ledger.head(partition_of(event.id)):
                 await stores.notices.hold(head.partition, head.next_seq - 1)
                 report.unplanned += 1
@@ -60,7 +62,9 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
                         event.organizer, answer, order.id
                     ):
                         text = f"the file {file_name(answer)} is missing"
-                        report.open_items.append(_item("missing_file", event, order, text, _ASK_FOR_FILE))
+                        report.open_items.append(
+                            _item("missing_file", event, order, text, _MISSING_FILE_REMEDY)
+                        )
 
 
 async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:
@@ -78,7 +82,7 @@ async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:
                 for invoice in order.invoices or ()
             )
             text = ", ".join(parts)
-            items.append(_item("later_order", event, order, text, _ENTER_AGAIN))
+            items.append(_item("later_order", event, order, text, _LATER_ORDER_REMEDY))
     return items
 
 

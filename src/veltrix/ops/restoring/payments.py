@@ -29,20 +29,25 @@ from veltrix.web.problems import Problem
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
 
-_PAGE: Final = "Finances in the console"
+_FINANCES_PAGE: Final = "Finances in the console"
 _REMEDIES: Final = {
     UnaccountedKind.UNKNOWN_PAYMENT: (
-        f"the organizer refunds each payment, assigns it to a registration, or marks it handled, on {_PAGE}"
+        "the organizer refunds each payment, assigns it to a registration, or marks it "
+        f"handled, on {_FINANCES_PAGE}"
     ),
-    UnaccountedKind.REFUNDED_TICKET: f"the organizer cancels each ticket, or marks it handled on {_PAGE}",
-    UnaccountedKind.EXCESS_REFUND: f"the organizer asks for the money back, and marks it handled on {_PAGE}",
+    UnaccountedKind.REFUNDED_TICKET: (
+        f"the organizer cancels each ticket, or marks it handled on {_FINANCES_PAGE}"
+    ),
+    UnaccountedKind.EXCESS_REFUND: (
+        f"the organizer asks for the money back, and marks it handled on {_FINANCES_PAGE}"
+    ),
 }
 _MESSAGES: Final = {
     UnaccountedKind.UNKNOWN_PAYMENT: "paid {amount}, which is recorded with no registration",
     UnaccountedKind.REFUNDED_TICKET: "was refunded {amount} for a ticket that is still valid",
     UnaccountedKind.EXCESS_REFUND: "was refunded {amount} more than was left of the payment",
 }
-_COMPARED_LATER: Final = (
+_INCOMPLETE_COMPARISON_REMEDY: Final = (
     "if the start can wait, repeat the restore without --from or --replica once the provider responds. "
     "Otherwise the services continue the comparison, and check each payment before they refund it, but may "
     "mail a second invoice for it. If the provider refuses the key, the organizer enters another on "
@@ -52,7 +57,7 @@ _COMPARED_LATER: Final = (
 
 async def take_over_payments(session: RestoreSession) -> None:
     """Compare stored payments with each provider account, for at most `limits.RESTORE_COMPARES_S` seconds."""
-    takeover, store = session.features.payment_takeover, session.base.stores.unaccounted
+    takeover, store = session.features.payment_takeover, session.foundation.stores.unaccounted
     try:
         await takeover.request()
     except DecryptionError:  # `open_items` reports it
@@ -106,7 +111,9 @@ def _comparison_item(record: Record[Comparison]) -> OpenItem:
         f": {problem}" if problem else ""
     )
     details = {"provider": record.id, "problem": problem}
-    return OpenItem("not_compared", record.document.organizer, message, _COMPARED_LATER, details)
+    return OpenItem(
+        "not_compared", record.document.organizer, message, _INCOMPLETE_COMPARISON_REMEDY, details
+    )
 
 
 def _format_item(item: UnaccountedOut) -> str:

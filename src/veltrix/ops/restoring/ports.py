@@ -17,7 +17,7 @@ from veltrix.config import Config
 from veltrix.observability.tracing import OFF
 from veltrix.ops import stores
 from veltrix.ops.audit import Step
-from veltrix.ops.restoring.session import RestoreSession, session_on
+from veltrix.ops.restoring.session import RestoreSession, start_restore_session
 from veltrix.ops.rules_pin import pinned_version
 from veltrix.ports.feed import Replies
 from veltrix.ports.journal import JournalStore
@@ -79,5 +79,5 @@ async def opened_session(
         )
         settings = Settings(base_url=config.http.url(), invoice_years=config.payments.invoice_years)
         yield await stack.enter_async_context(
-            session_on(externals, settings, progress, await pinned_version(config))
+            start_restore_session(externals, settings, progress, await pinned_version(config))
         )

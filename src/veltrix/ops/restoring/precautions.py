@@ -33,7 +33,7 @@ from veltrix.payments.bank.unmatched_payments import (
     Reason,
     UnmatchedPayment,
     UnmatchedPaymentStore,
-    one_for_each_payment,
+    deduplicate_by_payment,
 )
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.paging import event_pages, registration_pages
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
     from veltrix.server.wiring.foundation import Foundation
 
-_CONCURRENT: Final = 50
+_BATCH_SIZE: Final = 50
 _UNPIN_REMEDY: Final = (
     f"Remove the pin of processing.rules_version (rules {Since.RESTORE_PRECAUTIONS} are needed), and run "
     "veltrix restore again before the start. Otherwise corrections of invoices, links, ticket codes and "
@@ -59,7 +59,7 @@ _DECIDE_REMEDY: Final = "The organizer decides about each on Finances in the con
 
 
 async def run(session: RestoreSession) -> None:
-    await take_precautions(session.base, session.rules_version)
+    await take_precautions(session.foundation, session.rules_version)
 
 
 async def take_precautions(foundation: Foundation, rules_version: int) -> None:
@@ -84,7 +84,7 @@ async def take_precautions(foundation: Foundation, rules_version: int) -> None:
 
 async def extend_lost_period(outdated_since_ms: list[int], session: RestoreSession) -> None:
     """Move the start of the lost period back to the oldest outdated database. A time of 0 is unknown."""
-    restores = session.base.stores.restores
+    restores = session.foundation.stores.restores
     if restore := await restores.last():
         since_ms = min(filter(None, [restore.backup_ms, *outdated_since_ms]))
         await restores.save(Restore(since_ms, restore.restored_ms))
@@ -114,7 +114,7 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
                 items.append(
                     event_item("repeated_numbers", event, "numbers may be given twice", _UNPIN_REMEDY)
                 )
-            count = await _count_awaited(queries, event, restore)
+            count = await _count_awaited_transfers(queries, event, restore)
             if count and not await restores.has_statement(event, restore):
                 message = f"{count} registration(s) wait for a bank transfer that may have arrived"
                 items.append(event_item("bank_transfers", event, message, upload_remedy, registrations=count))
@@ -123,7 +123,7 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
             if count := len(orders):
                 message = f"{count} refund(s) by bank transfer may have been sent"
                 items.append(event_item("bank_refunds", event, message, _CONFIRM_REMEDY, registrations=count))
-    return await _unclear_transfers(stores, restore, events_by_organizer) + items
+    return await _unmatched_transfer_items(stores, restore, events_by_organizer) + items
 
 
 async def _order_ids(queries: Queries, registration_ids: set[str]) -> set[str]:
@@ -133,13 +133,13 @@ async def _order_ids(queries: Queries, registration_ids: set[str]) -> set[str]:
     return {order_of(registration) for registration in registrations if registration is not None}
 
 
-def _is_between(payment: Record[UnmatchedPayment], from_ms: int, until_ms: int) -> bool:
+def _is_in_period(payment: Record[UnmatchedPayment], from_ms: int, until_ms: int) -> bool:
     """Whether the payment was imported after `from_ms` and arrived before `until_ms`."""
     created_ms, last_day = payment.document.created_ms, local_day(until_ms, "UTC").isoformat()
     return from_ms < created_ms and (created_ms < until_ms or "" < payment.value.day <= last_day)
 
 
-async def _unclear_transfers(
+async def _unmatched_transfer_items(
     stores: ReadOnlyStores, restore: Restore, events_by_organizer: dict[str, list[str]]
 ) -> list[OpenItem]:
     """Report unmatched transfers that arrived before the restore or have a lost registration's reference.
@@ -153,12 +153,12 @@ async def _unclear_transfers(
     for organizer in await stores.queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
         payments = [
             payment
-            for payment in one_for_each_payment(await store.list_open(organizer))
-            if _is_between(payment, restore.backup_ms, restore.holds_until_ms)
+            for payment in deduplicate_by_payment(await store.list_open(organizer))
+            if _is_in_period(payment, restore.backup_ms, restore.holds_until_ms)
         ]
         events = events_by_organizer.get(organizer, [])
         count = sum(
-            _is_between(payment, restore.backup_ms, restore.restored_ms)
+            _is_in_period(payment, restore.backup_ms, restore.restored_ms)
             or (
                 payment.value.reason is Reason.NO_REFERENCE
                 and payer is not None
@@ -259,7 +259,7 @@ async def submit(
         raise Unavailable(f"a command for event {event.id} was not decided in time; run this again")
 
 
-async def _count_awaited(queries: Queries, event: Event, restore: Restore) -> int:
+async def _count_awaited_transfers(queries: Queries, event: Event, restore: Restore) -> int:
     """Count the orders from before the restore that still await a bank transfer."""
     return sum(
         [
@@ -272,11 +272,11 @@ async def _count_awaited(queries: Queries, event: Event, restore: Restore) -> in
 
 async def _awaiting_transfer(queries: Queries, event: Event) -> AsyncIterator[list[Registration]]:
     unpaid_filter = Filter(event.id, SEATED, payments=frozenset({PaymentState.DUE}))
-    async for page in registration_pages(queries, unpaid_filter, _CONCURRENT):
+    async for page in registration_pages(queries, unpaid_filter, _BATCH_SIZE):
         yield [registration for registration in page if has_days_to_pay(registration)]
 
 
 async def event_batches(queries: Queries) -> AsyncIterator[list[EventView]]:
     for organizer in await queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
-        async for page in event_pages(queries, organizer, _CONCURRENT):
+        async for page in event_pages(queries, organizer, _BATCH_SIZE):
             yield page

@@ -13,7 +13,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from veltrix.adapters.generations import renumbered
+from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.memory import MemoryReplies
 from veltrix.adapters.system import SystemClock
 from veltrix.domain.facts import NumberedFact
@@ -24,8 +24,8 @@ from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring.steps import STEPS, RestoreStep, open_items
 from veltrix.ports.coordinator import Coordinator, Grant
 from veltrix.ports.errors import Mismatch, Unavailable
-from veltrix.ports.feed import Feed, Published, Replies
-from veltrix.ports.ledger import Head, Ledger, LedgerRows
+from veltrix.ports.feed import FactBatch, Feed, Replies
+from veltrix.ports.ledger import Ledger, LedgerRows, PartitionHead
 from veltrix.ports.log import Log
 from veltrix.ports.notification.notices import Notices
 from veltrix.ports.queries import Queries
@@ -44,7 +44,7 @@ _KEY_BATCH_SIZE: Final = 1_000
 OpenSession = Callable[[Log, Queries, Vault, Replies, Step], AbstractAsyncContextManager["RestoreSession"]]
 
 
-class WholeLedger(Ledger, LedgerRows, Queries, Protocol):
+class AuditableLedger(Ledger, LedgerRows, Queries, Protocol):
     """A ledger whose rows can be read for an audit."""
 
 
@@ -57,15 +57,16 @@ class PublishedFacts(Protocol):
 
 @dataclass(slots=True)
 class Stores:
-    """The open stores. `log` has raw offsets; `renumbered(log)` gives the offsets that the ledger uses."""
+    """The open stores. `log` has raw offsets; `with_generation_offsets(log)` gives the offsets that the
+    ledger uses."""
 
     log: Log
-    ledger: WholeLedger
+    ledger: AuditableLedger
     notices: Notices
     vault: Vault
     coordinator: Coordinator
     feed: Feed
-    published: PublishedFacts
+    read_published_facts: PublishedFacts
     clock: Clock = field(default_factory=SystemClock)
 
     @property
@@ -135,12 +136,12 @@ class ComparingFeed:
     published: dict[int, dict[int, bytes]]
     compared: int = 0
     mismatch: str = ""
-    _tails: dict[int, int] = field(default_factory=dict)
+    _last_published_seqs: dict[int, int] = field(default_factory=dict)
     """The sequence number of the last fact published before the restore, by partition."""
 
     async def publish(self, partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
         published_facts = self.published.get(partition, {})
-        last_published_seq = self._tails.setdefault(partition, max(published_facts, default=0))
+        last_published_seq = self._last_published_seqs.setdefault(partition, max(published_facts, default=0))
         for fact in facts:
             published_fact = published_facts.get(fact.seq)
             if published_fact is not None and published_fact != encode_fact(fact):
@@ -158,16 +159,16 @@ class ComparingFeed:
         """Return 0, so that all facts are passed to `publish` again."""
         return 0
 
-    def subscribe(self) -> AsyncIterator[Published]:
+    def subscribe(self) -> AsyncIterator[FactBatch]:
         raise NotImplementedError
 
 
-async def repair(stores: Stores, progress: Step, *, older_notices: bool = False) -> RestoreReport:
+async def repair(stores: Stores, progress: Step, *, notices_outdated: bool = False) -> RestoreReport:
     """Replay missing commands, repeat erasures, and hold notices. On success, `run_steps` must follow.
 
     With `notices_outdated`, the notices of every partition are held.
     """
-    log = renumbered(stores.log)
+    log = with_generation_offsets(stores.log)
     report = RestoreReport(generation=stores.log.identity.generation)
     heads_before = {partition: await stores.ledger.head(partition) for partition in stores.partitions}
     notice_store_seqs = {
@@ -179,12 +180,12 @@ async def repair(stores: Stores, progress: Step, *, older_notices: bool = False)
     partitions_to_hold = [
         partition
         for partition in stores.partitions
-        if older_notices or notice_store_seqs[partition] <= ledger_seqs[partition]
+        if notices_outdated or notice_store_seqs[partition] <= ledger_seqs[partition]
     ]
     for partition in partitions_to_hold:
         report.held += await stores.notices.hold(partition, max(ledger_seqs[partition], feed_seqs[partition]))
     published = {
-        partition: await stores.published(partition, ledger_seqs[partition])
+        partition: await stores.read_published_facts(partition, ledger_seqs[partition])
         for partition in stores.partitions
         if feed_seqs[partition] > ledger_seqs[partition]
     }
@@ -216,7 +217,7 @@ async def run_steps(
     progress: Step,
     steps: Sequence[RestoreStep] = STEPS,
 ) -> None:
-    log, replies = renumbered(stores.log), MemoryReplies()
+    log, replies = with_generation_offsets(stores.log), MemoryReplies()
     async with (
         _run_processing_service(stores, log, stores.feed, replies) as service,
         open_session(log, stores.ledger, stores.vault, replies, progress) as session,
@@ -224,8 +225,8 @@ async def run_steps(
         for restore_step in steps:
             await restore_step(session)
         await _wait_until_decided(service, progress)
-        ports = session.base.ports
-        read_only = ReadOnlyStores(ports.documents, ports.queries, ports.vault, session.base.signer)
+        ports = session.foundation.ports
+        read_only = ReadOnlyStores(ports.documents, ports.queries, ports.vault, session.foundation.signer)
         report.counts = dict(session.counts)
         report.open_items += await open_items(read_only)
 
@@ -254,7 +255,7 @@ async def _run_processing_service(
 
 async def _wait_until_decided(
     service: ProcessingService, progress: Step, get_mismatch: Callable[[], str] = str
-) -> dict[int, Head]:
+) -> dict[int, PartitionHead]:
     """Wait until each partition has processed its whole log, and return the partitions' positions.
 
     `get_mismatch` returns an error message that aborts the wait, or an empty string.
@@ -267,7 +268,7 @@ async def _wait_until_decided(
     while True:
         heads = {partition: await service.ledger.head(partition) for partition in end_offsets}
         done = {
-            partition: head for partition, head in heads.items() if head and _is_settled(head, end_offsets)
+            partition: head for partition, head in heads.items() if head and _is_caught_up(head, end_offsets)
         }
         if get_mismatch() or service.failed:
             raise Mismatch(get_mismatch() or next(iter(service.failed.values())))
@@ -284,7 +285,7 @@ async def _wait_until_decided(
         await asyncio.sleep(_POLL_S)
 
 
-def _is_settled(head: Head, end_offsets: dict[int, int]) -> bool:
+def _is_caught_up(head: PartitionHead, end_offsets: dict[int, int]) -> bool:
     """Whether a partition has processed all commands and published all facts, which implies that its
     erasures are complete.
     """
@@ -320,6 +321,6 @@ async def repeat_erasures(stores: Stores, progress: Step) -> int:
 
 
 async def audit_stores(stores: Stores, report: RestoreReport, progress: Step) -> None:
-    audit_report = await audit(renumbered(stores.log), stores.ledger, progress)
+    audit_report = await audit(with_generation_offsets(stores.log), stores.ledger, progress)
     report.audit = "PASS" if audit_report.passed else "FAIL"
     report.reason = report.reason or audit_report.reason

@@ -21,7 +21,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from veltrix.adapters.generations import renumbered
+from veltrix.adapters.generations import with_generation_offsets
 from veltrix.adapters.master_key import create_master_key
 from veltrix.adapters.memory import MemoryFeed, MemoryReplies
 from veltrix.adapters.sqlite import (
@@ -50,7 +50,7 @@ from veltrix.config.trial import is_trial
 from veltrix.domain.identifiers import generation_of
 from veltrix.ops.audit import Step
 from veltrix.ops.restoring.files import replace_files
-from veltrix.ops.restoring.later_erasures import erase_records, find_erased, repeat_later_erasures
+from veltrix.ops.restoring.later_erasures import erase_records, find_people_to_erase, repeat_later_erasures
 from veltrix.ops.restoring.losses import report_lost_period, unreadable_data
 from veltrix.ops.restoring.orders import review_orders
 from veltrix.ops.restoring.pauses import pause_events
@@ -131,7 +131,7 @@ async def _open_embedded(config: Config, stack: AsyncExitStack, new_log: bool) -
 
 async def _open_cluster(config: Config, stack: AsyncExitStack, new_log: bool) -> Stores:
     from veltrix.adapters.etcd import EtcdCoordinator, newest_term, raise_epoch, record_log
-    from veltrix.adapters.etcd.names import Names
+    from veltrix.adapters.etcd.names import KeyNames
     from veltrix.adapters.kafka import KafkaFeed, KafkaLog
     from veltrix.adapters.kafka.published_facts import published_facts
     from veltrix.adapters.postgres import PostgresLedger, PostgresNotices, PostgresVault
@@ -139,7 +139,7 @@ async def _open_cluster(config: Config, stack: AsyncExitStack, new_log: bool) ->
     from veltrix.app.saved_settings import SavedSettings
 
     etcd = await engines.open_etcd(config, stack)
-    running = await etcd.run(etcd.list, Names(etcd.prefix).members)
+    running = await etcd.run(etcd.list, KeyNames(etcd.prefix).members)
     if running.entries:
         raise Mismatch(
             f"{len(running.entries)} process(es) of the cluster are running; stop them first, of every kind"
@@ -195,7 +195,7 @@ async def restore(config: Config, progress: Step, *, pause_sales: bool = False) 
                 partial(extend_lost_period, [backup_ms]),
                 partial(report_lost_period, report, ("revocations",)),
             ]
-            await _finish(config, stores, report, progress, steps)
+            await _run_restore_steps(config, stores, report, progress, steps)
         return report
 
 
@@ -210,19 +210,21 @@ async def _begin_erasures(config: Config, stores: Stores, progress: Step) -> Res
     Return a step that repeats the deletion after the replay. The first deletion is needed because a restore
     that is interrupted after the replay could no longer identify these people.
     """
-    log = renumbered(stores.log)
+    log = with_generation_offsets(stores.log)
     erasures = [
         erasure
         for partition in stores.partitions
         for erasure in (await undecided_erasures(log, stores.ledger, partition)).values()
     ]
-    async with _sessions(config)(log, stores.ledger, stores.vault, MemoryReplies(), progress) as session:
-        erase = partial(erase_records, await find_erased(erasures, session))
+    async with _session_opener(config)(
+        log, stores.ledger, stores.vault, MemoryReplies(), progress
+    ) as session:
+        erase = partial(erase_records, await find_people_to_erase(erasures, session))
         await erase(session)
     return erase
 
 
-async def _finish(
+async def _run_restore_steps(
     config: Config, stores: Stores, report: RestoreReport, progress: Step, steps: Sequence[RestoreStep]
 ) -> None:
     """Report data that cannot be decrypted, then run the restore steps."""
@@ -234,7 +236,7 @@ async def _finish(
     if is_trial(config):
         steps = [restore_step for restore_step in steps if restore_step is not take_over_payments]
     await run_steps(
-        stores, _sessions(config), report, progress, [*steps, partial(review_orders, stores, report)]
+        stores, _session_opener(config), report, progress, [*steps, partial(review_orders, stores, report)]
     )
 
 
@@ -247,11 +249,13 @@ async def _restore_directory(config: Config, progress: Step, pause_sales: bool) 
     data, file_actions = DataDirectory.of(config), await replace_files(config)
     outdated = {*file_actions, *outdated_databases(data.path)}
     async with opened_stores(config) as stores:
-        await _require_matching_log(stores, renumbered(stores.log))
+        await _require_matching_log(stores, with_generation_offsets(stores.log))
         marker = data.restoring or Restoring()
         marker = replace(marker, pause_sales=pause_sales or marker.pause_sales)
-        data.mark(marker)
-        report = await repair(stores, progress, older_notices=bool(marker.backup) or "notices.db" in outdated)
+        data.mark_restoring(marker)
+        report = await repair(
+            stores, progress, notices_outdated=bool(marker.backup) or "notices.db" in outdated
+        )
         report.files = file_actions
         if not report.can_start:
             return report
@@ -267,9 +271,9 @@ async def _restore_directory(config: Config, progress: Step, pause_sales: bool) 
             partial(repeat_later_erasures, marker.erasures),
             partial(extend_lost_period, [stamp_of(data.path / name).at_ms for name in outdated]),
         ]
-        await _finish(config, stores, report, progress, steps)
+        await _run_restore_steps(config, stores, report, progress, steps)
         report.erasures += len(marker.erasures)
-        await _complete(data)
+        await _mark_complete(data)
         return report
 
 
@@ -277,7 +281,7 @@ def _steps(pause_sales: bool) -> list[RestoreStep]:
     return [*STEPS, partial(pause_events, all_sales=pause_sales)]
 
 
-async def _complete(data: DataDirectory) -> None:
+async def _mark_complete(data: DataDirectory) -> None:
     await (await MembersFile.open(data.path / "members.db")).close()  # creates the file if it was lost
     stamp_all(data.path)
     data.marker.unlink(missing_ok=True)
@@ -321,9 +325,9 @@ async def adopt_log(config: Config, progress: Step, *, pause_sales: bool = False
         async with opened_stores(config) as stores:
             await audit_stores(stores, report, progress)
             lost_period = partial(report_lost_period, report, ("erasures", "revocations"))
-            await _finish(config, stores, report, progress, [*_steps(pause_sales), lost_period])
+            await _run_restore_steps(config, stores, report, progress, [*_steps(pause_sales), lost_period])
             if not config.clustered:
-                await _complete(DataDirectory.of(config))
+                await _mark_complete(DataDirectory.of(config))
     return report
 
 
@@ -347,7 +351,7 @@ def is_restore_unfinished(config: Config) -> bool:
     return not config.clustered and DataDirectory.of(config).restoring is not None
 
 
-async def held_notices(config: Config, send: bool | None) -> int:
+async def resolve_held_notices(config: Config, send: bool | None) -> int:
     """Return the number of held notices.
 
     `send=True` sends them, `False` drops them, and `None` keeps them.
@@ -364,7 +368,7 @@ async def _require_matching_log(stores: Stores, log: Log) -> None:
         raise Mismatch(next(iter(check.halted.values())))
 
 
-def _sessions(config: Config) -> OpenSession:
+def _session_opener(config: Config) -> OpenSession:
     from veltrix.ops.restoring.ports import opened_session  # loads the whole registration service
 
     return partial(opened_session, config)

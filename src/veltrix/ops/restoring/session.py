@@ -21,7 +21,7 @@ from veltrix.server.wiring.foundation import Externals, Foundation
 class RestoreSession:
     """The services and stores available to a restore step. No timers run, so no reservation expires."""
 
-    base: Foundation
+    foundation: Foundation
     """The stores and shared services on which the features are built."""
     features: Features
     progress: Step
@@ -35,7 +35,7 @@ class RestoreSession:
 
 
 @asynccontextmanager
-async def session_on(
+async def start_restore_session(
     externals: Externals, settings: Settings, progress: Step, rules_version: int = NEWEST_RULES
 ) -> AsyncIterator[RestoreSession]:
     foundation = Foundation(externals, settings)

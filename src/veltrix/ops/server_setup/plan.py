@@ -69,7 +69,7 @@ def plan(
             f"Add to {SYSTEM_FILE}: {', '.join(settings.added)}",
             partial(_write, SYSTEM_FILE, settings.text, _USER),
         )
-    for key in settings.kept:
+    for key in settings.ignored_keys:
         yield Step(f"{key} keeps its value. To change it, edit {SYSTEM_FILE}")
     yield from _proxy_steps(config)
     if config.replica.url:

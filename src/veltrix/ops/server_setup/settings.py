@@ -19,7 +19,7 @@ from veltrix.ports.errors import Mismatch
 _HEADING: Final = (
     "# `veltrix config reference` lists all settings. After a change: systemctl restart veltrix\n"
 )
-_LOGINS: Final = ("smtp", "replica", "vault_replica")
+_SECTIONS_WITH_LOGIN: Final = ("smtp", "replica", "vault_replica")
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +27,7 @@ class SettingsChange:
     """A planned change to the configuration file."""
 
     added: dict[str, str]
-    kept: list[str]
+    ignored_keys: list[str]
     """The requested settings that are ignored because the file has a different value."""
     passwords: dict[str, Path]
     """The password files to create, by section."""
@@ -52,7 +52,9 @@ def plan_settings(file: Path, domain: str, email: str, options: Mapping[str, str
         defaults |= {"notification.channel": "smtp", "notification.sender": sender, "alerts.mail_to": email}
     added = {key: value for key, value in (defaults | requested).items() if key not in existing}
     passwords = {
-        name: file.with_name(f"{name}-password") for name in _LOGINS if _lacks_password(name, values)
+        name: file.with_name(f"{name}-password")
+        for name in _SECTIONS_WITH_LOGIN
+        if _lacks_password(name, values)
     }
     placeholders = {f"{section}.password": "placeholder" for section in passwords}
     overrides = {key: ("veltrix setup", value) for key, value in (added | placeholders).items()}

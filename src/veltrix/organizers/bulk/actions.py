@@ -80,7 +80,7 @@ hash."""
 class UnsentRefundAmounts(Protocol):
     """Online payments that cannot be refunded automatically."""
 
-    def minor(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> int:
+    def unsendable_minor(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> int:
         """The part of a registration's refundable amount that will not be sent."""
         ...
 
@@ -88,7 +88,7 @@ class UnsentRefundAmounts(Protocol):
 class OnlineRefundProblems(Protocol):
     """Looks up online refunds that have failed or cannot be sent."""
 
-    async def unsent(self, organizer: str) -> UnsentRefundAmounts: ...
+    async def find_unsendable(self, organizer: str) -> UnsentRefundAmounts: ...
 
     async def repeatable_refunds(self, event: Event, registration: Registration) -> Mapping[str, int]:
         """The amounts whose refund failed for lack of balance, by payment id."""
@@ -194,7 +194,7 @@ TASK_ACTIONS: Final = {
     Action.MARK_REFUNDED: Pending.REFUND_ELSEWHERE,
 }
 """The actions that resolve a pending task of the organizer, each with its kind of task."""
-_FIXED_REQUESTS: Final[Mapping[Action, tuple[str, Mapping[str, bool]]]] = {
+_CONSTANT_REQUESTS: Final[Mapping[Action, tuple[str, Mapping[str, bool]]]] = {
     Action.APPROVE: ("approve", {}),
     Action.ASK_TO_CONFIRM: ("cancel", {"unless_confirmed": True}),
     Action.RELEASE_OVERDUE: ("release", {}),
@@ -284,7 +284,7 @@ class BulkActionOperations:
         await self._require_rules(cached_event, body)
         started_job = await self._jobs.start(
             key, self._job_kind, ActionParams(**msgspec.structs.asdict(body)),
-            event=cached_event.event.id, once=request.recorded_key, language=request.language,
+            event=cached_event.event.id, dedup_key=request.recorded_key, language=request.language,
         )  # fmt: skip
         job = await self._jobs.wait_for(started_job, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)
@@ -342,8 +342,8 @@ class BulkActions:
         self._event_cache = event_cache
         self._tags = tags
         self._reports = reports
-        self._requests = requests
-        self._people = people
+        self._api_client = requests
+        self._people_search = people
         self._send_tickets = send_tickets
         self._refund_problems = refund_problems
         self._selections = RecordStore(
@@ -378,7 +378,7 @@ class BulkActions:
         if batched:
             await self._reports.add(context, await self._apply_batched(context))
         elif plans:
-            semaphore = asyncio.Semaphore(self._requests.at_once)
+            semaphore = asyncio.Semaphore(self._api_client.max_concurrent_requests)
 
             async def execute_limited(plan: _RegistrationPlan) -> ItemResult:
                 async with semaphore:
@@ -420,13 +420,18 @@ class BulkActions:
         """Store the selected registrations with their versions, and the amounts for the preview."""
         cached_event = await self._event_cache.latest(context.event)  # it may just have been cancelled
         params = context.params
-        ids = await select_registration_ids(self._people, self._signer, cached_event.event, params.people)
+        ids = await select_registration_ids(
+            self._people_search, self._signer, cached_event.event, params.people
+        )
         candidates: list[tuple[bool, str, int]] = []
-        progress, unsent_refunds = context.progress, await self._refund_problems.unsent(context.organizer)
+        progress, unsent_refunds = (
+            context.progress,
+            await self._refund_problems.find_unsendable(context.organizer),
+        )
         day = cached_event.event.spec.current_day(self._ports.clock.now_ms())
         async for page in read_registrations(self._ports.queries, context.event, ids):
             for registration in page:
-                if retried_refunds := await self._refunds_to_repeat(params, cached_event.event, registration):
+                if retried_refunds := await self._refunds_to_retry(params, cached_event.event, registration):
                     progress.refund_minor = (progress.refund_minor or 0) + sum(retried_refunds.values())
                 if retried_refunds or _add_to_preview(
                     params, progress, cached_event.event, registration, unsent_refunds, day
@@ -434,7 +439,7 @@ class BulkActions:
                     # Waitlisted orders go first, so that none is promoted to a freed seat.
                     goes_last = params.action in DISCONTINUATIONS and not registration.waits()
                     candidates.append((goes_last, registration.id, registration.version))
-            await context.give_way()  # let waiting requests run
+            await context.throttle()  # let waiting requests run
         selection = [
             (registration_id, version)
             for _, registration_id, version in sorted(candidates, key=lambda candidate: candidate[0])
@@ -459,7 +464,7 @@ class BulkActions:
         context.job.done, context.job.total = 0, len(selection)
         return PREVIEWED
 
-    async def _refunds_to_repeat(
+    async def _refunds_to_retry(
         self, params: ActionParams, event: Event, registration: Registration
     ) -> Mapping[str, int]:
         """Return the failed refunds to retry, as amounts by payment id.
@@ -485,7 +490,7 @@ class BulkActions:
         chunk: list[tuple[str, int, Registration | None]] = []
         for registration_id, version in part.value[done % _SELECTION_PART_SIZE :][: limits.JOB_CHUNK]:
             if len(chunk) % _PAGE_SIZE == _PAGE_SIZE - 1:
-                await context.give_way()  # let waiting requests run
+                await context.throttle()  # let waiting requests run
             current = await self._ports.queries.registration(registration_id)
             unchanged = current is not None and (
                 current.version == version or _ignores_version(context.params)
@@ -517,15 +522,15 @@ class BulkActions:
                 name: value for name in ("from_day", "unused") if (value := getattr(params, name))
             }
             plan.requests = [(f"{path}/money-returns", refund_options)]
-            for payment, amount_minor in (await self._refunds_to_repeat(params, event, registration)).items():
+            for payment, amount_minor in (await self._refunds_to_retry(params, event, registration)).items():
                 plan.requests.append((f"{path}/refunds", {"payment": payment, "amount_minor": amount_minor}))
         elif action is Action.RETURN_PART:
             plan.requests = [(f"{path}/money-returns", {"percent": params.percent})]
         elif action in (Action.CANCEL, Action.RELEASE_UNPAID):
             is_suspicious = action is Action.RELEASE_UNPAID and "suspicious" in params.people
             plan.requests = [(f"{path}/cancel", {"suspicious": True} if is_suspicious else {})]
-        elif action in _FIXED_REQUESTS:
-            operation, body = _FIXED_REQUESTS[action]
+        elif action in _CONSTANT_REQUESTS:
+            operation, body = _CONSTANT_REQUESTS[action]
             plan.requests = [(f"{path}/{operation}", body)]
         elif action is Action.DECLINE:
             plan.requests = [(f"{path}/decline", {"note": params.note or ""})]
@@ -552,12 +557,12 @@ class BulkActions:
             for number, (path, body) in enumerate(plan.requests):
                 if context.params.action is Action.CHECK_IN:
                     scan = {**body, "scan_id": f"{context.id}-{plan.registration}-{number}"}
-                    await self._requests.send(context, "POST", path, scan)
+                    await self._api_client.send(context, "POST", path, scan)
                 else:
                     is_first = not number  # the first request changes the version
                     key = plan.registration if is_first else f"{plan.registration}-{number}"
                     version = plan.version if is_first and not _ignores_version(context.params) else None
-                    response = await self._requests.send(
+                    response = await self._api_client.send(
                         context, "POST", path, body, key=key, version=version
                     )
                     if (
@@ -590,13 +595,13 @@ def _add_to_preview(
             return False
         refund_minor = remainder_refund_minor(event, registration, params.from_day or "")
         progress.add_refund(
-            refund_minor, min(refund_minor, unsent_refunds.minor(registration, cancelled=True))
+            refund_minor, min(refund_minor, unsent_refunds.unsendable_minor(registration, cancelled=True))
         )
     elif params.action in _REFUND_ACTIONS:
         percent = (params.percent or 0) if params.action is Action.RETURN_PART else 0
         if not (refund_minor := granted_refund_minor(event, registration, percent)):
             return False
-        unsent_minor = unsent_refunds.minor(
+        unsent_minor = unsent_refunds.unsendable_minor(
             registration, cancelled=event.status is EventStatus.CANCELLED, percent=percent
         )
         progress.add_refund(refund_minor, unsent_minor)

@@ -20,16 +20,16 @@ from veltrix.domain import limits
 from veltrix.domain.commands import CancelDay, MoveDay, RefundDay
 from veltrix.domain.events.event import Day, DayRefund, Event, EventSpec, EventStatus
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.money.day_refunds import is_cancelled_midway, pending_reductions, reduced
+from veltrix.domain.money.day_refunds import apply_reduction, is_cancelled_midway, pending_reductions
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
-from veltrix.domain.notices import everyone
+from veltrix.domain.notices import all_addressees
 from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.events import with_changed_day
 from veltrix.domain.slots.cancelled_days import tickets_on_refunded_days
 from veltrix.domain.slots.schedule import attends_day, tickets_in_slots
 from veltrix.domain.slots.timetable import find_slot
-from veltrix.domain.statement import if_changed, remainder_refund_minor, statement_of
+from veltrix.domain.statement import remainder_refund_minor, statement_of, with_changed_tickets
 from veltrix.domain.validation.event import Fault
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
@@ -53,7 +53,7 @@ _JSON_POINTERS: Final = {"starts_local": "/starts_at", "ends_local": "/ends_at",
 _COMMAND_OPTIONS: Final[dict[str, Any]] = {
     "scope": Scope.WRITE,
     "idempotency": Idempotency.COMMAND,
-    "waits": True,
+    "awaits_decision": True,
     "etag": True,
     "returns": "The event after the change",
     "problems": (
@@ -139,31 +139,31 @@ class DayOperations:
         """
         cached_event, _ = await self._load(request)
         route = f"POST {_PATH}/{name}"
-        identity = self._submitter.request(request, route)
+        identity = self._submitter.request_identity(request, route)
         envelope = self._submitter.envelope(
             identity, cached_event, command, fingerprint_content((route,), command)
         )
         if earlier_decision := await self._submitter.gateway.first_decision(
             envelope.id, envelope.fingerprint
         ):
-            return await self._submitter.decided(request, earlier_decision)
+            return await self._submitter.decided_response(request, earlier_decision)
         if cached_event.event.status not in (
             EventStatus.CANCELLED,
             EventStatus.ENDED,
         ):  # the decider refuses these
             spec = self._validate_change(cached_event.event, command)
             # Keep the check-in staff's links valid until the event's new end.
-            await self._helper_links.keep_links(cached_event.event, spec.ends_ms())
+            await self._helper_links.extend_link_retention(cached_event.event, spec.ends_ms())
             if isinstance(command, CancelDay) and _needs_cancellation_job(
                 cached_event.event.spec, command.day
             ):
-                await self._slots.start(
+                await self._slots.start_cancellation_job(
                     request, cached_event.event, SlotCancellationParams(slots=[], day=command)
                 )
             if isinstance(command, CancelDay) and command.refund:
                 await self._jobs.start(
                     request.organizer_key, self.job_kind, DayRefundParams(command.day),
-                    event=cached_event.event.id, once=identity.key, language=request.language,
+                    event=cached_event.event.id, dedup_key=identity.key, language=request.language,
                 )  # fmt: skip
         return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
@@ -237,14 +237,16 @@ class DayOperations:
             elsewhere_minor=0,
             written_off_minor=0,
         )
-        unsent_refunds = await self._refund_problems.unsent(event.organizer)
+        unsent_refunds = await self._refund_problems.find_unsendable(event.organizer)
         async for registration in rows_of(
             registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)
         ):
             if impact.from_day and (
                 refund_minor := remainder_refund_minor(event, registration, impact.from_day)
             ):
-                unsent_minor = min(refund_minor, unsent_refunds.minor(registration, cancelled=True))
+                unsent_minor = min(
+                    refund_minor, unsent_refunds.unsendable_minor(registration, cancelled=True)
+                )
                 impact.unsent_minor += unsent_minor
                 impact.refund_minor += refund_minor - unsent_minor
                 impact.refunded_registrations += refund_minor > unsent_minor
@@ -280,13 +282,13 @@ class DayOperations:
                 raise Problem("unavailable")
             progress.cancelled = True
             return 0
-        await self._queries.barrier()  # a stale read would end the job before its work is done
+        await self._queries.sync_reads()  # a stale read would end the job before its work is done
         view = await self._queries.event(context.event)
         day = None if view is None else view.event.spec.day(day_key)
         if view is None or day is None or day.refund is None:  # the cancellation was refused
             return None
         # Let waiting requests run before this background work.
-        await context.give_way()
+        await context.throttle()
         page = await self._queries.registrations(Filter(context.event, ACTIVE), progress.after, _PAGE_SIZE)
         if not page:
             return None
@@ -317,17 +319,20 @@ def _add_to_impact(impact: DayImpact, event: Event, day: Day, registration: Regi
     """Add the people to notify and the amounts to refund or waive for one registration to `impact`."""
     if not attends_day(event.spec, day, registration):
         return
-    impact.people += len(everyone(registration, NoticeKind.DAY_CANCELLED))
+    impact.people += len(all_addressees(registration, NoticeKind.DAY_CANCELLED))
     impact.paid_elsewhere += registration.has_paid_elsewhere()
     spec = event.spec.with_days(day if other.key == day.key else other for other in event.spec.days)
     slots = (find_slot(event.spec, ticket.slot) for ticket in registration.seats)
     day_slots = {slot.key for slot in slots if slot and slot.row.day == day.key}
-    slot_prices = _prices(registration, tickets_in_slots(registration, day_slots))
-    day_prices = _prices(registration, tickets_on_refunded_days(spec, registration))
+    slot_prices = _ticket_prices(registration, tickets_in_slots(registration, day_slots))
+    day_prices = _ticket_prices(registration, tickets_on_refunded_days(spec, registration))
     if all_reductions := pending_reductions(spec, day, registration) | day_prices | slot_prices:
         before = statement_of(event, registration)
         after_slot_refunds, after_all_refunds = (
-            statement_of(event, if_changed(event, registration, partial(reduced, reductions=reductions)))
+            statement_of(
+                event,
+                with_changed_tickets(event, registration, partial(apply_reduction, reductions=reductions)),
+            )
             if reductions
             else before
             for reductions in (slot_prices, all_reductions)
@@ -340,7 +345,7 @@ def _add_to_impact(impact: DayImpact, event: Event, day: Day, registration: Regi
         impact.waived_minor += after_slot_refunds.due_minor - after_all_refunds.due_minor
 
 
-def _prices(registration: Registration, numbers: set[int]) -> dict[int, int]:
+def _ticket_prices(registration: Registration, numbers: set[int]) -> dict[int, int]:
     return {
         ticket.number: ticket.price_minor
         for ticket in registration.seats

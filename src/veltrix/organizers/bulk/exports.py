@@ -112,7 +112,7 @@ class ExportJobs:
         people_query(self._signer, cached_event.event, body.people)  # validates the filter
         started_job = await self._jobs.start(
             key, self.job_kind, body,
-            event=cached_event.event.id, once=request.recorded_key, language=request.language,
+            event=cached_event.event.id, dedup_key=request.recorded_key, language=request.language,
         )  # fmt: skip
         job = await self._jobs.wait_for(started_job, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)
@@ -129,7 +129,7 @@ class ExportJobs:
                 yield page
                 context.job.done += len(page)
                 # Let waiting requests run before the next page.
-                await context.give_way()
+                await context.throttle()
 
         metadata_keys = body.metadata or []
         if body.metadata is UNSET:

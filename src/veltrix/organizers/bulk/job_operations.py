@@ -214,7 +214,7 @@ class JobOperations:
         ORGANIZER,
         "Bulk actions, exports and other long work, until 30 days after their end.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(QueryParam("event", "Only jobs of this event.", {"type": "string"}), CURSOR, LIMIT),
         returns="A page, the newest first",
         problems=("bad_cursor",),
@@ -235,7 +235,7 @@ class JobOperations:
         next_cursor = (
             None if last is None else encode_cursor("jobs", cursor_scope, f"{last.created_ms}.{last.id}")
         )
-        visible = [record for record in records[:limit] if key.sees(record.document.event)]
+        visible = [record for record in records[:limit] if key.can_access_event(record.document.event)]
         return JobPage(await self._jobs_out(request, visible), next_cursor)
 
     @Operation(
@@ -245,7 +245,7 @@ class JobOperations:
         "Read a background job",
         ORGANIZER,
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         returns="The job with its progress",
         problems=("unknown_job",),
     )
@@ -275,13 +275,13 @@ class JobOperations:
         ORGANIZER,
         "Jobs, payments, refunds, bookings and invoices that are delayed by an outage or an error.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         returns="The stalled work; normally none",
     )
     async def list_stalled(self, request: HttpRequest, key: ApiKey) -> StalledWorkList:
         items = []
         for stall in await self._stalls.of_organizer(key.organizer):
-            if not key.sees(stall.event):
+            if not key.can_access_event(stall.event):
                 continue
             problem = (
                 None if stall.problem == OVERDUE else problem_text(stall.problem, request.language).title
@@ -303,7 +303,7 @@ class JobOperations:
         "Has no effect if the job has started. A preview is deleted after a day.",
         scope=Scope.WRITE,
         replay="read",
-        by_event=True,
+        filters_by_event=True,
         example={"mail": True},
         returns="The job",
         problems=("unknown_job",),
@@ -324,7 +324,7 @@ class JobOperations:
         "Completed items are not rolled back. Items in progress are finished. A job that has ended or is "
         "`indivisible` stays as it is.",
         scope=Scope.WRITE,
-        by_event=True,
+        filters_by_event=True,
         returns="The job; `stopping` until the last items are finished",
         problems=("unknown_job",),
     )

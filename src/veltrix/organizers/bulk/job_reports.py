@@ -202,7 +202,7 @@ class JobReports:
         "One row for each person, or for each row of an imported file. The report of a preview lists the "
         "selected people, or the expected result of each row.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=(
             QueryParam(
                 "result",
@@ -221,7 +221,7 @@ class JobReports:
             200: BodySchema(
                 ReportPage,
                 meaning="A page, or all rows in another format",
-                also=("text/csv", xlsx_export.XLSX),
+                other_media_types=("text/csv", xlsx_export.XLSX),
             )
         },
         problems=("unknown_job", "bad_cursor"),
@@ -240,7 +240,7 @@ class JobReports:
             workbook = await xlsx_export.write_workbook(self._isolation, sheet)
             content_type = xlsx_export.XLSX.encode()
             return StreamingResponse(
-                lambda: xlsx_export.chunks(workbook), content_type, headers, closed=workbook.close
+                lambda: xlsx_export.chunks(workbook), content_type, headers, on_close=workbook.close
             )
         limit, cursor_scope = page_size(query), f"{record.id}?{query.get('result', '')}"
         start_index, page, next_cursor = (
@@ -280,7 +280,9 @@ class JobReports:
         return [[getattr(row, name) or None for name in _HEADINGS]
                 for row in await self._rows_with_contacts(record, page)]  # fmt: skip
 
-    async def _listed_people(self, record: Record[Job], page: list[ItemResult]) -> dict[int, ListedPerson]:
+    async def _load_import_preview(
+        self, record: Record[Job], page: list[ItemResult]
+    ) -> dict[int, ListedPerson]:
         """Load an import preview's personal data for a page, by row number. Deleted files are skipped."""
         people: dict[int, ListedPerson] = {}
         for people_file in msgspec.convert(record.value.state, ReportProgress).people_files:
@@ -303,7 +305,7 @@ class JobReports:
         contacts = {
             registration.id: data.person for registration, data in zip(registrations, decrypted, strict=True)
         }
-        imported_people = await self._listed_people(record, page)
+        imported_people = await self._load_import_preview(record, page)
         for result in page:
             row = ReportRow(result.result)
             if imported_person := imported_people.get(result.row):

@@ -19,7 +19,7 @@ from veltrix.domain.commands import ChangeEvent, FollowEvent, Rescheduling
 from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus, Moves
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.notices import everyone
+from veltrix.domain.notices import all_addressees
 from veltrix.domain.orders.registration import ACTIVE, SEATED, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rescheduling import (
@@ -111,7 +111,7 @@ class RescheduleOperations:
         "Days, slots, deadlines, reminders and helpers' links follow. Works until two weeks after the end.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         etag=True,
         if_match=True,
         example={"starts_at": "2031-10-11T19:00", "revalidate_tickets": True},
@@ -123,14 +123,14 @@ class RescheduleOperations:
     ) -> JsonResponse[EventOut]:
         route, event = f"POST {_PATH}", cached_event.event
         identity, fingerprint_data = (
-            self._submitter.request(request, route),
+            self._submitter.request_identity(request, route),
             fingerprint_content((route,), body),
         )
         # A retried request gets the result of its first attempt.
         if first_decision := await self._submitter.gateway.first_decision(
             self._submitter.command_id(identity, cached_event), cached_event.hashes.request(fingerprint_data)
         ):
-            return await self._submitter.decided(request, first_decision)
+            return await self._submitter.decided_response(request, first_decision)
         if (versions := request.if_match()) is not None and event.version not in versions:
             raise Problem("precondition_failed")
         await self._submitter.gateway.require_rules(cached_event.partition, Fix.RESCHEDULING.since)
@@ -139,19 +139,19 @@ class RescheduleOperations:
             spec,
             event.version,
             sanitize_line(" ".join(body.change_note.split())) or UNSET,
-            silent=not (body.notify and _concerns_tickets(event.spec, spec)) or UNSET,
+            silent=not (body.notify and _affects_ticket_holders(event.spec, spec)) or UNSET,
             rescheduling=Rescheduling(body.revalidate_tickets, body.reopen),
         )
         # Keep the check-in staff's links valid until the event's new end.
-        await self._helper_links.keep_links(event, spec.ends_ms())
+        await self._helper_links.extend_link_retention(event, spec.ends_ms())
         if spec != event.spec and event.status is not EventStatus.DRAFT:
             await self._jobs.start(
                 request.organizer_key, self.job_kind, RescheduleParams(event.moves.rescheduled_ms),
-                event=event.id, once=f"{identity.key} {event.version}", language=request.language,
+                event=event.id, dedup_key=f"{identity.key} {event.version}", language=request.language,
             )  # fmt: skip
         envelope = self._submitter.envelope(identity, cached_event, command, fingerprint_data)
         response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
-        await self._occurrences.date_changed(replace(event, spec=spec))
+        await self._occurrences.on_occurrence_changed(replace(event, spec=spec))
         return response
 
     async def _new_spec(self, event: Event, body: RescheduleBody) -> EventSpec:
@@ -171,7 +171,9 @@ class RescheduleOperations:
         if old_spec.series:
             spec = replace(spec, series=edited_occurrence(old_spec.series, old_spec, spec))
         is_refundable = (
-            spec.payment and spec.starts_local != old_spec.starts_local and _concerns_tickets(old_spec, spec)
+            spec.payment
+            and spec.starts_local != old_spec.starts_local
+            and _affects_ticket_holders(old_spec, spec)
         )
         # A full refund is offered only if the event has at least one registration.
         if (
@@ -227,8 +229,8 @@ class RescheduleOperations:
             impact.cancellation_deadlines = len(hours - {None}) if spec.returning else 0
             impact.reminders = sum(due_ms > now_ms for due_ms in spec.reminders_ms())
         if spec.ends_local != old_spec.ends_local:
-            impact.helper_links = len(await self._helper_links.following_links(event))
-        if _concerns_tickets(old_spec, spec):
+            impact.helper_links = len(await self._helper_links.links_following_event(event))
+        if _affects_ticket_holders(old_spec, spec):
             impact.wallet_passes = await self._count_wallet_passes(event.id)
             await self._count_orders(
                 impact,
@@ -247,7 +249,7 @@ class RescheduleOperations:
         """
         cancelled_event = replace(event, status=EventStatus.CANCELLED)
         async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)):
-            people = len(everyone(order, NoticeKind.EVENT_CHANGED))
+            people = len(all_addressees(order, NoticeKind.EVENT_CHANGED))
             impact.people += people
             impact.calendars += people if order.status is RegistrationStatus.CONFIRMED else 0
             impact.bookings += sum(
@@ -265,8 +267,8 @@ class RescheduleOperations:
         """
         progress = context.progress
         # Let waiting requests run before this background work.
-        await context.give_way()
-        await self._queries.barrier()  # a stale read would miss the last check-ins
+        await context.throttle()
+        await self._queries.sync_reads()  # a stale read would miss the last check-ins
         cached_event = await self._event_cache.latest(context.event)
         if cached_event.event.moves.rescheduled_ms == context.params.previous_ms:
             progress.waits += 1
@@ -318,7 +320,7 @@ def _raise_first_fault(faults: Iterable[Fault]) -> None:
         raise invalid_body(FieldFault(pointer, fault.code, fault.params))
 
 
-def _concerns_tickets(old_spec: EventSpec, new_spec: EventSpec) -> bool:
+def _affects_ticket_holders(old_spec: EventSpec, new_spec: EventSpec) -> bool:
     """Whether the change affects ticket holders. If all tickets are for slots, only moved slots count."""
     has_new_time = (old_spec.starts_local, old_spec.ends_local) != (
         new_spec.starts_local,

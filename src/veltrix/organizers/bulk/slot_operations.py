@@ -44,7 +44,7 @@ from veltrix.web.signatures import Query
 
 _PATH: Final = "/v1/events/{event}/slots"
 _ITEM: Final = QueryParam("item", "Only the slots of the programme item with this key.", {"type": "string"})
-_TICKET_NUMBERS: Final = 2**32  # a cursor is arrival number * this base + ticket number
+_CURSOR_BASE: Final = 2**32  # a cursor is arrival number * this base + ticket number
 _PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
 
 
@@ -99,7 +99,7 @@ class SlotOperations:
         cursor = parse_cursor(query, "slots", event.id, int) or 0
         # Start at the cursor's own registration (hence `- 1`), which may have further tickets.
         registrations = await self._queries.registrations(
-            Filter(event.id, ACTIVE), cursor // _TICKET_NUMBERS - 1, limit + 1
+            Filter(event.id, ACTIVE), cursor // _CURSOR_BASE - 1, limit + 1
         )
         prefix = f"{query['item']}/" if query.get("item") else ""
         orders = [
@@ -112,11 +112,10 @@ class SlotOperations:
             position: row
             for order, personal_data in zip(orders, people, strict=True)
             for row in _bookings(event, order, personal_data)
-            if row.slot.startswith(prefix)
-            and (position := order.arrival * _TICKET_NUMBERS + row.seat) > cursor
+            if row.slot.startswith(prefix) and (position := order.arrival * _CURSOR_BASE + row.seat) > cursor
         }
         page = sorted(rows)[:limit]
-        next_position = registrations[limit].arrival * _TICKET_NUMBERS if len(registrations) > limit else None
+        next_position = registrations[limit].arrival * _CURSOR_BASE if len(registrations) > limit else None
         if len(rows) > limit:
             next_position = page[-1]
         return SlotBookingPage(
@@ -144,22 +143,29 @@ class SlotOperations:
         for index, key in enumerate(body.slots):
             if find_slot(event.spec, key) is None:
                 raise invalid_body(FieldFault(f"/slots/{index}", "not_a_slot", {"given": key}))
-        await self.start(request, event, SlotCancellationParams(body.slots, day=None), request.recorded_key)
+        await self.start_cancellation_job(
+            request, event, SlotCancellationParams(body.slots, day=None), request.recorded_key
+        )
         await self._close(event.id, body.slots)
         return await self.current(event)
 
     async def current(self, event: Event) -> SlotList:
         return slots_out(await self._view(event.id))
 
-    async def start(
-        self, request: HttpRequest, event: Event, params: SlotCancellationParams, once: str = ""
+    async def start_cancellation_job(
+        self, request: HttpRequest, event: Event, params: SlotCancellationParams, dedup_key: str = ""
     ) -> None:
         await self._jobs.start(
-            request.organizer_key, self.job_kind, params, event=event.id, once=once, language=request.language
+            request.organizer_key,
+            self.job_kind,
+            params,
+            event=event.id,
+            dedup_key=dedup_key,
+            language=request.language,
         )
 
     async def _view(self, event: str) -> EventView:
-        await self._queries.barrier()  # a stale read would end the job before its work is done
+        await self._queries.sync_reads()  # a stale read would end the job before its work is done
         view = await self._queries.event(event)
         if view is None:
             raise Problem("unknown_event")
@@ -192,12 +198,14 @@ class SlotOperations:
             progress.closed = True
             return 0
         # Let waiting requests run before this background work.
-        await context.give_way()
+        await context.throttle()
         event = (await self._view(context.event)).event
         page = await self._queries.registrations(Filter(event.id, ACTIVE), progress.after, _PAGE_SIZE)
         if not page or finished_refusal(event):
             return None
-        cancellations = [(order, command) for order in page if (command := _cancellation(event.spec, order))]
+        cancellations = [
+            (order, command) for order in page if (command := _next_cancel_command(event.spec, order))
+        ]
         for order, command in cancellations:  # check the version: the holder may be swapping slots
             decided = await submit(
                 cached_event, command, context.id, f"{order.id} {order.version}", order.version
@@ -221,7 +229,7 @@ def _with_closed_slots(item: ProgrammeItem, keys: Collection[str]) -> ProgrammeI
     return replace(item, slots=replace(row, closed=closed))
 
 
-def _cancellation(spec: EventSpec, registration: Registration) -> Cancel | None:
+def _next_cancel_command(spec: EventSpec, registration: Registration) -> Cancel | None:
     """The next command that takes the registration out of cancelled slots and days."""
     numbers = tickets_in_slots(registration, closed_slots(spec, registration))
     numbers |= tickets_on_cancelled_days(spec, registration)

@@ -16,9 +16,9 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain.events.event import Event, EventSpec
-from veltrix.domain.money.repricing import repriced
+from veltrix.domain.money.repricing import reprice_ticket
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
-from veltrix.domain.statement import if_changed, statement_of
+from veltrix.domain.statement import statement_of, with_changed_tickets
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import AnyJobContext, JobContext
 from veltrix.messaging.message_schemas import Texts
@@ -88,13 +88,13 @@ def discontinuation_refund_minor(
 
     def change(ticket: Ticket) -> Ticket:
         if ticket.number in discontinued and target is not None:
-            return repriced(event, registration, ticket, target, code=None)
+            return reprice_ticket(event, registration, ticket, target, code=None)
         is_cancelled = ticket.number in discontinued or (
             ticket.addon is not UNSET and ticket.addon.ticket in discontinued
         )
         return replace(ticket, active=False) if is_cancelled else ticket
 
-    after = statement_of(event, if_changed(event, registration, change))
+    after = statement_of(event, with_changed_tickets(event, registration, change))
     return max(0, after.refundable_minor - before.refundable_minor)
 
 
@@ -110,7 +110,7 @@ class TicketDiscontinuation:
 
     def __init__(self, clock: Clock, requests: JobApiClient) -> None:
         self._clock = clock
-        self._requests = requests
+        self._api_client = requests
 
     async def prepare(
         self,
@@ -132,8 +132,8 @@ class TicketDiscontinuation:
             return None
         path = f"/v1/events/{context.event}/messages"
         message = {"to": recipient_filter, "texts": texts, "send": {"when": "now"}}
-        created = await self._requests.send(context, "POST", path, message, key="message")
-        view = await self._requests.send(context, "GET", f"{path}/{created['message']['id']}")
+        created = await self._api_client.send(context, "POST", path, message, key="message")
+        view = await self._api_client.send(context, "GET", f"{path}/{created['message']['id']}")
         # Recipients are selected during sending, so the tickets must not change until the message is sent.
         if view["message"]["status"] not in _FINAL_MESSAGE_STATUSES:
             return self._clock.now_ms() + _POLL_MS
@@ -144,7 +144,7 @@ class TicketDiscontinuation:
         """End the ticket type's sale now, unless it has already ended."""
         path, now_ms = f"/v1/events/{context.event}", self._clock.now_ms()
         for attempt in range(_ATTEMPTS):
-            event = await self._requests.send(context, "GET", path)
+            event = await self._api_client.send(context, "GET", path)
             ticket_types = event["categories"]
             (ticket_type,) = (candidate for candidate in ticket_types if candidate["key"] == type_key)
             if ticket_type.get("closes_at") and ticket_type["closes_at"] <= format_timestamp(now_ms):
@@ -155,7 +155,7 @@ class TicketDiscontinuation:
             version, key = event["version"], f"off-sale-{attempt}-{event['version']}"
             body = {"categories": ticket_types}
             try:
-                await self._requests.send(context, "PATCH", path, body, key=key, version=version)
+                await self._api_client.send(context, "PATCH", path, body, key=key, version=version)
             except Problem as problem:
                 if problem.status not in (409, 412):  # somebody else changed the event
                     raise

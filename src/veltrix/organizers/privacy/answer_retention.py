@@ -129,7 +129,7 @@ class AnswerRetention:
                 await self.start_due_jobs()
             except PortError as error:
                 _log.warning("answers_not_deleted", error=str(error))
-            await asyncio.sleep(limits.ANSWERS_LOOK_S)
+            await asyncio.sleep(limits.ANSWER_RETENTION_POLL_S)
 
     async def start_due_jobs(self) -> None:
         """Start a job for each due event: at most one for each event and day, across all processes."""
@@ -141,7 +141,9 @@ class AnswerRetention:
             # Jobs are started with an API key, so this system job gets a synthetic one.
             key = ApiKey(KIND, event.organizer, frozenset({Scope.WRITE}), secret_hash="", created_ms=now_ms)
             daily_key = f"{event.id} {now_ms // limits.DAY_MS}"
-            await self._jobs.start(key, self.job_kind, AnswerDeletionParams(), event=event.id, once=daily_key)
+            await self._jobs.start(
+                key, self.job_kind, AnswerDeletionParams(), event=event.id, dedup_key=daily_key
+            )
 
     async def _all_events(self) -> AsyncIterator[Event]:
         queries = self._ports.queries
@@ -165,7 +167,7 @@ class AnswerRetention:
             decrypted = await decrypt_registrations(self._ports.vault, page)
             notes = await self._notes.latest(context.organizer, [registration.id for registration in page])
             for registration, data in zip(page, decrypted, strict=True):
-                await context.give_way()  # let waiting requests run
+                await context.throttle()  # let waiting requests run
                 if not await self._strip_answers(
                     cached_event, registration, data.person, data.seats, has_notes=registration.id in notes
                 ):
@@ -260,7 +262,7 @@ class AnswerRetention:
         _, end = await self._ports.log.bounds(cached_event.partition)
         await self._commands.wait_until_decided(cached_event.partition, end)
         # Make the following reads current: stale data could make a key look unused.
-        await self._ports.queries.barrier()
+        await self._ports.queries.sync_reads()
         used = await self._used_keys(cached_event)
         keys: dict[str, str] = {}
         async for payloads in stored_payloads(
@@ -269,7 +271,7 @@ class AnswerRetention:
             keys |= {
                 payload.key_id: payload.command for _, payload, _, _ in payloads if payload.key_id not in used
             }
-            await context.give_way()  # let waiting requests run
+            await context.throttle()  # let waiting requests run
             if len(keys) >= limits.KEYS_DESTROYED_AT_ONCE:
                 await self._destroy(cached_event, keys, context)
                 keys = {}

@@ -5,8 +5,8 @@ Organizers search by e-mail address. Ticket holders use the secret link of a reg
 ticket. They get only the data that this link gives access to, because it does not prove that they own the
 address.
 
-A `Presence` is the person's data in one event, and a `person` string is the keyed hash of their address. In
-stored fields, `seat` is a ticket number, `seats` are tickets, and `box` is an encrypted payload.
+A `SubjectEventData` is the person's data in one event, and a `person` string is the keyed hash of their
+address. In stored fields, `seat` is a ticket number, `seats` are tickets, and `box` is an encrypted payload.
 """
 
 from __future__ import annotations
@@ -30,7 +30,12 @@ from veltrix.formatting.email_addresses import canonical_email, same_email, stor
 from veltrix.messaging.message_schemas import MessageWords
 from veltrix.messaging.message_sending import read_message
 from veltrix.messaging.suppressions import address_hashes, suppressions_of
-from veltrix.organizers.privacy.data_subject import DataSubject, Presence, find_presence, registration_of
+from veltrix.organizers.privacy.data_subject import (
+    DataSubject,
+    SubjectEventData,
+    find_presence,
+    registration_of,
+)
 from veltrix.organizers.privacy.export_schemas import (
     KeptAttempt,
     KeptChoice,
@@ -64,7 +69,7 @@ from veltrix.schemas.registration_responses import (
     row_out,
 )
 from veltrix.web.authorization import Audience
-from veltrix.web.operations import BY_REF, ORGANIZER, PUBLIC, Operation, QueryParam
+from veltrix.web.operations import ORGANIZER, PUBLIC, REGISTRATION_READ_ERRORS, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import JsonResponse, json_response
 from veltrix.web.signatures import Query
@@ -117,14 +122,14 @@ class PersonalDataExportOperations:
         if "email" not in query:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
-        exports, presences = list[KeptEvent](), list[Presence]()
+        exports, presences = list[KeptEvent](), list[SubjectEventData]()
         searched_events = [cached_event async for cached_event in self._events(organizer, query.get("event"))]
         for cached_event in searched_events:
             export, event_presences = await self._export_address(cached_event, email)
             if export.registrations or export.decisions or export.seats:
                 exports.append(export)
                 presences += event_presences
-        subject = DataSubject(organizer, email, presences, searched=searched_events)
+        subject = DataSubject(organizer, email, presences, searched_events=searched_events)
         return await self._response(subject, exports)
 
     @Operation(
@@ -139,7 +144,7 @@ class PersonalDataExportOperations:
         open_to=Audience.HOLDER | Audience.FORMER_HOLDER,
         masks_ibans=True,
         returns="The data",
-        problems=BY_REF,
+        problems=REGISTRATION_READ_ERRORS,
     )
     async def by_link(self, access: RegistrationAccess) -> JsonResponse[PersonExport]:
         registration, cached_event = access.registration, access.cached_event
@@ -200,7 +205,7 @@ class PersonalDataExportOperations:
 
     async def _export_order(
         self, registration: Registration, order: str, person: str
-    ) -> tuple[KeptEvent, Presence]:
+    ) -> tuple[KeptEvent, SubjectEventData]:
         """Export what one registration stores about an order's buyer, who may have transferred it."""
         cached_event = await self._event_cache.find(registration.event)
         presence = await find_presence(self._queries, cached_event, person, registration.id)
@@ -246,11 +251,14 @@ class PersonalDataExportOperations:
 
     async def _export_address(
         self, cached_event: CachedEvent, email: str
-    ) -> tuple[KeptEvent, list[Presence]]:
+    ) -> tuple[KeptEvent, list[SubjectEventData]]:
         """Export what an event stores about an address, whether it is a contact's or an attendee's."""
         matches = email_matcher(email)
         presence = await find_presence(self._queries, cached_event, cached_event.hashes.person(email))
-        export, presences = await self._export_person(presence, presence.held, by_link=False), [presence]
+        export, presences = (
+            await self._export_person(presence, presence.own_registrations, by_link=False),
+            [presence],
+        )
         _remove_hash_collisions(export, presence, email)
         known_ids = {registration.id for registration in export.registrations}
         async for registration, decrypted, ticket_numbers in find_registrations(
@@ -268,14 +276,14 @@ class PersonalDataExportOperations:
                 export.decisions += legacy_export.decisions
                 export.notices += legacy_export.notices
             else:
-                presence.guest_in.append(registration)
+                presence.guest_registrations.append(registration)
                 export.seats += self._export_tickets(registration, decrypted, ticket_numbers)
                 export.notices += await self._export_notices(registration.id, presence.person, decisions=())
         return export, presences
 
     async def _export_ticket(
         self, access: RegistrationAccess, decrypted: PersonalData
-    ) -> tuple[KeptEvent, Presence]:
+    ) -> tuple[KeptEvent, SubjectEventData]:
         """Export what is stored about the attendee of a single ticket."""
         cached_event, registration = access.cached_event, access.registration
         attendee, person_hash = decrypted.seats.get(access.seat or 0), access.person
@@ -304,8 +312,11 @@ class PersonalDataExportOperations:
             list(self._export_tickets(registration, decrypted, ticket_numbers)),
         )
         own_tickets = tuple(ticket for ticket in registration.seats if ticket.number in ticket_numbers)
-        return export, Presence(
-            cached_event, person_hash, decisions=[], guest_in=[replace(registration, seats=own_tickets)]
+        return export, SubjectEventData(
+            cached_event,
+            person_hash,
+            decisions=[],
+            guest_registrations=[replace(registration, seats=own_tickets)],
         )
 
     def _export_tickets(
@@ -335,7 +346,7 @@ class PersonalDataExportOperations:
                 )
 
     async def _export_person(
-        self, presence: Presence, registrations: Sequence[Registration], *, by_link: bool
+        self, presence: SubjectEventData, registrations: Sequence[Registration], *, by_link: bool
     ) -> KeptEvent:
         """Export the registrations that the person holds, with the person's requests and notices."""
         cached_event, person, decisions = presence.cached_event, presence.person, presence.decisions
@@ -385,7 +396,7 @@ class PersonalDataExportOperations:
                 format_timestamp(decision.log_time_ms),
                 decision.partition,
                 decision.offset,
-                None if person is None else _shown_person(person),
+                None if person is None else _with_displayed_answers(person),
                 payload is not None and person is None,
             )
             for (decision, fact), payload, person in zip(decisions, payloads, data, strict=True)
@@ -451,7 +462,7 @@ class PersonalDataExportOperations:
         return {text.locale: MessageWords(text.subject, text.text) for text in content.texts}
 
 
-def _remove_hash_collisions(export: KeptEvent, presence: Presence, email: str) -> None:
+def _remove_hash_collisions(export: KeptEvent, presence: SubjectEventData, email: str) -> None:
     """Remove data of another person to whose address release 0.1 gave the same hash."""
 
     def is_other(text: str) -> bool:
@@ -483,6 +494,6 @@ def _remove_hash_collisions(export: KeptEvent, presence: Presence, email: str) -
     ]
 
 
-def _shown_person(person: Person) -> Person:
+def _with_displayed_answers(person: Person) -> Person:
     seat_answers = [answers and shown_answers(answers) for answers in person.seat_answers]
     return msgspec.structs.replace(person, answers=shown_answers(person.answers), seat_answers=seat_answers)

@@ -26,31 +26,31 @@ from veltrix.ports.queries import Filter, Queries
 from veltrix.registrations.transfers import follow_transfers
 from veltrix.schemas.registration_responses import NotReturned
 
-_ATTRIBUTE: Final = KIND_OF[AttributeKey]
+_ATTRIBUTE_KEY_KIND: Final = KIND_OF[AttributeKey]
 """The kind of the command that assigns an encryption key to a person before their erasure."""
 
-Decided = tuple[Decision, NumberedFact | None]
+DecisionWithFact = tuple[Decision, NumberedFact | None]
 
 
 @dataclass(slots=True)
-class Presence:
+class SubjectEventData:
     """A person's data in one event."""
 
     cached_event: CachedEvent
     person: str
     """The event's keyed hash of the person's e-mail address."""
-    decisions: list[Decided]
+    decisions: list[DecisionWithFact]
     registrations: list[Registration] = field(default_factory=list)
     """The registrations that the person holds or held, or to which they transferred tickets."""
     orders: set[str] = field(default_factory=set)
     """The ids of the orders that the person bought and pays for."""
-    guest_in: list[Registration] = field(default_factory=list)
+    guest_registrations: list[Registration] = field(default_factory=list)
     """Other people's registrations in which the person has a ticket."""
     all_keys: list[str] = field(default_factory=list)
     """The keys that erasing the person destroys: `keys`, and the keys attributed to the person."""
 
     @property
-    def held(self) -> list[Registration]:
+    def own_registrations(self) -> list[Registration]:
         return [registration for registration in self.registrations if registration.person == self.person]
 
     @property
@@ -58,11 +58,14 @@ class Presence:
         """The ids of the keys of all data that the person submitted."""
         return {key for decision, _ in self.decisions for key in split_keys(decision.key_id)}
 
-    def versions(self) -> list[Registration]:
+    def registration_snapshots(self) -> list[Registration]:
         """The known versions of registrations while the person was their contact."""
         facts = (numbered.fact for _, numbered in self.decisions if numbered is not None)
         snapshots = (fact.registration for fact in facts if fact.registration is not None)
-        return [*self.held, *(snapshot for snapshot in snapshots if snapshot.person == self.person)]
+        return [
+            *self.own_registrations,
+            *(snapshot for snapshot in snapshots if snapshot.person == self.person),
+        ]
 
     def holder_versions(self, registration: Registration) -> set[int]:
         """Return the values of the counter `registration.holder` during which the person held the
@@ -70,7 +73,9 @@ class Presence:
 
         Values ended by an address correction are excluded: the person only received somebody else's mail.
         """
-        holders = {version.holder for version in self.versions() if version.id == registration.id}
+        holders = {
+            version.holder for version in self.registration_snapshots() if version.id == registration.id
+        }
         return {holder for holder in holders if holder + 1 not in (registration.corrected or ())}
 
     def statement(self, registration: Registration) -> Statement:
@@ -93,7 +98,7 @@ class DataSubject:
     organizer: str
     email: str | None
     """The person's address, or None if it was erased or never given."""
-    presences: Sequence[Presence]
+    presences: Sequence[SubjectEventData]
     by_link: bool = False
     """Whether the person is identified only by a registration link.
 
@@ -101,20 +106,20 @@ class DataSubject:
     """
     earlier_emails: Sequence[str] = ()
     """Addresses that were later corrected to `email`. Only erasures use them."""
-    searched: Sequence[CachedEvent] = ()
+    searched_events: Sequence[CachedEvent] = ()
     """The events that an export by address covers, also those without a presence."""
 
 
 async def find_presence(
     queries: Queries, cached_event: CachedEvent, person: str, registration_id: str = ""
-) -> Presence:
+) -> SubjectEventData:
     """Find a person's data in an event, or only in one registration if `registration_id` is given."""
     event = cached_event.event.id
     history = [decided async for decided in history_of(queries, event, person)]
     decisions = [
         decided
         for decided in history
-        if decided[0].kind != _ATTRIBUTE  # part of an erasure, without data
+        if decided[0].kind != _ATTRIBUTE_KEY_KIND  # part of an erasure, without data
         and registration_id in ("", registration_of(*decided))
     ]
     registrations: dict[str, Registration] = {}
@@ -134,7 +139,9 @@ async def find_presence(
         order for registration in registrations.values() for order in orders_of_person(registration, person)
     }
     all_keys = [key for decision, _ in history for key in split_keys(decision.key_id)]
-    return Presence(cached_event, person, decisions, list(registrations.values()), orders, all_keys=all_keys)
+    return SubjectEventData(
+        cached_event, person, decisions, list(registrations.values()), orders, all_keys=all_keys
+    )
 
 
 async def earlier_contacts(queries: Queries, event: str, person: str) -> AsyncIterator[BuyerContact]:

@@ -1,7 +1,7 @@
 """Finds the events that an erasure covers: the requested event, and the others that the person's orders
 extend to through multi-date bookings, rebookings and passes.
 
-A `Presence` is the person's data in one event.
+A `SubjectEventData` is the person's data in one event.
 """
 
 from __future__ import annotations
@@ -14,7 +14,12 @@ from veltrix.commands.buyers import BuyerContact
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain.money.orders import buyer_in, order_of, orders_of_person
 from veltrix.domain.orders.registration import Registration
-from veltrix.organizers.privacy.data_subject import DataSubject, Presence, earlier_contacts, find_presence
+from veltrix.organizers.privacy.data_subject import (
+    DataSubject,
+    SubjectEventData,
+    earlier_contacts,
+    find_presence,
+)
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
@@ -25,7 +30,7 @@ from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registration
 class RelatedPurchases(Protocol):
     """Finds the registrations of one purchase. Implemented by `RelatedRegistrations` in `series/bookings`."""
 
-    async def of(self, buyer: BuyerContact) -> list[BuyerContact]:
+    async def contacts_of(self, buyer: BuyerContact) -> list[BuyerContact]:
         """Return a contact for each other registration of the purchase: its holder, or the given buyer."""
 
 
@@ -35,9 +40,9 @@ class ErasureScope:
 
     subject: DataSubject
     """The person to erase. The first of their presences is in the requested event."""
-    readable: list[CachedEvent]
+    readable_events: list[CachedEvent]
     """The other events in which the person's data can still be decrypted."""
-    inaccessible: int
+    inaccessible_count: int
     """The number of further events with such data, which the caller's API key may not see."""
 
     @property
@@ -45,18 +50,18 @@ class ErasureScope:
         return list(dict.fromkeys(presence.cached_event.event.id for presence in self.subject.presences))[1:]
 
 
-class ErasureScopes:
+class ErasureScopeFinder:
     def __init__(
         self, queries: Queries, vault: Vault, event_cache: EventCache, related: RelatedPurchases
     ) -> None:
         self._queries = queries
         self._vault = vault
         self._event_cache = event_cache
-        self._related = related
+        self._related_purchases = related
 
     async def find(self, api_key: ApiKey, cached_event: CachedEvent, email: str) -> ErasureScope:
         # Make the following reads current: stale data could leave out some of the person's orders.
-        await self._queries.barrier()
+        await self._queries.sync_reads()
         return await self._build_scope(api_key, email, *await self._find_presences(cached_event, email))
 
     async def find_without_address(
@@ -67,7 +72,7 @@ class ErasureScopes:
         """
         presences = [await find_presence(self._queries, cached_event, sale.person)]
         buyer = buyer_in(sale, order_of(sale))
-        for contact in await self._related.of(buyer) if buyer else ():
+        for contact in await self._related_purchases.contacts_of(buyer) if buyer else ():
             other_event = await self._event_cache.find(contact.registration.event)
             (person,) = await decrypt_payloads(self._vault, other_event.event.id, [contact.box])
             if person is None or not person.email:
@@ -75,12 +80,12 @@ class ErasureScopes:
         return await self._build_scope(api_key, None, *presences)
 
     async def _build_scope(
-        self, api_key: ApiKey, email: str | None, requested: Presence, *others: Presence
+        self, api_key: ApiKey, email: str | None, requested: SubjectEventData, *others: SubjectEventData
     ) -> ErasureScope:
         visible, readable_events, inaccessible_count = [requested], list[CachedEvent](), 0
         for presence in others:
-            is_readable = bool(presence.guest_in or await self._vault.keys(presence.all_keys))
-            if not api_key.sees(presence.cached_event.event.id):
+            is_readable = bool(presence.guest_registrations or await self._vault.keys(presence.all_keys))
+            if not api_key.can_access_event(presence.cached_event.event.id):
                 inaccessible_count += is_readable
                 continue
             visible.append(presence)
@@ -92,7 +97,7 @@ class ErasureScopes:
         )
         return ErasureScope(subject, readable_events, inaccessible_count)
 
-    async def _find_presences(self, cached_event: CachedEvent, email: str) -> list[Presence]:
+    async def _find_presences(self, cached_event: CachedEvent, email: str) -> list[SubjectEventData]:
         """Find the person's data in the requested event, then in every event that their purchases lead to."""
         matches, event = email_matcher(email), cached_event.event.id
         requested = await find_presence(self._queries, cached_event, cached_event.hashes.person(email))
@@ -100,12 +105,12 @@ class ErasureScopes:
             self._queries, self._vault, Filter(event), matches
         ):
             if registration.person != requested.person:
-                requested.guest_in.append(registration)
+                requested.guest_registrations.append(registration)
         presences, queue, visited = {event: requested}, list(_purchases(requested)), set[tuple[str, str]]()
         for buyer in queue:
             if (buyer.registration.id, buyer.order) in visited:
                 continue
-            for contact in await self._related.of(buyer):
+            for contact in await self._related_purchases.contacts_of(buyer):
                 registration = contact.registration
                 visited.add((registration.id, contact.order))
                 if (presence := presences.get(registration.event)) is None:
@@ -118,14 +123,14 @@ class ErasureScopes:
                 if registration.person != presence.person:
                     (decrypted,) = await decrypt_registrations(self._vault, [registration])
                     if ticket_numbers_of_person(registration, decrypted, matches):
-                        presence.guest_in.append(registration)
+                        presence.guest_registrations.append(registration)
         return [
             presence
             for presence in presences.values()
-            if presence is requested or presence.decisions or presence.guest_in
+            if presence is requested or presence.decisions or presence.guest_registrations
         ]
 
-    async def _earlier_emails(self, presence: Presence) -> list[str]:
+    async def _earlier_emails(self, presence: SubjectEventData) -> list[str]:
         event = presence.cached_event.event.id
         # `box` is a contact's encrypted personal data.
         payloads = [contact.box async for contact in earlier_contacts(self._queries, event, presence.person)]
@@ -133,12 +138,14 @@ class ErasureScopes:
         return [person.email for person in people if person is not None and person.email]
 
 
-def _purchases(presence: Presence) -> Iterator[BuyerContact]:
+def _purchases(presence: SubjectEventData) -> Iterator[BuyerContact]:
     """The person's own orders, and those of the contacts who registered them."""
     own_purchases = [
         buyer_in(registration, order)
         for registration in presence.registrations
         for order in orders_of_person(registration, presence.person)
     ]
-    guest_purchases = [buyer_in(registration, order_of(registration)) for registration in presence.guest_in]
+    guest_purchases = [
+        buyer_in(registration, order_of(registration)) for registration in presence.guest_registrations
+    ]
     return (buyer for buyer in (*own_purchases, *guest_purchases) if buyer is not None)

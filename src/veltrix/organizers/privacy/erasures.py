@@ -37,7 +37,7 @@ from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, stored_email_forms
 from veltrix.jobs.system_commands import SystemCommands, system_command_id
 from veltrix.organizers.privacy.data_subject import DataSubject, earlier_contacts
-from veltrix.organizers.privacy.erasure_scope import ErasureScope, ErasureScopes
+from veltrix.organizers.privacy.erasure_scope import ErasureScope, ErasureScopeFinder
 from veltrix.organizers.privacy.key_rotation import KeyRotation
 from veltrix.organizers.privacy.stored_payloads import StoredPayload, stored_payloads
 from veltrix.organizers.privacy.stores import PersonalDataStore
@@ -54,7 +54,7 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_quer
 from veltrix.web.requests import HttpRequest, JsonResponse, json_response
 from veltrix.web.signatures import Query
 
-_ERASE: Final = "POST /v1/events/{event}/erasures"
+_ERASE_ROUTE: Final = "POST /v1/events/{event}/erasures"
 _ATTEMPTS: Final = 5
 
 
@@ -81,7 +81,7 @@ class _KeyUsage:
     key_id: str
     command: str
     """The id of the command that carried the data."""
-    whole: bool
+    is_own_data: bool
     """True if the data is the person's own, False if it belongs to a contact who registered them."""
     registration: str = ""
     """The id of the registration that resulted from the command, if any."""
@@ -109,7 +109,7 @@ class _KeySearch:
         return self._usual_hash, self._separate_hash
 
     @property
-    def person(self) -> str:
+    def hash_to_erase(self) -> str:
         return self._separate_hash if self._hash_is_shared else self._usual_hash
 
     @property
@@ -128,16 +128,16 @@ class _KeySearch:
     def add_corrected(self, decision: Decision) -> None:
         """Add the keys of data that the person submitted under an address that was later corrected."""
         for key_id in split_keys(decision.key_id):
-            usage = _KeyUsage(key_id, decision.command, whole=True, registration=decision.subject)
+            usage = _KeyUsage(key_id, decision.command, is_own_data=True, registration=decision.subject)
             self._under_other_hashes.setdefault(key_id, usage)
 
     def add(self, payload: StoredPayload, data: Person | None) -> None:
         """Add a payload's key if its data mentions the person. `data` is None if the key is gone."""
-        key_id, command = payload.box.key_id, payload.box.command
+        key_id, command = payload.encrypted.key_id, payload.encrypted.command
         has_usual_hash = payload.person == self._usual_hash
         if payload.is_guest:  # release 0.1, whose hashes could collide, had no guest data
             if has_usual_hash or (data is not None and self._matches(data.email)):
-                self._under_other_hashes.setdefault(key_id, _KeyUsage(key_id, command, whole=True))
+                self._under_other_hashes.setdefault(key_id, _KeyUsage(key_id, command, is_own_data=True))
             return
         if data is None or payload.person == self._separate_hash:
             return
@@ -157,7 +157,7 @@ class ErasureOperations:
         ports: Ports,
         submitter: CommandSubmitter,
         system_commands: SystemCommands,
-        scopes: ErasureScopes,
+        scopes: ErasureScopeFinder,
         stores: Sequence[PersonalDataStore],
         rotation: KeyRotation,
     ) -> None:
@@ -180,7 +180,7 @@ class ErasureOperations:
         "attendee erases only that person. Their applications and entries without seats are withdrawn.",
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         example={"email": "ada@example.org"},
         returns="The erasure was accepted",
         problems=("unknown_event", "unknown_registration", "person_erased"),
@@ -191,7 +191,7 @@ class ErasureOperations:
         if body.email is UNSET:
             return await self._erase_without_address(request, key, cached_event, body.registration or "")
         email = email_spellings("/email", body.email)[0]
-        identity = self._submitter.request(request, _ERASE)
+        identity = self._submitter.request_identity(request, _ERASE_ROUTE)
         envelope = self._envelope(identity, cached_event, cached_event.hashes.person(email))
         # A retry of an idempotent request already has a decision, and skips the preparation.
         is_new = await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None
@@ -200,10 +200,12 @@ class ErasureOperations:
             if is_new:
                 await self.erase_in_stores(scope.subject)
                 trace, gateway = request.trace, self._submitter.gateway
-                hashes = await self._attribute_keys([*scope.readable, cached_event], email, trace, rotations)
+                hashes = await self._attribute_keys(
+                    [*scope.readable_events, cached_event], email, trace, rotations
+                )
                 envelope.body = await self._build_erasure_command(cached_event, hashes[cached_event.event.id])
                 # Erase the requested event last, so that a retry can still find the person there.
-                for other_event in scope.readable:
+                for other_event in scope.readable_events:
                     other_envelope = self._envelope(identity, other_event, other_event.hashes.person(email))
                     other_envelope.body = await self._build_erasure_command(
                         other_event, hashes[other_event.event.id]
@@ -220,11 +222,11 @@ class ErasureOperations:
         """Erase a buyer who gave no address. No other data can mention them, so the log is not searched."""
         if not sale_id:
             raise invalid_body(FieldFault("/email", "missing"))
-        await self._ports.queries.barrier()  # a stale read could miss a recent sale
+        await self._ports.queries.sync_reads()  # a stale read could miss a recent sale
         sale = await self._ports.queries.registration(sale_id) if is_id(REGISTRATION, sale_id) else None
         if sale is None or sale.event != cached_event.event.id:
             raise Problem("unknown_registration")
-        identity = self._submitter.request(request, _ERASE)
+        identity = self._submitter.request_identity(request, _ERASE_ROUTE)
         envelope = self._envelope(identity, cached_event, sale.person)
         scope = await self._scopes.find_without_address(key, cached_event, sale)
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
@@ -250,7 +252,7 @@ class ErasureOperations:
             return response
         erased = msgspec.json.decode(response.body, type=Erased)
         erased.other_events = scope.other_events or UNSET
-        erased.inaccessible_events = scope.inaccessible or UNSET
+        erased.inaccessible_events = scope.inaccessible_count or UNSET
         for store in self._stores:
             store.report_retained(scope.subject, erased)
         return json_response(erased, response.status, response.headers)
@@ -278,7 +280,7 @@ class ErasureOperations:
         email = email_spellings("query:email", query["email"])[0]
         scope = await self._scopes.find(key, cached_event, email)
         refunds = [refund for presence in scope.subject.presences for refund in presence.refunds_due()]
-        return RefundsDue(refunds, scope.other_events or UNSET, scope.inaccessible or UNSET)
+        return RefundsDue(refunds, scope.other_events or UNSET, scope.inaccessible_count or UNSET)
 
     async def subjects_of(
         self, cached_event: CachedEvent, erasure: Envelope, addresses: Iterable[str]
@@ -306,7 +308,7 @@ class ErasureOperations:
                 await self._commands.submit_named(cached_event, command, erasure.id, "repeat")
 
     def _envelope(self, identity: RequestIdentity, cached_event: CachedEvent, person: str) -> Envelope:
-        content = fingerprint_content((_ERASE, person))
+        content = fingerprint_content((_ERASE_ROUTE, person))
         return self._submitter.envelope(identity, cached_event, ErasePerson(person), content)
 
     async def _build_erasure_command(self, cached_event: CachedEvent, person: str) -> ErasePerson:
@@ -373,22 +375,22 @@ class ErasureOperations:
             await self._search_corrected(cached_event.event.id, search)
             searched_until = end
             if not search.keys_to_attribute:
-                return search.person
+                return search.hash_to_erase
             await self._commands.wait_until_decided(cached_event.partition, end)
             # A lagging replica would show no registration for a key, and the contact's data would be lost.
-            await self._ports.queries.barrier()
+            await self._ports.queries.sync_reads()
             for usage in search.keys_to_attribute.values():
                 usage.registration = usage.registration or await self._registration_of(usage.command)
             if not await self._reencrypt_registrations(cached_event, search, trace):
                 usages = search.keys_to_attribute.values()
-                shared_keys = {usage.key_id: usage.command for usage in usages if not usage.whole}
+                shared_keys = {usage.key_id: usage.command for usage in usages if not usage.is_own_data}
                 await rotations.enter_async_context(self._rotation.replacing(cached_event, shared_keys))
                 commands = [
-                    AttributeKey(search.person, usage.key_id, usage.registration, usage.whole)
+                    AttributeKey(search.hash_to_erase, usage.key_id, usage.registration, usage.is_own_data)
                     for usage in usages
                 ]
                 if await self._commands.submit_all(cached_event, commands, trace):
-                    return search.person
+                    return search.hash_to_erase
         raise Problem("unavailable").retry_after(1)  # the data kept changing
 
     async def _search(self, partition: int, first: int, end: int, searches: Mapping[str, _KeySearch]) -> None:
@@ -396,7 +398,7 @@ class ErasureOperations:
         async for batch in stored_payloads(self._ports, partition, searches, first, end):
             for event in dict.fromkeys(payload.event for payload in batch):
                 payloads = [payload for payload in batch if payload.event == event]
-                ciphertexts = [payload.box for payload in payloads]
+                ciphertexts = [payload.encrypted for payload in payloads]
                 decrypted = await decrypt_payloads(self._ports.vault, event, ciphertexts)
                 for payload, data in zip(payloads, decrypted, strict=True):
                     searches[event].add(payload, data)
@@ -404,7 +406,7 @@ class ErasureOperations:
     async def _search_corrected(self, event: str, search: _KeySearch) -> None:
         """Find the data of registrations from before their address was corrected to the person's."""
         queries = self._ports.queries
-        async for contact in earlier_contacts(queries, event, search.person):
+        async for contact in earlier_contacts(queries, event, search.hash_to_erase):
             async for decision, _ in history_of(queries, event, contact.person):
                 if decision.subject == contact.registration.id:
                     search.add_corrected(decision)
@@ -451,14 +453,14 @@ class ErasureOperations:
         ]
         for order, owner, payload in owners:
             usage = usages.get(payload.key_id)
-            if usage is None or (usage.whole and order is not UNSET):
+            if usage is None or (usage.is_own_data and order is not UNSET):
                 continue
             (data,) = await decrypt_payloads(self._ports.vault, cached_event.event.id, [payload])
             if data is None:
                 continue
             remaining_data = (
                 Person(name="", email="", locale=data.locale)
-                if usage.whole
+                if usage.is_own_data
                 else _without_attendee(data, search.matches)
             )
             # Take an unused encryption key from the pool of prepared keys, waiting only if it is empty.
@@ -469,7 +471,7 @@ class ErasureOperations:
                 remaining_data, key, nonce, cached_event.event.id, command_id, key_id, payload.form_version
             )
             return RemoveAttendee(
-                registration.id, search.person if usage.whole else owner, encrypted, order=order
+                registration.id, search.hash_to_erase if usage.is_own_data else owner, encrypted, order=order
             )
         return None
 

@@ -46,7 +46,7 @@ class KeyRotation:
     ports: Ports
     submitter: CommandSubmitter
     commands: SystemCommands
-    kinds: Sequence[PersonalRecords[Any]]
+    record_types: Sequence[PersonalRecords[Any]]
 
     @asynccontextmanager
     async def replacing(self, cached_event: CachedEvent, old_keys: Mapping[str, str]) -> AsyncIterator[None]:
@@ -74,7 +74,7 @@ class KeyRotation:
         """Re-encrypt the affected records in all the organizer's events, because a bank account follows a
         payment that is moved to another event.
         """
-        for record_type in self.kinds:
+        for record_type in self.record_types:
             async for record in record_type.store.scan(retired_keys.cached_event.event.organizer):
                 await self._reencrypt_record(record_type, record, retired_keys)
 
@@ -127,7 +127,7 @@ class KeyRotation:
         ):
             return None
         # Make the following reads current, so that they cannot miss a recent erasure.
-        await self.ports.queries.barrier()
+        await self.ports.queries.sync_reads()
         async for decision, _fact in history_of(self.ports.queries, cached_event.event.id, origin.person):
             if decision.kind == KIND_OF[ErasePerson] and decision.offset > origin.offset:
                 return None

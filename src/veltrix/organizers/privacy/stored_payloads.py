@@ -31,7 +31,7 @@ class StoredPayload(NamedTuple):
     """
 
     event: str
-    box: EncryptedPayload
+    encrypted: EncryptedPayload
     person: str | None
     is_guest: bool
 

@@ -70,7 +70,7 @@ class NoteData(PersonalDataStore):
         The notes are re-encrypted under the guest's key, which the erasure destroys.
         """
         for presence in subject.presences:
-            for registration in presence.guest_in:
+            for registration in presence.guest_registrations:
                 for ticket in registration.seats:
                     if ticket.box is not None and ticket.person == presence.person:
                         await self._notes.move_to_key(subject.organizer, registration.id, ticket.box.key_id)

@@ -30,13 +30,15 @@ class BookingTransferAllocator:
         self._queries = queries
         self._actions = actions
 
-    async def order(self, key: ApiKey, registration: Registration, payer: str = "") -> OrderOccurrences:
+    async def payable_occurrences(
+        self, key: ApiKey, registration: Registration, payer: str = ""
+    ) -> OrderOccurrences:
         """Return the occurrences among which a payment from `payer` (default: the holder) is split.
 
         If the API key cannot see all of them, only this registration is returned.
         """
-        order = await self._actions.dates.order_occurrences(registration, payer)
-        if all(key.sees(occurrence.event.id) for occurrence in (*order.held, *order.transferred)):
+        order = await self._actions.booking_lookup.order_occurrences(registration, payer)
+        if all(key.can_access_event(occurrence.event.id) for occurrence in (*order.held, *order.transferred)):
             return order
         this_occurrence = [
             occurrence for occurrence in order.held if occurrence.registration.id == registration.id
@@ -50,7 +52,7 @@ class BookingTransferAllocator:
 
         `command_id` belongs to this registration's share, and prevents duplicates. Raises `Problem`.
         """
-        order = await self.order(key, registration, command.payer or "")
+        order = await self.payable_occurrences(key, registration, command.payer or "")
         if all(
             occurrence.registration.id == registration.id for occurrence in (*order.held, *order.transferred)
         ):
@@ -61,7 +63,7 @@ class BookingTransferAllocator:
         is_after_cancellation = registration.status is RegistrationStatus.CANCELLED and all_cancelled(
             order.held
         )
-        if not _due_elsewhere(order, registration) and not is_after_cancellation:
+        if not _due_on_other_registrations(order, registration) and not is_after_cancellation:
             return False
         payment = SharedPayment(
             "recordPayment", command.amount_minor, command.reference, MoneySource.TRANSFER,
@@ -77,7 +79,7 @@ def payable_amounts(order: OrderOccurrences, registration: Registration) -> dict
 
     The current holder's debt is excluded if the payer is a previous holder with debts of their own.
     """
-    due = _due_elsewhere(order, registration)
+    due = _due_on_other_registrations(order, registration)
     if due and order.order != order_of(registration):
         return due | order.transferred_due()
     return due | {registration.id: payable_minor(registration)}
@@ -99,7 +101,7 @@ def manual_payment_amounts(order: OrderOccurrences, referenced: BookedOccurrence
     return {*amounts.values(), *possible_amounts(legacy_shares)}
 
 
-def _due_elsewhere(order: OrderOccurrences, registration: Registration) -> dict[str, int]:
+def _due_on_other_registrations(order: OrderOccurrences, registration: Registration) -> dict[str, int]:
     due = {
         occurrence.registration.id: occurrence.payable_minor for occurrence in order.held
     } | order.transferred_due()

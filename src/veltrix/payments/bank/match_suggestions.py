@@ -23,7 +23,7 @@ class MatchSuggestion(NamedTuple):
 
     parts: tuple[Part, ...] = ()
     """The suggested registrations, each with its share of the amount."""
-    by: str = ""
+    matched_by: str = ""
     """What matched: "reference", "name" (also for an invoice number) or "amount". Empty without a match."""
     event: str = ""
     """The id of the first registration's event."""
@@ -34,8 +34,8 @@ class Debtor:
     """A registration with an amount due, and the phonetic keys of the words in its holder's name."""
 
     registration: Registration
-    owes_minor: int
-    words: frozenset[str]
+    due_minor: int
+    name_keys: frozenset[str]
 
 
 def split_amount(amount_minor: int, due: Iterable[tuple[str, int]]) -> tuple[Part, ...]:
@@ -72,11 +72,11 @@ class DebtorIndex:
             for invoice in debtor.registration.invoices or ():
                 if not invoice.received:
                     self._by_invoice[_alphanumeric(invoice.full_prefix), invoice.number].append(debtor)
-            self._by_amount[debtor.owes_minor].append(debtor)
-            if debtor.words:
-                self._by_word[max(debtor.words, key=len)].append(debtor)
+            self._by_amount[debtor.due_minor].append(debtor)
+            if debtor.name_keys:
+                self._by_word[max(debtor.name_keys, key=len)].append(debtor)
         self._prefix_lengths = sorted({len(prefix) for prefix, _ in self._by_invoice}, reverse=True)
-        self._pairs: dict[int, list[Debtor]] = {}
+        self._pair_by_amount: dict[int, list[Debtor]] = {}
 
     def suggest(self, amount_minor: int, text: str) -> MatchSuggestion:
         """Suggest the debtors whose invoice number or name is in the text, or else the only debtor or pair
@@ -86,18 +86,18 @@ class DebtorIndex:
             return _suggestion(amount_minor, invoice_matches, "name")
         words = set(phonetic_key(text).split())
         name_matches = [
-            debtor for word in words for debtor in self._by_word.get(word, ()) if debtor.words <= words
+            debtor for word in words for debtor in self._by_word.get(word, ()) if debtor.name_keys <= words
         ]
         if name_matches:
             name_matches.sort(key=lambda debtor: debtor.registration.decided_ms)
-            exact_matches = [debtor for debtor in name_matches if debtor.owes_minor == amount_minor]
+            exact_matches = [debtor for debtor in name_matches if debtor.due_minor == amount_minor]
             return _suggestion(amount_minor, exact_matches or name_matches, "name")
         if amount_minor in self._by_amount:
             same_amount = self._by_amount[amount_minor]
             return _suggestion(amount_minor, same_amount if len(same_amount) == 1 else [], "amount")
-        if amount_minor not in self._pairs:
-            self._pairs[amount_minor] = self._find_pair(amount_minor)
-        return _suggestion(amount_minor, self._pairs[amount_minor], "amount")
+        if amount_minor not in self._pair_by_amount:
+            self._pair_by_amount[amount_minor] = self._find_pair(amount_minor)
+        return _suggestion(amount_minor, self._pair_by_amount[amount_minor], "amount")
 
     def _find_by_invoice_number(self, text: str) -> list[Debtor]:
         """Return the debtors whose invoice numbers are in the text.
@@ -141,7 +141,7 @@ class DebtorIndex:
 def _suggestion(amount_minor: int, debtors: Sequence[Debtor], matched_by: str) -> MatchSuggestion:
     if not debtors:
         return MatchSuggestion()
-    due = [(debtor.registration.id, debtor.owes_minor) for debtor in debtors]
+    due = [(debtor.registration.id, debtor.due_minor) for debtor in debtors]
     return MatchSuggestion(split_amount(amount_minor, due), matched_by, debtors[0].registration.event)
 
 

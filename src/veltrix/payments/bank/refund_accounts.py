@@ -49,17 +49,17 @@ class Payer(NamedTuple):
 
     contact: BuyerContact
     person: Person | None
-    entered: BankAccount | None
+    entered_account: BankAccount | None
     """The account that was entered for refunds."""
     paid_from: BankAccount | None
     """The paying account stored with the registration, which is not tied to a particular payment."""
-    returned: frozenset[str] = frozenset()
+    returned_ibans: frozenset[str] = frozenset()
     """The IBANs from which the bank has returned refunds."""
 
     def account_for(self, paid_from: BankAccount | None) -> BankAccount | None:
         """The account for the refund of money that came from `paid_from`."""
-        account = self.entered or paid_from
-        return None if account is None or account.iban in self.returned else account
+        account = self.entered_account or paid_from
+        return None if account is None or account.iban in self.returned_ibans else account
 
 
 class RefundRoute(NamedTuple):
@@ -85,7 +85,7 @@ class RefundRoute(NamedTuple):
         return (
             self.has_unknown_payer
             and self.paid_from is not None
-            and self.paid_from.iban not in self.payer.returned
+            and self.paid_from.iban not in self.payer.returned_ibans
         )
 
     @property
@@ -145,7 +145,7 @@ class RefundAccounts:
         self._bookings = bookings
         self._accounts = accounts
         self._files = files
-        self.own = OrganizerAccounts(queries, clock)
+        self.organizer_accounts = OrganizerAccounts(queries, clock)
 
     async def view(self, registration: Registration, order: str = "") -> RefundAccountView:
         """Return the refund destinations for the buyer of `order` (default: the current holder).
@@ -153,7 +153,7 @@ class RefundAccounts:
         Covers all occurrences whose refunds are shown as one sum. Raises `Problem` for an unknown order.
         """
         contact = await self._buyer(registration, order)
-        occurrences = await self._refunded_together(registration, contact)
+        occurrences = await self._occurrences_refunded_together(registration, contact)
         routes = await self._routes_of(contact, registration, occurrences)
         view = await self._view(
             contact, occurrences, [route for route in routes if not route.bypasses_holder]
@@ -172,17 +172,17 @@ class RefundAccounts:
             )
         refundable = [route for route in routes if route.line.refundable_minor]
         if not refundable:
-            paid_destinations = _by_account((route, route.line.held_minor) for route in routes)
+            paid_destinations = _destinations_by_account((route, route.line.held_minor) for route in routes)
             return RefundAccountView(
                 paid_destinations[0].account, paid_destinations, is_needed=False, is_fixed=False
             )
         pending = await self._files.pending_entries(occurrences)
-        unfiled_destinations = _by_account(
+        unfiled_destinations = _destinations_by_account(
             (route, route.line.refundable_minor - route.line.sending_minor)
             for route in refundable
             if not _is_in_file(route, pending[route.line.registration])
         )
-        destinations = [*await self._in_files(refundable, pending), *unfiled_destinations]
+        destinations = [*await self._destinations_in_files(refundable, pending), *unfiled_destinations]
         return RefundAccountView(
             destinations[0].account if destinations else None,
             destinations,
@@ -190,7 +190,7 @@ class RefundAccounts:
             is_fixed=not unfiled_destinations,
         )
 
-    async def _in_files(
+    async def _destinations_in_files(
         self, routes: Sequence[RefundRoute], pending: Mapping[str, list[PendingEntry]]
     ) -> list[RefundDestination]:
         """The bank transfers in files that refund these payments."""
@@ -239,7 +239,7 @@ class RefundAccounts:
         if (await self.view(registration, order)).is_fixed:
             raise Problem("refund_in_file")
         contact, now_ms = await self._buyer(registration, order), self._clock.now_ms()
-        occurrences = await self._refunded_together(registration, contact)
+        occurrences = await self._occurrences_refunded_together(registration, contact)
         organizer = occurrences[0].event.organizer
         if any(account.iban == organizer_iban(occurrence.event) for occurrence in occurrences):
             raise invalid_body(FieldFault("/iban", "organizers_iban"))
@@ -348,12 +348,18 @@ class RefundAccounts:
         return {
             reference: account
             for reference, account in paying.items()
-            if await self._unless_own(event, account)
+            if await self._exclude_organizer_account(event, account)
         }
 
-    async def _unless_own(self, event: Event, paid_from: BankAccount | None) -> BankAccount | None:
+    async def _exclude_organizer_account(
+        self, event: Event, paid_from: BankAccount | None
+    ) -> BankAccount | None:
         """Return `paid_from`, or None if it is one of the organizer's own accounts."""
-        return None if paid_from is None or paid_from.iban in await self.own.ibans(event) else paid_from
+        return (
+            None
+            if paid_from is None or paid_from.iban in await self.organizer_accounts.ibans(event)
+            else paid_from
+        )
 
     async def _first_buyers_account(
         self, event: Event, registration: Registration, line: PaymentLine
@@ -363,8 +369,8 @@ class RefundAccounts:
         if not is_imported_reference(payment.reference) or not is_first_buyer(registration, payment.payer):
             return None
         # Holder version 1 is the original buyer.
-        (stored,) = await self._accounts.of_registrations(event.organizer, [(registration, 1)])
-        return await self._unless_own(event, stored.paid_from)
+        (stored,) = await self._accounts.legacy_accounts(event.organizer, [(registration, 1)])
+        return await self._exclude_organizer_account(event, stored.paid_from)
 
     async def payer_of(self, registration: Registration, order: str) -> BuyerContact:
         """The buyer of an order; the present holder if they are not known."""
@@ -387,11 +393,11 @@ class RefundAccounts:
             raise Problem("not_found")
         return contact
 
-    async def _refunded_together(
+    async def _occurrences_refunded_together(
         self, registration: Registration, contact: BuyerContact
     ) -> list[BookedOccurrence]:
         if contact.order == order_of(registration):
-            return await self._bookings.cancelled_with(registration)
+            return await self._bookings.refund_group(registration)
         return [BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)]
 
     async def _routes_of(
@@ -426,12 +432,12 @@ class RefundAccounts:
         holders = [(contact.registration, version_when_held(contact)) for contact in contacts]
         payers = []
         for contact, stored in zip(
-            contacts, await self._accounts.of_registrations(organizer, holders), strict=True
+            contacts, await self._accounts.legacy_accounts(organizer, holders), strict=True
         ):
             person, entered = people[contact.box.key_id], entered_by_order.get(contact.order)
-            paid_from = await self._unless_own(event, stored.paid_from)
+            paid_from = await self._exclude_organizer_account(event, stored.paid_from)
             if person is None:
-                payers.append(Payer(contact, person=None, entered=None, paid_from=None))
+                payers.append(Payer(contact, person=None, entered_account=None, paid_from=None))
             elif entered is not None and not entered.in_registrations:
                 # An account that was entered under another e-mail address may be a stranger's.
                 account = entered.account if same_email(entered.email, person.email) else None
@@ -441,7 +447,7 @@ class RefundAccounts:
                 payers.append(Payer(contact, person, None if is_corrected else stored.entered, paid_from))
         returned_by_order = await self._accounts.returned(organizer, {contact.order for contact in contacts})
         return [
-            payer._replace(returned=returned_by_order.get(payer.contact.order, frozenset()))
+            payer._replace(returned_ibans=returned_by_order.get(payer.contact.order, frozenset()))
             for payer in payers
         ]
 
@@ -488,7 +494,7 @@ def is_other_account(account: BankAccount | None, routes: Sequence[RefundRoute])
     return account is not None and (is_unverified or bool(other_accounts(account, routes)))
 
 
-def _by_account(amounts: Iterable[tuple[RefundRoute, int]]) -> list[RefundDestination]:
+def _destinations_by_account(amounts: Iterable[tuple[RefundRoute, int]]) -> list[RefundDestination]:
     by_iban = dict[str, list[tuple[RefundRoute, int]]]()
     for route, amount_minor in amounts:
         by_iban.setdefault("" if route.account is None else route.account.iban, []).append(

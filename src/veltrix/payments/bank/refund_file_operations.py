@@ -44,13 +44,22 @@ from veltrix.schemas.registration_requests import check_line
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.authorization import Audience
 from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
-from veltrix.web.operations import BY_REF, CURSOR, LIMIT, ORGANIZER, PUBLIC, BodySchema, Operation, QueryParam
+from veltrix.web.operations import (
+    CURSOR,
+    LIMIT,
+    ORGANIZER,
+    PUBLIC,
+    REGISTRATION_READ_ERRORS,
+    BodySchema,
+    Operation,
+    QueryParam,
+)
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.signatures import Query
 
 XML: Final = "application/xml"
-_ORDER: Final = QueryParam(
+_ORDER_PARAM: Final = QueryParam(
     "order",
     "For organizers: a previous holder's `order`, from the list of refunds. Default: the current holder.",
     {"type": "string", "maxLength": 64},
@@ -216,7 +225,7 @@ class RefundFileOperations:
     async def list_refunds(self, key: ApiKey, query: Query, event: Event) -> TransferRefundPage:
         after = parse_cursor(query, "transfer-refunds", event.id, int)
         refunds, next_after = await self._refunds.page(
-            event, key.sees, -1 if after is None else after, page_size(query)
+            event, key.can_access_event, -1 if after is None else after, page_size(query)
         )
         cursor = None if next_after is None else encode_cursor("transfer-refunds", event.id, next_after)
         return TransferRefundPage([_refund_out(refund) for refund in refunds], cursor)
@@ -229,10 +238,10 @@ class RefundFileOperations:
         ORGANIZER,
         "The account that the payer entered, or else the one that their payment came from.",
         scope=Scope.READ,
-        query=(_ORDER,),
+        query=(_ORDER_PARAM,),
         masks_ibans=True,
         returns="The account",
-        problems=(*BY_REF, "organizers_only", "not_found"),
+        problems=(*REGISTRATION_READ_ERRORS, "organizers_only", "not_found"),
     )
     async def read_account(self, query: Query, access: RegistrationAccess) -> RefundAccountOut:
         order = query.get("order", "")
@@ -252,9 +261,15 @@ class RefundFileOperations:
         "their e-mail address is corrected. It cannot be changed while the refund is in a refund file.",
         scope=Scope.WRITE,
         open_to=Audience.CONTACT | Audience.FORMER_HOLDER,
-        query=(_ORDER,),
+        query=(_ORDER_PARAM,),
         example={"account_holder": "Ada Example", "iban": "DE89 3704 0044 0532 0130 00"},
-        problems=(*BY_REF, "person_erased", "refund_in_file", "organizers_only", "not_found"),
+        problems=(
+            *REGISTRATION_READ_ERRORS,
+            "person_erased",
+            "refund_in_file",
+            "organizers_only",
+            "not_found",
+        ),
     )
     async def save_account(self, query: Query, body: BankAccountIn, access: RegistrationAccess) -> None:
         order = query.get("order", "")
@@ -281,12 +296,12 @@ class RefundFileOperations:
         returns="The file",
         problems=("unknown_event", "no_bank_account", "no_refund_by_file", "refunds_unconfirmed"),
     )
-    async def make(
+    async def create_file(
         self, request: HttpRequest, key: ApiKey, _body: RefundFileBody, event: Event
     ) -> RefundFileOut:
         # Fail early if the event has no bank account to pay from.
         _debtor_account(event)
-        record = await self._files.create(event, key.sees, request.derive("file", 8))
+        record = await self._files.create(event, key.can_access_event, request.derive_bytes("file", 8))
         if record is None:
             raise Problem("no_refund_by_file")
         # Remember the file's id, so that `_replay_file` can answer an idempotent retry.
@@ -296,7 +311,7 @@ class RefundFileOperations:
     async def _replay_file(self, request: HttpRequest) -> RefundFileOut:
         request.params = {"file": request.result, **request.params}
         event = (await load_own_event(self._event_cache, request)).event
-        return _file_out(await self._find(event, request), outdated=[])
+        return _file_out(await self._find_file(event, request), outdated=[])
 
     @Operation(
         "GET",
@@ -310,10 +325,10 @@ class RefundFileOperations:
     )
     async def list_files(self, event: Event) -> RefundFileList:
         files = []
-        for record in await self._store.of_event(event):
+        for record in await self._store.list_for_event(event):
             transfers = await self._transfers(record) if record.value.state is FileState.OPEN else []
             outdated = dict.fromkeys(transfer.registration for transfer in transfers if transfer.outdated)
-            unconfirmed = await self._unconfirmed.has_file(record)
+            unconfirmed = await self._unconfirmed.is_file_unconfirmed(record)
             files.append(_file_out(record, list(outdated), unconfirmed=unconfirmed))
         return RefundFileList(files)
 
@@ -329,7 +344,7 @@ class RefundFileOperations:
         problems=("unknown_event", "not_found"),
     )
     async def list_transfers(self, request: HttpRequest, event: Event) -> FileTransferList:
-        return FileTransferList(await self._transfers(await self._find(event, request)))
+        return FileTransferList(await self._transfers(await self._find_file(event, request)))
 
     @Operation(
         "POST",
@@ -345,11 +360,11 @@ class RefundFileOperations:
         problems=("unknown_event", "not_found", Refusal.PAYMENT_REFUSED, "upgrade_in_progress"),
     )
     async def mark_returned(self, request: HttpRequest, body: ReturnedBody, event: Event) -> FileTransfer:
-        record = await self._files.mark_returned(await self._find(event, request), body.transfer)
+        record = await self._files.mark_returned(await self._find_file(event, request), body.transfer)
         return (await self._transfers(record))[body.transfer - 1]
 
     async def _replay_return(self, request: HttpRequest, body: ReturnedBody, event: Event) -> FileTransfer:
-        return (await self._transfers(await self._find(event, request)))[body.transfer - 1]
+        return (await self._transfers(await self._find_file(event, request)))[body.transfer - 1]
 
     @Operation(
         "GET",
@@ -370,10 +385,10 @@ class RefundFileOperations:
         ),
     )
     async def download(self, request: HttpRequest, event: Event) -> HttpResponse:
-        record = await self._files.resume(await self._find(event, request))
+        record = await self._files.resume(await self._find_file(event, request))
         if record.value.state is not FileState.OPEN:
             raise Problem("refund_file_closed")
-        if await self._unconfirmed.has_file(record):
+        if await self._unconfirmed.is_file_unconfirmed(record):
             raise Problem("refunds_unconfirmed")
         debtor = _debtor_account(event, await self._refunds.addresses.postal_address(event.organizer))
         transfers = await self._sepa_transfers(record, event.spec.title.best(""))
@@ -396,7 +411,7 @@ class RefundFileOperations:
         problems=("unknown_event", "not_found", "refund_file_closed", "upgrade_in_progress"),
     )
     async def mark_sent(self, request: HttpRequest, event: Event) -> RefundFileOut:
-        return _file_out(await self._files.mark_sent(await self._find(event, request)), outdated=[])
+        return _file_out(await self._files.mark_sent(await self._find_file(event, request)), outdated=[])
 
     @Operation(
         "DELETE",
@@ -409,13 +424,15 @@ class RefundFileOperations:
         problems=("unknown_event", "not_found", "refund_file_closed"),
     )
     async def discard(self, request: HttpRequest, event: Event) -> None:
-        await self._files.discard(await self._find(event, request))
+        await self._files.discard(await self._find_file(event, request))
 
-    async def _find(self, event: Event, request: HttpRequest) -> Record[RefundFile]:
+    async def _find_file(self, event: Event, request: HttpRequest) -> Record[RefundFile]:
         """Load the file in the request's path, if the API key may access all its events. Raises `Problem`."""
         record = await self._store.get(event, request.params["file"])
         if record is None or not all(
-            request.organizer_key.sees(entry.event) for entry in record.value.entries if entry.event
+            request.organizer_key.can_access_event(entry.event)
+            for entry in record.value.entries
+            if entry.event
         ):
             raise Problem("not_found")
         return record
@@ -456,7 +473,9 @@ class RefundFileOperations:
         )
         if account is None or None in other_accounts or find_obstacle(event, account, address):
             return True
-        if not entries[0].account.entered and account.iban in await self._accounts.own.ibans(event):
+        if not entries[0].account.entered and account.iban in await self._accounts.organizer_accounts.ibans(
+            event
+        ):
             return True
         for entry in entries:
             if not await self._files.is_still_owed(

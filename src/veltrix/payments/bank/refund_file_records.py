@@ -103,7 +103,7 @@ class RefundFileStore:
         # Exposes the encrypted bank accounts to key rotation and the vault audit.
         self.personal = PersonalRecords(self.records, _map_accounts)
 
-    async def of_event(self, event: Event) -> list[Record[RefundFile]]:
+    async def list_for_event(self, event: Event) -> list[Record[RefundFile]]:
         """Return the event's files except discarded ones, newest first.
 
         They are few, so one page suffices.

@@ -38,7 +38,7 @@ from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.payments.bank.refund_accounts import transfer_lines
 from veltrix.payments.bank.refund_file_records import FileState, RefundFile, RefundFileEntry, RefundFileStore
-from veltrix.payments.bank.refund_files_legacy import for_old_rules, reference_to_take_from
+from veltrix.payments.bank.refund_files_legacy import limit_for_legacy_rules, refunded_payment_reference
 from veltrix.payments.bank.refund_list import BankRefund, BankRefundList, RefundPart
 from veltrix.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
 from veltrix.ports.registration import Ports
@@ -48,8 +48,8 @@ from veltrix.records.store import Record
 from veltrix.series.bookings.mails import BookingMails
 from veltrix.web.problems import Problem
 
-_PREFIX: Final = "refund-"
-_CONCURRENT: Final = 64
+_FILE_ID_PREFIX: Final = "refund-"
+_MAX_CONCURRENT_STEPS: Final = 64
 _POLL_S: Final = 5.0
 
 
@@ -77,7 +77,7 @@ class RefundFiles:
         self._unconfirmed = unconfirmed
         self._mails = mails
         self.work = DueWork(WorkKind.REFUND_FILE, store.records, self.resume, retries, leased=False)
-        self._searched_partitions = 0
+        self._upgraded_partition_count = 0
         """How many partitions had the journal at the last search for files with unreserved entries."""
 
     async def create(
@@ -87,13 +87,13 @@ class RefundFiles:
 
         Idempotent for the same `random_id`. Raises `Problem`.
         """
-        file_id = _PREFIX + random_id.hex()
+        file_id = _FILE_ID_PREFIX + random_id.hex()
         if (existing := await self._store.records.get(event.organizer, file_id)) is not None:
             existing = await self.resume(existing)
             return existing if existing.value.entries else None
         async with self._lock(event.organizer) as has_lock:
             refunds, has_unconfirmed = list[BankRefund](), False
-            async for refund in self._refunds.outside_files(event, can_see):
+            async for refund in self._refunds.refunds_not_in_files(event, can_see):
                 has_unconfirmed = has_unconfirmed or refund.is_unconfirmed
                 if refund.obstacle is None and not refund.is_unconfirmed:
                     refunds.append(refund)
@@ -111,7 +111,7 @@ class RefundFiles:
                 event.organizer, file_id, file, now_ms, event=event.id, due_ms=now_ms
             )
             await self._store.records.add(record)
-            record = await self._finish(record)
+            record = await self._submit_pending_commands(record)
             return record if record.value.entries else None
 
     async def confirm(
@@ -129,12 +129,12 @@ class RefundFiles:
         async with self._lock(event.organizer):
             parts = [
                 part
-                async for refund in self._refunds.outside_files(event, can_see)
+                async for refund in self._refunds.refunds_not_in_files(event, can_see)
                 if refund.is_unconfirmed and covers(refund)
                 for part in refund.parts
             ]
             if sent:
-                await _run_concurrently(self._record_again(part) for part in parts)
+                await _run_concurrently(self._record_lost_refund(part) for part in parts)
             elif parts:
                 lines = (route.line for part in parts for route in part.routes)
                 await self._unconfirmed.mark_unsent(event.organizer, lines, self._ports.clock.now_ms())
@@ -150,7 +150,7 @@ class RefundFiles:
     async def mark_returned(self, record: Record[RefundFile], number: int) -> Record[RefundFile]:
         """Mark transfer `number` (from 1) as returned, so it is owed again. Idempotent. Raises `Problem`."""
         async with self._lock(record.document.organizer):
-            record = await self._finish(await self._reload(record))
+            record = await self._submit_pending_commands(await self._reload(record))
             file = deepcopy(record.value)
             if file.state is not FileState.SENT or number > len(file.transfers()):
                 raise Problem("not_found")
@@ -163,7 +163,7 @@ class RefundFiles:
     async def resume(self, record: Record[RefundFile]) -> Record[RefundFile]:
         """Finish an interrupted step, and reserve the entries that can be reserved. Raises `Problem`."""
         async with self._lock(record.document.organizer):
-            return await self._finish(await self._reload(record))
+            return await self._submit_pending_commands(await self._reload(record))
 
     async def reserve_open_files(self, event: Event, registration: Registration) -> bool:
         """Reserve the registration's unreserved entries in open files, so that moving the registration to
@@ -186,19 +186,21 @@ class RefundFiles:
         if entry.reserved:
             return True
         occurrence = await self._occurrence(entry)
-        free_minor = sum(line.refundable_minor - line.sending_minor for line in _lines(entry, occurrence))
-        return free_minor >= entry.amount_minor or _has_begun(file, entry, occurrence)
+        free_minor = sum(
+            line.refundable_minor - line.sending_minor for line in _refunded_payment_lines(entry, occurrence)
+        )
+        return free_minor >= entry.amount_minor or _refund_exists(file, entry, occurrence)
 
     async def run(self) -> None:
         """Finish interrupted steps, until cancelled."""
         await asyncio.sleep(_POLL_S)
-        await self.work.run(self.schedule_old_files, _POLL_S)
+        await self.work.run(self.schedule_unreserved_files, _POLL_S)
 
-    async def schedule_old_files(self) -> None:
+    async def schedule_unreserved_files(self) -> None:
         """Schedule files with unreserved entries for processing when more partitions have the journal."""
         partitions = range(self._ports.log.identity.partitions)
         upgraded_count = sum([await self._gateway.has_journal(partition) for partition in partitions])
-        if upgraded_count <= self._searched_partitions:
+        if upgraded_count <= self._upgraded_partition_count:
             return
         for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_SCANNED_MAX):
             async for record in self._store.pending_files(organizer):
@@ -206,7 +208,7 @@ class RefundFiles:
                     async with self._lock(organizer):
                         latest = await self._reload(record)
                         await self._save(latest, latest.value, due_ms=self._ports.clock.now_ms())
-        self._searched_partitions = upgraded_count
+        self._upgraded_partition_count = upgraded_count
 
     @asynccontextmanager
     async def _lock(self, organizer: str) -> AsyncIterator[Callable[[], bool]]:
@@ -218,18 +220,18 @@ class RefundFiles:
             if lock.lost:
                 raise Problem("unavailable").retry_after(1)
             # Make the following reads current, so that they see the previous lock holder's refunds.
-            await self._ports.queries.barrier()
+            await self._ports.queries.sync_reads()
             yield lambda: not lock.lost
 
     async def _new_file(self, refunds: Sequence[BankRefund]) -> RefundFile:
         events = {part.occurrence.event.id for refund in refunds for part in refund.parts}
         has_journal = all([await self._has_journal(event) for event in sorted(events)])
         entries = []
-        for number, refund in enumerate(refunds if has_journal else for_old_rules(refunds), 1):
+        for number, refund in enumerate(refunds if has_journal else limit_for_legacy_rules(refunds), 1):
             for part in refund.parts:
                 assert part.account is not None, "the caller has checked it"
                 registration, contact = part.occurrence.registration, part.payer.contact
-                is_entered = part.account == part.payer.entered
+                is_entered = part.account == part.payer.entered_account
                 account = await self._accounts.encrypt(
                     part.account, registration, contact.box.key_id, contact.holder, entered=is_entered
                 )
@@ -238,7 +240,7 @@ class RefundFiles:
                 entry = RefundFileEntry(
                     registration.id,
                     part.amount_minor,
-                    "" if has_journal else reference_to_take_from(part),
+                    "" if has_journal else refunded_payment_reference(part),
                     account,
                     listed=refund.registration.id,
                     event=registration.event,
@@ -255,15 +257,17 @@ class RefundFiles:
     ) -> Record[RefundFile]:
         """Move an open file to `state` and process it. Raises `Problem` unless the file ends in `final`."""
         async with self._lock(record.document.organizer):
-            record = await self._finish(await self._reload(record))
+            record = await self._submit_pending_commands(await self._reload(record))
             if record.value.state is FileState.OPEN:
                 file = replace(record.value, state=state)
-                record = await self._finish(await self._save(record, file, due_ms=self._ports.clock.now_ms()))
+                record = await self._submit_pending_commands(
+                    await self._save(record, file, due_ms=self._ports.clock.now_ms())
+                )
         if record.value.state is not final:
             raise Problem("refund_file_closed")
         return record
 
-    async def _finish(self, record: Record[RefundFile]) -> Record[RefundFile]:
+    async def _submit_pending_commands(self, record: Record[RefundFile]) -> Record[RefundFile]:
         """Submit the commands that the file's state calls for. The caller holds the lock."""
         file, file_id = deepcopy(record.value), record.id
         if file.state is FileState.OPEN:
@@ -275,7 +279,7 @@ class RefundFiles:
                 file.entries, file.draft = [entry for entry in file.entries if entry.reserved], False
                 file.state = FileState.OPEN if file.entries else FileState.DISCARDED
         elif file.state is FileState.SENDING:
-            predates_restore = await self._unconfirmed.has_file(record)
+            predates_restore = await self._unconfirmed.is_file_unconfirmed(record)
             await _run_concurrently(
                 self._record_transfer(file_id, entries, after_restore=predates_restore)
                 for entries in file.transfers()
@@ -296,8 +300,8 @@ class RefundFiles:
         registration, event = occurrence = await self._occurrence(entry)
         if not await self._has_journal(event.id):
             return
-        entry_refund_id, lines = _refund_id(file, entry), _lines(entry, occurrence)
-        if _has_begun(file, entry, occurrence):
+        entry_refund_id, lines = _refund_id(file, entry), _refunded_payment_lines(entry, occurrence)
+        if _refund_exists(file, entry, occurrence):
             entry.reserved = True
             return
         owed_minor = sum(line.owed_minor for line in lines)
@@ -348,7 +352,7 @@ class RefundFiles:
                     entry.amount_minor,
                     MoneySource.TRANSFER,
                     entry.money or file,
-                    tuple(line.payment.id for line in _lines(entry, occurrence)),
+                    tuple(line.payment.id for line in _refunded_payment_lines(entry, occurrence)),
                     announced=announced,
                 )
             command = dataclasses.replace(command, after_restore=after_restore or UNSET)
@@ -363,11 +367,11 @@ class RefundFiles:
                 occurrences[0].event.organizer, deduplication_key, occurrences, sent_minor
             )
 
-    async def _record_again(self, part: RefundPart) -> None:
+    async def _record_lost_refund(self, part: RefundPart) -> None:
         """Record a refund that was sent, but whose record was lost in a restore."""
         registration = part.occurrence.registration
         payments = tuple(route.line.payment.id for route in part.routes)
-        reference = "" if await self._has_journal(registration.event) else reference_to_take_from(part)
+        reference = "" if await self._has_journal(registration.event) else refunded_payment_reference(part)
         command = RecordRefund(
             registration.id,
             registration.person,
@@ -389,7 +393,7 @@ class RefundFiles:
             file, entry, occurrence.registration, RefundStatus.FAILED, announced=False
         )
         if not entry.reserved:
-            command = dataclasses.replace(command, refund=_recorded_refund(file, entry, occurrence))
+            command = dataclasses.replace(command, refund=_find_recorded_refund_id(file, entry, occurrence))
         if not await self._submit(occurrence, "return refund file", _entry_key(file, entry), command):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
 
@@ -437,7 +441,7 @@ class RefundFiles:
 
 
 def is_file_id(text: str) -> bool:
-    return re.fullmatch(f"{_PREFIX}[0-9a-f]{{16}}", text) is not None
+    return re.fullmatch(f"{_FILE_ID_PREFIX}[0-9a-f]{{16}}", text) is not None
 
 
 def _entry_key(file: str, entry: RefundFileEntry) -> str:
@@ -449,11 +453,11 @@ def _refund_id(file: str, entry: RefundFileEntry) -> str:
     return refund_id(entry.registration, _entry_key(file, entry))
 
 
-def _has_begun(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> bool:
+def _refund_exists(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> bool:
     return any(refund.id == _refund_id(file, entry) for refund in occurrence.statement.refunds)
 
 
-def _recorded_refund(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> str:
+def _find_recorded_refund_id(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> str:
     """Return the refund id for an entry that was recorded without being reserved, or raise `Problem`.
 
     The refund is found by its amount, because rules without the journal did not always store the reference.
@@ -471,7 +475,7 @@ def _recorded_refund(file: str, entry: RefundFileEntry, occurrence: BookedOccurr
     ).id
 
 
-def _lines(entry: RefundFileEntry, occurrence: BookedOccurrence) -> list[PaymentLine]:
+def _refunded_payment_lines(entry: RefundFileEntry, occurrence: BookedOccurrence) -> list[PaymentLine]:
     return [
         line for line in transfer_lines(occurrence) if not entry.payments or line.payment.id in entry.payments
     ]
@@ -504,6 +508,8 @@ async def _run_concurrently(steps: Iterable[Awaitable[None]]) -> None:
         for step in remaining:
             await step
 
-    for result in await asyncio.gather(*(work() for _ in range(_CONCURRENT)), return_exceptions=True):
+    for result in await asyncio.gather(
+        *(work() for _ in range(_MAX_CONCURRENT_STEPS)), return_exceptions=True
+    ):
         if isinstance(result, BaseException):
             raise result

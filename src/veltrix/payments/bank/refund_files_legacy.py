@@ -12,7 +12,7 @@ from veltrix.domain.statement import statement_of
 from veltrix.payments.bank.refund_list import BankRefund, RefundPart
 
 
-def for_old_rules(refunds: Iterable[BankRefund]) -> Iterator[BankRefund]:
+def limit_for_legacy_rules(refunds: Iterable[BankRefund]) -> Iterator[BankRefund]:
     """Yield refunds that share no registration, each reduced to what one entry can record."""
     used_registrations = set[str]()
     for refund in refunds:
@@ -22,7 +22,7 @@ def for_old_rules(refunds: Iterable[BankRefund]) -> Iterator[BankRefund]:
             yield refund._replace(parts=[_limit_to_one_payment(part) for part in refund.parts])
 
 
-def reference_to_take_from(part: RefundPart) -> str:
+def refunded_payment_reference(part: RefundPart) -> str:
     """Return the reference of the payment to refund, so that the refund is not taken from other payments.
 
     The result is empty if the refund covers all payments, or if none of its payments has a reference.
@@ -40,7 +40,7 @@ def reference_to_take_from(part: RefundPart) -> str:
 
 
 def _limit_to_one_payment(part: RefundPart) -> RefundPart:
-    if not (reference := reference_to_take_from(part)):
+    if not (reference := refunded_payment_reference(part)):
         return part
     routes = [route for route in part.routes if route.line.payment.reference == reference]
     return part._replace(routes=routes, amount_minor=sum(route.line.owed_minor for route in routes))

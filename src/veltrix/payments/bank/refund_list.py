@@ -90,7 +90,7 @@ class RefundPart(NamedTuple):
         return self.payer.contact.order != order_of(self.occurrence.registration)
 
     @property
-    def transfer(self) -> tuple[str, str, str]:
+    def transfer_key(self) -> tuple[str, str, str]:
         """The key that groups parts into one bank transfer: payer, account and file."""
         return (
             self.payer.contact.order if self.is_for_previous_holder else "",
@@ -151,10 +151,12 @@ class BankRefundList:
         self._unconfirmed = unconfirmed
         self.addresses = addresses
 
-    async def outside_files(self, event: Event, can_see: Callable[[str], bool]) -> AsyncIterator[BankRefund]:
+    async def refunds_not_in_files(
+        self, event: Event, can_see: Callable[[str], bool]
+    ) -> AsyncIterator[BankRefund]:
         """Yield all refunds of the event that are not in a refund file yet."""
         # Reload the cached IBANs of the organizer's own accounts.
-        await self._accounts.own.refresh(event.organizer)
+        await self._accounts.organizer_accounts.refresh(event.organizer)
         after: int | None = -1
         while after is not None:
             page, after = await self.page(event, can_see, after, limits.PAGE_MAX_ROWS)
@@ -204,16 +206,16 @@ class BankRefundList:
         refunds, address = [], await self.addresses.postal_address(event.organizer)
         for registration in page:
             already_listed = {
-                (part.occurrence.registration.id, part.transfer)
+                (part.occurrence.registration.id, part.transfer_key)
                 for other in preceding_in_booking[registration.id]
-                for transfer in _transfers(bookings[other.id], parts)
+                for transfer in _group_into_transfers(bookings[other.id], parts)
                 for part in transfer
             }
-            for transfer in _transfers(bookings[registration.id], parts):
+            for transfer in _group_into_transfers(bookings[registration.id], parts):
                 unlisted_parts = [
                     part
                     for part in transfer
-                    if (part.occurrence.registration.id, part.transfer) not in already_listed
+                    if (part.occurrence.registration.id, part.transfer_key) not in already_listed
                 ]
                 if unlisted_parts:
                     obstacle = find_obstacle(event, unlisted_parts[0].account, address)
@@ -266,7 +268,7 @@ class BankRefundList:
                 route for route in routes[registration] if entries_with(route.line, [pending_entry])
             ]:
                 occurrence, amount_minor = occurrences[registration], pending_entry.entry.amount_minor
-                is_unconfirmed = await self._unconfirmed.has_file(pending_entry.file)
+                is_unconfirmed = await self._unconfirmed.is_file_unconfirmed(pending_entry.file)
                 parts[registration].append(
                     RefundPart(occurrence, included, amount_minor, account, pending_entry, is_unconfirmed)
                 )
@@ -303,7 +305,7 @@ def _owed_parts(
         )
 
 
-def _transfers(
+def _group_into_transfers(
     booking: Sequence[BookedOccurrence], parts: Mapping[str, list[RefundPart]]
 ) -> list[list[RefundPart]]:
     """Group a booking's refund parts into bank transfers.
@@ -313,6 +315,6 @@ def _transfers(
     transfers = dict[tuple[str, str, str], list[RefundPart]]()
     for registration, _ in booking:
         for part in parts[registration.id]:
-            transfers.setdefault(part.transfer, []).append(part)
-    keys_of_first = {part.transfer for part in parts[booking[0].registration.id]}
+            transfers.setdefault(part.transfer_key, []).append(part)
+    keys_of_first = {part.transfer_key for part in parts[booking[0].registration.id]}
     return [transfer for key, transfer in transfers.items() if key in keys_of_first or not keys_of_first]

@@ -111,4 +111,4 @@ class RestoreOperations:
         problems=("unknown_event", "upgrade_in_progress"),
     )
     async def confirm(self, key: ApiKey, body: RefundConfirmation, event: Event) -> None:
-        await self._files.confirm(event, key.sees, body.covers, sent=body.sent)
+        await self._files.confirm(event, key.can_access_event, body.covers, sent=body.sent)

@@ -53,7 +53,7 @@ class ReturnedRefunds:
         plans = [
             plan
             for plan in plans
-            if plan.payment.currency == SEPA_CURRENCY and not plan.partial and not plan.doubtful
+            if plan.payment.currency == SEPA_CURRENCY and not plan.is_partial and not plan.may_be_duplicate
         ]
         index = await self._index_sent_transfers(
             scope.organizer, {plan.payment.amount_minor for plan in plans}
@@ -63,7 +63,7 @@ class ReturnedRefunds:
             payment, iban = plan.payment, iban_of(plan.payment)
             candidates = [
                 transfer
-                for lookup_key in [match.named.id for match in plan.matches] or [iban]
+                for lookup_key in [match.referenced.id for match in plan.matches] or [iban]
                 for transfer in index.get((payment.amount_minor, lookup_key), ())
                 if transfer.refund not in matched_refunds
                 and (not payment.day or payment.day >= transfer.earliest_day)
@@ -77,7 +77,7 @@ class ReturnedRefunds:
         """Mark the refund as returned in its file. Raises `Problem` if it is unknown or inaccessible."""
         record = await self._store.records.get(scope.organizer, refund.file)
         if record is None or not all(
-            scope.key.sees(entry.event or record.document.event)
+            scope.key.can_access_event(entry.event or record.document.event)
             for entry in record.value.transfers()[refund.transfer - 1]
         ):
             raise Problem("unknown_payment")

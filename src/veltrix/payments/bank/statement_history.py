@@ -25,7 +25,7 @@ from veltrix.schemas.payment_methods import is_sepa
 from veltrix.web.problems import Problem
 
 _DIGEST_BYTES: Final = 3
-_ADDED_AT_ONCE: Final = 200
+_INSERT_BATCH_SIZE: Final = 200
 _ANY_DAY: Final = "any"
 
 
@@ -49,7 +49,7 @@ class SeenPayment(msgspec.Struct, omit_defaults=True):
     """The ids of the unmatched-payment records created for the organizer's review."""
 
     @classmethod
-    def of(cls, payment: StatementPayment) -> SeenPayment:
+    def from_payment(cls, payment: StatementPayment) -> SeenPayment:
         references = (
             f"{event}/{number}" for event, numbers in payment.references.items() for number in numbers
         )
@@ -72,7 +72,7 @@ def iban_of(payment: StatementPayment) -> str:
     return account if is_sepa(account) else ""
 
 
-def unordered_day(day: str) -> tuple[int, ...]:
+def day_comparison_key(day: str) -> tuple[int, ...]:
     """Return a key under which 4 May and 5 April are equal, because spreadsheets swap day and month."""
     if not day:
         return ()
@@ -91,7 +91,7 @@ class SimilarPayments:
         self._index: dict[tuple[object, ...], dict[str, SeenPayment]] = defaultdict(dict)
 
     def add(self, key: str, payment: SeenPayment) -> None:
-        for day in (unordered_day(payment.day), _ANY_DAY):
+        for day in (day_comparison_key(payment.day), _ANY_DAY):
             for match_key in (*payment.references, (payment.sender, bool(payment.references))):
                 self._index[payment.amount_minor, payment.currency, day, match_key][key] = payment
 
@@ -108,7 +108,7 @@ class SimilarPayments:
     def _candidates(self, payment: SeenPayment) -> Iterator[tuple[str, SeenPayment]]:
         # In a sender key, the flag says whether the indexed payment has a reference.
         match_keys = [*(payment.references or [(payment.sender, True)]), (payment.sender, False)]
-        for day in (unordered_day(payment.day), ()) if payment.day else (_ANY_DAY,):
+        for day in (day_comparison_key(payment.day), ()) if payment.day else (_ANY_DAY,):
             for match_key in match_keys:
                 yield from self._index.get(
                     (payment.amount_minor, payment.currency, day, match_key), {}
@@ -142,7 +142,7 @@ class SeenPaymentStore:
         """Store the payments that differ from `stored`. Raises `Problem` after a concurrent change."""
         expires_ms = now_ms + limits.PAYMENT_QUESTION_DAYS * limits.DAY_MS
         new_keys, written = [key for key in payments if key not in stored], list[bool]()
-        for start in range(0, len(new_keys), _ADDED_AT_ONCE):
+        for start in range(0, len(new_keys), _INSERT_BATCH_SIZE):
             records = (
                 self._records.new(
                     organizer,
@@ -152,7 +152,7 @@ class SeenPaymentStore:
                     about=_day_index_key(payments[key].day),
                     expires_ms=expires_ms,
                 )
-                for key in new_keys[start : start + _ADDED_AT_ONCE]
+                for key in new_keys[start : start + _INSERT_BATCH_SIZE]
             )
             written += await self._records.add(*records)
         for key, payment in payments.items():
@@ -165,7 +165,7 @@ class SeenPaymentStore:
 
 
 def _day_index_key(day: str) -> str:
-    return "bank-day." + "-".join(map(str, unordered_day(day)))
+    return "bank-day." + "-".join(map(str, day_comparison_key(day)))
 
 
 def _digest(text: str) -> str:

@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.payments.bank.statement_history import SeenPayment, unordered_day
+from veltrix.payments.bank.statement_history import SeenPayment, day_comparison_key
 from veltrix.payments.bank.statements.reader import StatementPayment, sender_of
 from veltrix.payments.bank.unmatched_payments import (
     BankPayerDetails,
@@ -36,26 +36,28 @@ class IdGroup(NamedTuple):
     event: str
     registration: str
     """The id of the registration that the payment refers to, if any."""
-    traits: tuple[object, ...]
+    payment_values: tuple[object, ...]
     """The payment's reference numbers (or sender), amount, currency and day."""
 
     @classmethod
-    def of(cls, payment: StatementPayment, event: str, registration: str = "") -> IdGroup:
+    def for_payment(cls, payment: StatementPayment, event: str, registration: str = "") -> IdGroup:
         references_or_sender = tuple(payment.references.get(event, ())) or payment.sender
         return cls(
             event,
             registration,
-            (references_or_sender, payment.amount_minor, payment.currency, unordered_day(payment.day)),
+            (references_or_sender, payment.amount_minor, payment.currency, day_comparison_key(payment.day)),
         )
 
     @classmethod
-    def of_question(cls, question: UnmatchedPayment, payer: BankPayerDetails, event: str) -> IdGroup:
+    def for_question(cls, question: UnmatchedPayment, payer: BankPayerDetails, event: str) -> IdGroup:
         """Return the id group of an unmatched payment that has no payment reference."""
         sender = sender_of(payer.name, payer.text)
-        return cls(event, "", (sender, question.amount_minor, question.currency, unordered_day(question.day)))
+        return cls(
+            event, "", (sender, question.amount_minor, question.currency, day_comparison_key(question.day))
+        )
 
     def key(self, position: int) -> str:
-        return blake2b(repr((self.traits, position)).encode(), digest_size=16).hexdigest()
+        return blake2b(repr((self.payment_values, position)).encode(), digest_size=16).hexdigest()
 
 
 class PaymentIds(NamedTuple):

@@ -58,7 +58,7 @@ _log = get_logger("registration")
 _Parsed = TypeVar("_Parsed", ParsedStatement, FileOverview)
 
 _REFUSALS: Final = frozenset(refusal.value for refusal in Refusal)
-_LIMITS: Final = Limits(
+_PARSER_LIMITS: Final = Limits(
     limits.SPREADSHEET_MEMORY_MAX_BYTES,
     limits.SPREADSHEET_READ_FILE_MAX_BYTES,
     limits.SPREADSHEET_READ_CPU_S,
@@ -85,13 +85,13 @@ class StatementReader:
             decimal=decimal,
             own_ibans=frozenset(map(organizer_iban, scope.events.values())) - {""},
         )
-        return await self._run(read_bank_file, raw, params, ParsedStatement)
+        return await self._run_isolated(read_bank_file, raw, params, ParsedStatement)
 
     async def read_columns(self, raw: bytes, scope: StatementScope) -> FileOverview:
         params = StatementParseParams(self._settings.current.import_max_rows, currency=scope.currency)
-        return await self._run(read_bank_file_columns, raw, params, FileOverview)
+        return await self._run_isolated(read_bank_file_columns, raw, params, FileOverview)
 
-    async def _run(
+    async def _run_isolated(
         self, task: Task, raw: bytes, params: StatementParseParams, result_type: type[_Parsed]
     ) -> _Parsed:
         async def content() -> AsyncIterator[bytes]:
@@ -99,7 +99,7 @@ class StatementReader:
             yield raw
 
         try:
-            output = await self._isolation.run(task, content(), _LIMITS)
+            output = await self._isolation.run(task, content(), _PARSER_LIMITS)
         except TaskFailed as error:
             _log.warning("spreadsheet_not_read", error=str(error), bytes=len(raw))
             code = "no_bank_file" if error.limit is Limit.CRASHED else "long_statements"
@@ -134,7 +134,7 @@ class StatementImporter:
         self._questions = questions
         self._recorder = recorder
         self._restores = restores
-        self._times = times
+        self._import_times = times
 
     async def run(
         self, request: HttpRequest, scope: StatementScope, statement: ParsedStatement, *, dry_run: bool
@@ -160,7 +160,9 @@ class StatementImporter:
                 raise Problem("unavailable").retry_after(5)
             if not dry_run:
                 await self._apply(request, planned, reports)
-                await run_concurrently(lambda order: self._recorder.release(request, order), unpaid)
+                await run_concurrently(
+                    lambda order: self._recorder.release_overdue_hold(request, order), unpaid
+                )
                 events = (
                     [ALL_EVENTS]
                     if scope.is_organizer_wide
@@ -168,7 +170,7 @@ class StatementImporter:
                 )
                 # Record the import, which completes the task of uploading statements again after a restore.
                 await self._restores.note_statement(scope.organizer, events, self._clock.now_ms())
-                await self._times.note(scope.organizer, events, self._clock.now_ms())
+                await self._import_times.note(scope.organizer, events, self._clock.now_ms())
         report = build_report(scope, list(reports.values()), statement.ignored, dry_run=dry_run)
         report.summary.released = len(unpaid) or msgspec.UNSET
         return report
@@ -201,7 +203,7 @@ class StatementImporter:
 
         await run_concurrently(record_in_order, by_balance.values())
         await self._recorder.save_missing_transfers(
-            request.organizer_key.organizer, plans_with_action(Action.KNOWN, plans)
+            request.organizer_key.organizer, plans_with_action(Action.ALREADY_RECORDED, plans)
         )
         await run_concurrently(
             lambda plan: self._queue_for_review(request, plan), [plan for plan in plans if plan.question]
@@ -226,17 +228,25 @@ class StatementImporter:
 
     async def _queue_for_review(self, request: HttpRequest, plan: Plan) -> None:
         payment, parts = plan.payment, plan.suggestion.parts
-        if plan.action is Action.ASK and plan.reason is not None:
+        if plan.action is Action.QUEUE_FOR_REVIEW and plan.reason is not None:
             reason = plan.reason if plan.refund is None else Reason.RECORDED_BEFORE
             question = UnmatchedPayment(
-                reason, payment.amount_minor, payment.currency, payment.day, list(parts),
-                plan.suggestion.by, elsewhere=plan.partial, payment_key=payment.key, refund=plan.refund,
-                events=sorted({match.named.event for match in plan.matches}), orders=plan.orders,
-            )  # fmt: skip
+                reason,
+                payment.amount_minor,
+                payment.currency,
+                payment.day,
+                list(parts),
+                plan.suggestion.matched_by,
+                elsewhere=plan.is_partial,
+                payment_key=payment.key,
+                refund=plan.refund,
+                events=sorted({match.referenced.event for match in plan.matches}),
+                orders=plan.orders,
+            )
             suggested = [await self._queries.registration(part.registration) for part in parts]
             registrations = [registration for registration in suggested if registration is not None]
             await self._questions.add(
-                request.organizer_key.organizer, plan.home, plan.question, question, plan.payer,
+                request.organizer_key.organizer, plan.question_event, plan.question, question, plan.payer,
                 registrations, self._clock.now_ms(),
             )  # fmt: skip
         await self._recorder.mark_under_review(request, parts, plan.question, answered=False)

@@ -40,7 +40,7 @@ class LegacyImports:
 
     async def recognize(self, plans: Sequence[Plan]) -> None:
         """Add the claimed ids to each `plan.seen`, or flag a possible duplicate if the match is uncertain."""
-        await run_concurrently(self._claim_old_key, plans)
+        await run_concurrently(self._claim_row_hash_id, plans)
         events = sorted(self._questions.legacy_events)
         groups: dict[IdGroup, list[Plan]] = defaultdict(list)
         for plan in plans:
@@ -56,12 +56,14 @@ class LegacyImports:
         the scope count only if the payment was recorded there.
         """
         if plan.matches:
-            registration_by_event = {match.named.event: match.named.id for match in reversed(plan.matches)}
+            registration_by_event = {
+                match.referenced.event: match.referenced.id for match in reversed(plan.matches)
+            }
             return [
-                IdGroup.of(plan.payment, event, registration)
+                IdGroup.for_payment(plan.payment, event, registration)
                 for event, registration in registration_by_event.items()
             ]
-        groups = (IdGroup.of(plan.payment, event) for event in events_with_questions)
+        groups = (IdGroup.for_payment(plan.payment, event) for event in events_with_questions)
         return [
             group
             for group in groups
@@ -69,13 +71,13 @@ class LegacyImports:
             and (self._scope.includes(group.event) or self._questions.is_recorded([first_question]))
         ]
 
-    async def _claim_old_key(self, plan: Plan) -> None:
+    async def _claim_row_hash_id(self, plan: Plan) -> None:
         """Claim a command id from before release 0.2.
 
         Those ids are derived from a hash of the whole row, so a match is certain.
         """
         for match in plan.matches:
-            group = IdGroup.of(plan.payment, match.named.event, match.named.id)
+            group = IdGroup.for_payment(plan.payment, match.referenced.event, match.referenced.id)
             for key in plan.payment.old_keys:
                 if await self._ids.is_recorded(command := self._ids.command_id(group, key)):
                     plan.seen.command = command
@@ -95,7 +97,7 @@ class LegacyImports:
             group, remaining_plans, settled_ids
         ):
             for plan in remaining_plans:
-                plan.doubtful = True
+                plan.may_be_duplicate = True
             return
         for plan, ids in zip(remaining_plans, settled_ids, strict=False):
             if await self._ids.is_recorded(ids.command):
@@ -120,13 +122,13 @@ class LegacyImports:
         """Whether the payments may be new: money is still due, the account differs from the stored one, or
         the date is after the earlier import.
         """
-        match = next((match for match in plans[0].matches if match.named.id == group.registration), None)
+        match = next((match for match in plans[0].matches if match.referenced.id == group.registration), None)
         if match is None:
             return False
         if match.balance.due_minor:
             return True
         ibans = {iban_of(plan.payment) for plan in plans} - {""}
-        account = await self._refund_accounts.get(self._scope.organizer, match.named)
+        account = await self._refund_accounts.get(self._scope.organizer, match.referenced)
         if ibans and account is not None and account.iban not in ibans:
             return True
         decisions = [decision for ids in settled_ids if (decision := await self._ids.decision(ids.command))]

@@ -36,7 +36,7 @@ from veltrix.registrations.transfers import follow_transfers
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.web.problems import Problem
 
-_DECRYPTED_AT_ONCE: Final = 64
+_DECRYPT_BATCH_SIZE: Final = 64
 
 
 @dataclass(slots=True, eq=False)
@@ -57,7 +57,7 @@ class Balance:
 class Match:
     """The registration that a payment reference leads to."""
 
-    named: Registration
+    referenced: Registration
     """The registration that the reference belongs to."""
     current: Registration
     """The registration that receives the money. It differs from `referenced` after a change of date."""
@@ -70,8 +70,8 @@ class Match:
 class ReferenceMatches:
     """Matches keyed by (event, reference number). `out_of_scope` holds only the id of the matched event."""
 
-    own: dict[tuple[str, int], Match]
-    elsewhere: dict[tuple[str, int], str]
+    in_scope: dict[tuple[str, int], Match]
+    out_of_scope: dict[tuple[str, int], str]
 
 
 class PaymentMatcher:
@@ -97,18 +97,22 @@ class PaymentMatcher:
                 references[event].update(numbers)
         matches, balances = ReferenceMatches({}, {}), dict[str, Balance]()
         for event, event_numbers in references.items():
-            async for number, referenced, payer in self._with_references(event, event_numbers):
+            async for number, referenced, payer in self._find_by_reference(event, event_numbers):
                 current = (
                     await self._bookings.current_registration(scope.organizer, referenced.id) or referenced
                 )
-                if not scope.key.sees(current.event) or not any(map(scope.includes, (event, current.event))):
-                    matches.elsewhere[event, number] = current.event
+                if not scope.key.can_access_event(current.event) or not any(
+                    map(scope.includes, (event, current.event))
+                ):
+                    matches.out_of_scope[event, number] = current.event
                     continue
-                order = await self._allocator.order(scope.key, current, only_payer(current, [payer]))
-                booking_ids = _paid_together(order, current)
+                order = await self._allocator.payable_occurrences(
+                    scope.key, current, only_payer(current, [payer])
+                )
+                booking_ids = _ids_sharing_balance(order, current)
                 if booking_ids[0] not in balances:
                     balances[booking_ids[0]] = await self._balance(order, current)
-                matches.own[event, number] = Match(referenced, current, balances[booking_ids[0]], payer)
+                matches.in_scope[event, number] = Match(referenced, current, balances[booking_ids[0]], payer)
         return matches
 
     async def debtors(self, scope: StatementScope, excluded: Iterable[str]) -> dict[str, DebtorIndex]:
@@ -124,7 +128,7 @@ class PaymentMatcher:
                 Filter(event.id, payments=frozenset({PaymentState.DUE})),
                 Filter(event.id, statuses=frozenset({RegistrationStatus.EXPIRED})),
             ):
-                async for page in self._pages(criteria, _DECRYPTED_AT_ONCE):
+                async for page in self._pages(criteria, _DECRYPT_BATCH_SIZE):
                     debtors[currency_of(event)] += await self._debtors_among(scope, page, skipped)
         return {currency: DebtorIndex(group) for currency, group in debtors.items()}
 
@@ -135,14 +139,14 @@ class PaymentMatcher:
         for registration, data in zip(registrations, decrypted, strict=True):
             if registration.id in skipped:
                 continue
-            order = await self._allocator.order(scope.key, registration)
-            skipped.update(_paid_together(order, registration))
+            order = await self._allocator.payable_occurrences(scope.key, registration)
+            skipped.update(_ids_sharing_balance(order, registration))
             if due_minor := sum(payable_amounts(order, registration).values()):
                 name = "" if data.person is None else data.person.name
                 debtors.append(Debtor(registration, due_minor, frozenset(phonetic_key(name).split())))
         return debtors
 
-    async def _with_references(
+    async def _find_by_reference(
         self, event: str, numbers: set[int]
     ) -> AsyncIterator[tuple[int, Registration, str]]:
         """Yield each reference number that is in use, with its registration and its payer."""
@@ -172,13 +176,13 @@ class PaymentMatcher:
         }
         event = (await self._event_cache.find(registration.event)).event
         return Balance(
-            _paid_together(order, registration),
+            _ids_sharing_balance(order, registration),
             sum(payable.values()),
             statement_of(event, registration).paid_minor,
             manual_payment_amounts(order, BookedOccurrence(registration, event)),
         )
 
 
-def _paid_together(order: OrderOccurrences, registration: Registration) -> list[str]:
+def _ids_sharing_balance(order: OrderOccurrences, registration: Registration) -> list[str]:
     """Return the ids of the registrations that were booked together and so have one balance."""
     return [occurrence.registration.id for occurrence in order.held] or [registration.id]

@@ -84,7 +84,9 @@ _DRY_RUN: Final = QueryParam(
     "`true`: report the result without changing anything.",
     {"type": "string", "enum": ["false", "true"], "default": "false"},
 )
-_FILE: Final = tuple(BodySchema(None, media_type, "The bank statement") for media_type in _MEDIA_TYPES)
+_STATEMENT_BODY: Final = tuple(
+    BodySchema(None, media_type, "The bank statement") for media_type in _MEDIA_TYPES
+)
 
 
 class StatementOperations:
@@ -117,9 +119,9 @@ class StatementOperations:
         "overlapping file again records nothing twice.",
         scope=Scope.WRITE,
         replay="_replay_statement",
-        by_event=True,
+        filters_by_event=True,
         query=(_DRY_RUN,),
-        body=_FILE,
+        body=_STATEMENT_BODY,
         returns="The result of each row",
         problems=("unknown_event", "upgrade_in_progress"),
     )
@@ -133,7 +135,7 @@ class StatementOperations:
         scope=Scope.WRITE,
         replay="_replay_statement",
         query=(_DRY_RUN,),
-        body=_FILE,
+        body=_STATEMENT_BODY,
         returns="The result of each row",
         problems=("unknown_event", "upgrade_in_progress"),
     )
@@ -164,8 +166,8 @@ class StatementOperations:
         "For tables in which `importBankStatement` does not find the amounts. Nothing is recorded before"
         " `importUploadedBankStatement`. The file is deleted after a day.",
         scope=Scope.WRITE,
-        by_event=True,
-        body=_FILE,
+        filters_by_event=True,
+        body=_STATEMENT_BODY,
         returns="The file's columns",
         problems=("unknown_event",),
     )
@@ -177,7 +179,7 @@ class StatementOperations:
         ORGANIZER,
         "Like `uploadBankStatement`. Nothing is recorded before `recordUploadedPayments`.",
         scope=Scope.WRITE,
-        body=_FILE,
+        body=_STATEMENT_BODY,
         returns="The file's columns",
         problems=("unknown_event",),
     )
@@ -193,7 +195,7 @@ class StatementOperations:
         event = scope.event or ANY_EVENT
         file = await self._files.write(scope.organizer, event, "payments", media_type, content())
         # The id is derived from the request, so an idempotent retry gets the same id.
-        upload_id = _UPLOAD_PREFIX + request.derive("upload", 16).hex()
+        upload_id = _UPLOAD_PREFIX + request.derive_bytes("upload", 16).hex()
         record = self._uploads.new(
             scope.organizer, upload_id, _Upload(file, overview), self._ports.clock.now_ms(),
             event=event, about=event_files_subject(event), expires_ms=file.expires_ms,
@@ -209,7 +211,7 @@ class StatementOperations:
         "Read the columns of an uploaded bank statement",
         ORGANIZER,
         scope=Scope.WRITE,
-        by_event=True,
+        filters_by_event=True,
         returns="The file's columns",
         problems=("unknown_file",),
     )
@@ -236,7 +238,7 @@ class StatementOperations:
         "Like `importBankStatement`, with the columns that you choose.",
         scope=Scope.WRITE,
         replay="_replay_upload",
-        by_event=True,
+        filters_by_event=True,
         example={"columns": {"A": "day", "B": "text", "C": "amount"}},
         returns="The result of each row",
         problems=("unknown_event", "unknown_file", "upgrade_in_progress"),

@@ -25,9 +25,9 @@ class Action(Enum):
     """What the import does with a payment."""
 
     RECORD = auto()
-    ASK = auto()
-    WAIT = auto()
-    KNOWN = auto()
+    QUEUE_FOR_REVIEW = auto()
+    UNDER_REVIEW = auto()
+    ALREADY_RECORDED = auto()
     DISMISSED = auto()
     OTHER_EVENT = auto()
 
@@ -44,9 +44,9 @@ class Plan:
     other_event: str
     """The id of a referenced event that this import does not cover, if any."""
     action: Action = Action.RECORD
-    partial: bool = False
+    is_partial: bool = False
     """Whether only part of the amount is for the registrations in `matches`."""
-    doubtful: bool = False
+    may_be_duplicate: bool = False
     """Whether the transfer may have been imported before."""
     refund: SentRefund | None = None
     """The sent refund that the bank seems to have returned with this payment."""
@@ -55,11 +55,11 @@ class Plan:
     suggestion: MatchSuggestion = field(default_factory=MatchSuggestion)
     question: str = ""
     """The id of the payment's question. Empty if it needs none, or if too many are open."""
-    home: str = ""
+    question_event: str = ""
     """The id of the event under which the question is listed."""
 
     @property
-    def targets(self) -> list[Match]:
+    def distinct_matches(self) -> list[Match]:
         """The matches, keeping only the first for each balance.
 
         Several payment references can lead to the same debt: those of dates that were booked together, and

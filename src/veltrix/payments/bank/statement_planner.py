@@ -87,10 +87,10 @@ class StatementPlanner:
 
         async def check_earlier_imports(plan: Plan) -> None:
             if await ids.is_recorded(plan.seen.command):
-                plan.action = Action.KNOWN
+                plan.action = Action.ALREADY_RECORDED
             else:
                 _apply_questions(plan, scope, questions)
-            if plan.action is Action.KNOWN:
+            if plan.action is Action.ALREADY_RECORDED:
                 _apply_reversal(plan, scope, questions)
 
         await run_concurrently(check_earlier_imports, plans_with_action(Action.RECORD, plans))
@@ -111,46 +111,51 @@ class StatementPlanner:
 
         Registrations that the file already references are not suggested for other payments.
         """
-        review_plans, debtors = plans_with_action(Action.ASK, plans), dict[str, DebtorIndex]()
+        review_plans, debtors = plans_with_action(Action.QUEUE_FOR_REVIEW, plans), dict[str, DebtorIndex]()
         if any(not plan.matches for plan in review_plans):
             balances = {match.balance for plan in plans for match in plan.matches}
             referenced_ids = (registration for balance in balances for registration in balance.registrations)
             debtors = await self._matcher.debtors(scope, referenced_ids)
         for plan in review_plans:
-            payment, plan.home = plan.payment, scope.home
+            payment, plan.question_event = plan.payment, scope.fallback_event
             if plan.matches:
-                plan.home = plan.matches[0].current.event
+                plan.question_event = plan.matches[0].current.event
                 if plan.reason is not Reason.OTHER_CURRENCY:
                     plan.suggestion = _suggest_by_reference(plan)
             elif plan.refund is not None:
-                plan.home, part = plan.refund.event, Part(plan.refund.registration, payment.amount_minor)
-                plan.suggestion = MatchSuggestion((part,), "reference", plan.home)
+                plan.question_event, part = (
+                    plan.refund.event,
+                    Part(plan.refund.registration, payment.amount_minor),
+                )
+                plan.suggestion = MatchSuggestion((part,), "reference", plan.question_event)
             elif index := debtors.get(payment.currency):
                 suggestion = index.suggest(payment.amount_minor, f"{payment.payer} {payment.text}")
                 if suggestion.parts and not questions.is_settled(plan.seen.questions, suggestion.event):
-                    plan.suggestion, plan.home = suggestion, suggestion.event
+                    plan.suggestion, plan.question_event = suggestion, suggestion.event
 
 
 def _new_plan(
     payment: StatementPayment, stored: Record[SeenPayment] | None, matches: ReferenceMatches
 ) -> Plan:
     references = [(event, number) for event, numbers in payment.references.items() for number in numbers]
-    matches_in_scope = [matches.own[reference] for reference in references if reference in matches.own]
+    matches_in_scope = [
+        matches.in_scope[reference] for reference in references if reference in matches.in_scope
+    ]
     # Two events can have the same references. Then the one in the scope is meant.
-    event_keys_in_scope = {event_key(match.named.event) for match in matches_in_scope}
+    event_keys_in_scope = {event_key(match.referenced.event) for match in matches_in_scope}
     other_references = (
         reference
         for reference in references
-        if reference in matches.elsewhere and event_key(reference[0]) not in event_keys_in_scope
+        if reference in matches.out_of_scope and event_key(reference[0]) not in event_keys_in_scope
     )
-    other_event = next((matches.elsewhere[reference] for reference in other_references), "")
+    other_event = next((matches.out_of_scope[reference] for reference in other_references), "")
     return Plan(
         payment,
-        SeenPayment.of(payment) if stored is None else copy(stored.value),
+        SeenPayment.from_payment(payment) if stored is None else copy(stored.value),
         matches_in_scope,
         other_event,
         Action.OTHER_EVENT if other_event and not matches_in_scope else Action.RECORD,
-        partial=bool(other_event),
+        is_partial=bool(other_event),
     )
 
 
@@ -164,42 +169,44 @@ def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex
     open_questions = [questions.open[question] for question in question_ids if question in questions.open]
     if plan.matches:
         unsettled_events = {
-            match.named.event
+            match.referenced.event
             for match in plan.matches
-            if not questions.is_settled(question_ids, match.named.event)
+            if not questions.is_settled(question_ids, match.referenced.event)
         }
         open_questions = [record for record in open_questions if unsettled_events & events_of(record)]
         events_without_question = unsettled_events.difference(*map(events_of, open_questions))
-        if remaining := [match for match in plan.matches if match.named.event in events_without_question]:
-            plan.partial |= len(remaining) < len(plan.matches)
+        if remaining := [
+            match for match in plan.matches if match.referenced.event in events_without_question
+        ]:
+            plan.is_partial |= len(remaining) < len(plan.matches)
             plan.matches = remaining
             return
     elif questions.is_recorded(question_ids):
         open_questions = []
     else:
         open_questions = [record for record in open_questions if scope.includes(record.document.event)]
-        if not open_questions and not questions.is_settled(question_ids, scope.home):
+        if not open_questions and not questions.is_settled(question_ids, scope.fallback_event):
             # An answer to a legacy question in another event may have recorded the payment there.
-            plan.doubtful |= questions.has_legacy_answer(question_ids)
+            plan.may_be_duplicate |= questions.has_legacy_answer(question_ids)
             return
     if open_questions:
-        _wait_for(plan, open_questions[0])
+        _attach_open_question(plan, open_questions[0])
     else:
-        plan.action = Action.DISMISSED if questions.is_dismissed(question_ids) else Action.KNOWN
+        plan.action = Action.DISMISSED if questions.is_dismissed(question_ids) else Action.ALREADY_RECORDED
 
 
 def _apply_reversal(plan: Plan, scope: StatementScope, questions: QuestionIndex) -> None:
     """Change the action of a recorded payment if the organizer has since reversed it."""
     reopened = questions.reopened.get(plan.payment.key)
-    if reopened is not None and scope.key.sees(reopened.document.event):
-        _wait_for(plan, reopened)
+    if reopened is not None and scope.key.can_access_event(reopened.document.event):
+        _attach_open_question(plan, reopened)
     elif plan.payment.key in questions.dismissed_reversals:
         plan.action = Action.DISMISSED
 
 
-def _wait_for(plan: Plan, record: Record[UnmatchedPayment]) -> None:
+def _attach_open_question(plan: Plan, record: Record[UnmatchedPayment]) -> None:
     question = record.value
-    plan.action, plan.question, plan.home = Action.WAIT, record.id, record.document.event
+    plan.action, plan.question, plan.question_event = Action.UNDER_REVIEW, record.id, record.document.event
     plan.reason = question.shown_reason
     plan.suggestion = MatchSuggestion(tuple(question.suggestion), question.by)
 
@@ -219,34 +226,34 @@ def _flag_possible_duplicates(plans: Sequence[Plan], history: Mapping[str, Recor
             if plan.payment.files[0] == file
         ]
         for plan in new_plans:
-            plan.doubtful |= similar.has_similar(plan.seen, plans_by_key)
+            plan.may_be_duplicate |= similar.has_similar(plan.seen, plans_by_key)
         for plan in new_plans:
             similar.add(plan.payment.key, plan.seen)
 
 
 def _classify(plan: Plan, scope: StatementScope, currencies: set[str]) -> None:
     """Turn an ambiguous payment into a question, or else apply it to the balance for later rows."""
-    plan.reason = _reason_to_ask(plan, scope, currencies)
+    plan.reason = _review_reason(plan, scope, currencies)
     if plan.reason is not None:
-        plan.action = Action.ASK
+        plan.action = Action.QUEUE_FOR_REVIEW
         return
     balance = plan.matches[0].balance
     balance.due_minor -= plan.payment.amount_minor
     balance.paid_minor += plan.payment.amount_minor
 
 
-def _reason_to_ask(plan: Plan, scope: StatementScope, currencies: set[str]) -> Reason | None:
+def _review_reason(plan: Plan, scope: StatementScope, currencies: set[str]) -> Reason | None:
     if plan.refund is not None:
         return Reason.RETURNED_REFUND
-    payment, matches = plan.payment, plan.targets
-    event_currencies = [currency_of(scope.events[match.named.event]) for match in matches]
+    payment, matches = plan.payment, plan.distinct_matches
+    event_currencies = [currency_of(scope.events[match.referenced.event]) for match in matches]
     if payment.currency not in currencies or any(
         currency != payment.currency for currency in event_currencies
     ):
         return Reason.OTHER_CURRENCY
-    if plan.doubtful:
+    if plan.may_be_duplicate:
         return Reason.RECORDED_BEFORE
-    if len(matches) != 1 or plan.partial:
+    if len(matches) != 1 or plan.is_partial:
         return Reason.SEVERAL_REFERENCES if matches else Reason.NO_REFERENCE
     balance = matches[0].balance
     missing_minor, total_minor = (
@@ -266,11 +273,11 @@ def _reason_to_ask(plan: Plan, scope: StatementScope, currencies: set[str]) -> R
 
 
 def _suggest_by_reference(plan: Plan) -> MatchSuggestion:
-    due = [(match.current.id, match.balance.due_minor) for match in plan.targets]
+    due = [(match.current.id, match.balance.due_minor) for match in plan.distinct_matches]
     amount_minor = plan.payment.amount_minor
-    if plan.partial:
+    if plan.is_partial:
         amount_minor = min(amount_minor, sum(due_minor for _, due_minor in due))
-    return MatchSuggestion(split_amount(amount_minor, due), "reference", plan.home)
+    return MatchSuggestion(split_amount(amount_minor, due), "reference", plan.question_event)
 
 
 async def _reserve_ids(plans: Sequence[Plan], ids: IdAllocator, questions: QuestionIndex) -> None:
@@ -283,16 +290,22 @@ async def _reserve_ids(plans: Sequence[Plan], ids: IdAllocator, questions: Quest
         Counter(record.document.event for record in questions.open.values()),
         set[str](),
     )
-    for plan in sorted(plans_with_action(Action.ASK, plans), key=lambda plan: not plan.suggestion.parts):
-        open_counts[plan.home] += 1
-        if open_counts[plan.home] <= limits.PAYMENT_QUESTIONS_MAX:
+    for plan in sorted(
+        plans_with_action(Action.QUEUE_FOR_REVIEW, plans), key=lambda plan: not plan.suggestion.parts
+    ):
+        open_counts[plan.question_event] += 1
+        if open_counts[plan.question_event] <= limits.PAYMENT_QUESTIONS_MAX:
             queued_keys.add(plan.payment.key)
     for plan in plans:
-        payment, seen, referenced = plan.payment, plan.seen, plan.matches[0].named if plan.matches else None
+        payment, seen, referenced = (
+            plan.payment,
+            plan.seen,
+            plan.matches[0].referenced if plan.matches else None,
+        )
         group = (
-            IdGroup.of(payment, plan.home)
+            IdGroup.for_payment(payment, plan.question_event)
             if referenced is None
-            else IdGroup.of(payment, referenced.event, referenced.id)
+            else IdGroup.for_payment(payment, referenced.event, referenced.id)
         )
         if payment.key in queued_keys:
             plan.question = (await ids.reserve(group)).question
@@ -313,7 +326,7 @@ async def unpaid_reservations(
     if any(row.reason is IgnoreReason.UNREADABLE for row in ignored):
         return
     days = {plan.payment.day for plan in plans} | {row.day for row in ignored}
-    new_plans = [plan for plan in plans if plan.action in (Action.RECORD, Action.ASK)]
+    new_plans = [plan for plan in plans if plan.action in (Action.RECORD, Action.QUEUE_FOR_REVIEW)]
     possibly_paid_ids = {match.current.id for plan in new_plans for match in plan.matches}
     possibly_paid_ids |= {part.registration for plan in new_plans for part in plan.suggestion.parts}
     for event in _events_of_account(scope, plans):
@@ -344,5 +357,7 @@ def _events_of_account(scope: StatementScope, plans: Sequence[Plan]) -> list[Eve
     ]
     ibans = set(map(organizer_iban, events)) - {""}
     if len(ibans) > 1:
-        ibans = {organizer_iban(scope.events[match.named.event]) for plan in plans for match in plan.matches}
+        ibans = {
+            organizer_iban(scope.events[match.referenced.event]) for plan in plans for match in plan.matches
+        }
     return [event for event in events if event.spec.transfer_grace_days and organizer_iban(event) in ibans]

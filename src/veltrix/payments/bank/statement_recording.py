@@ -89,9 +89,9 @@ class BankTransferRecorder:
                 self._clock, self._submitter.gateway, request, cached_event, identity, command
             )
             if outcome.decision.outcome is not Outcome.ACCEPTED:
-                raise self._submitter.refused(request, outcome)
+                raise self._submitter.refusal_problem(request, outcome)
             # `outcome.own` is the change that this command caused.
-            updated = None if outcome.own is None else outcome.own.fact.registration
+            updated = None if outcome.result_fact is None else outcome.result_fact.fact.registration
         await self._refund_accounts.save_incoming_transfer(
             updated or registration, command.reference, transfer
         )
@@ -115,7 +115,7 @@ class BankTransferRecorder:
                 transfer = imported_transfer(plan.payer, plan.payment.day, plan.payment.key)
                 await self._refund_accounts.save_incoming_transfer(registration, reference, transfer)
 
-    async def release(self, request: HttpRequest, order: Registration) -> None:
+    async def release_overdue_hold(self, request: HttpRequest, order: Registration) -> None:
         """End an overdue reservation, unless the order has changed since it was read."""
         cached_event = await self._event_cache.find(order.event)
         identity = command_id((cached_event.event.organizer, "overdue", order.id, str(order.version)))

@@ -69,7 +69,7 @@ class BankReport(msgspec.Struct):
 
 def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run: bool) -> BankPayment:
     """Build a payment's report from its plan. Recording it later replaces the result `would_record`."""
-    payment, matches = plan.payment, plan.targets
+    payment, matches = plan.payment, plan.distinct_matches
     report = BankPayment(
         row=payment.row,
         result="would_record",
@@ -78,18 +78,18 @@ def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run:
         text=payment.text,
         unreadable_day=payment.unreadable_day or UNSET,
     )
-    event = plan.home
+    event = plan.question_event
     if len(matches) == 1:
         report.registration, event = matches[0].current.id, matches[0].current.event
-    if event in scope.events and scope.key.sees(event):
+    if event in scope.events and scope.key.can_access_event(event):
         report.event = OtherEvent.of(scope.events[event], language)
-    if plan.action is Action.KNOWN:
+    if plan.action is Action.ALREADY_RECORDED:
         report.result = "known"
     elif plan.action is Action.DISMISSED:
         report.result = "dismissed"
     elif plan.action is Action.OTHER_EVENT:
         report.result = "other_event"
-        if plan.other_event in scope.events and scope.key.sees(plan.other_event):
+        if plan.other_event in scope.events and scope.key.can_access_event(plan.other_event):
             report.other_event = OtherEvent.of(scope.events[plan.other_event], language)
     elif plan.reason is not None:
         matched = len(matches) == 1 and plan.reason is not Reason.OTHER_CURRENCY

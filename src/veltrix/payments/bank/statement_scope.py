@@ -34,7 +34,7 @@ class EventScope:
 
     def includes(self, event: str) -> bool:
         """Whether the scope covers the event. The empty id (no event) needs an organizer-wide scope."""
-        return event == self.event if self.event else self.key.sees(event)
+        return event == self.event if self.event else self.key.can_access_event(event)
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +43,7 @@ class StatementScope(EventScope):
 
     events: dict[str, Event]
     """All the organizer's events by id, also outside the scope, because they may share a bank account."""
-    home: str
+    fallback_event: str
     """The id of the event that lists payments whose event is unknown. Empty for an organizer-wide scope."""
     currency: str
     """The most common currency of the events in the scope."""

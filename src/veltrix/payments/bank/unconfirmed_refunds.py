@@ -57,7 +57,7 @@ class UnconfirmedRefunds:
             del lines[record.id]
         return {(line.registration, line.payment.id) for line in lines.values()}
 
-    async def has_file(self, file: Record[RefundFile]) -> bool:
+    async def is_file_unconfirmed(self, file: Record[RefundFile]) -> bool:
         """Whether the file was made before the restore, and is neither sent nor discarded."""
         if file.value.state not in (FileState.OPEN, FileState.SENDING):
             return False
@@ -70,7 +70,7 @@ class UnconfirmedRefunds:
         async for page in _refundable_registrations(self._queries, event):
             registrations.update(registration for registration, _ in await self.payments(page))
         async for file in self._files.pending_files(event.organizer, event.id):
-            if await self.has_file(file):
+            if await self.is_file_unconfirmed(file):
                 registrations.update(entry.listed or entry.registration for entry in file.value.entries)
         return registrations
 

@@ -38,7 +38,7 @@ async def close_leftover_questions(
     for record, payer in zip(records, await store.payers(records), strict=True):
         if payer is None:
             continue
-        key = _key_of(record.id, IdGroup.of_question(record.value, payer, record.document.event), index)
+        key = _key_of(record.id, IdGroup.for_question(record.value, payer, record.document.event), index)
         if key and index.is_recorded(question_id(event, key) for event in index.legacy_events):
             # Stop holding the suggested registrations' seats for this review.
             await recorder.mark_under_review(request, record.value.suggestion, record.id, answered=True)

@@ -40,8 +40,8 @@ from veltrix.payments.bank.unmatched_payments import (
     SentRefund,
     UnmatchedPayment,
     UnmatchedPaymentStore,
+    deduplicate_by_payment,
     events_of,
-    one_for_each_payment,
 )
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
@@ -174,7 +174,7 @@ class UnmatchedPaymentOperations:
         "Ambiguous payments from bank statements: missing references, overpayments, small underpayments and"
         " possible duplicates.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         query=_LIST_QUERY,
         masks_ibans=True,
         returns="The payments that need review",
@@ -202,7 +202,7 @@ class UnmatchedPaymentOperations:
         else:
             stored = await self._questions.list_open(scope.organizer, scope.event)
             closed = await self._close_leftovers(request, stored)
-        questions = one_for_each_payment(
+        questions = deduplicate_by_payment(
             [record for record in stored if scope.includes(record.document.event) and record.id not in closed]
         )
         shown, next_cursor = paginate(
@@ -224,7 +224,7 @@ class UnmatchedPaymentOperations:
         "payment's amount.",
         scope=Scope.WRITE,
         replay="_replay_answer",
-        by_event=True,
+        filters_by_event=True,
         example={},
         body_required=False,
         returns="The payment is recorded",
@@ -257,7 +257,7 @@ class UnmatchedPaymentOperations:
         "For a payment that belongs to no event, or is a duplicate. It is not queued for review again.",
         scope=Scope.WRITE,
         replay="_replay_answer",
-        by_event=True,
+        filters_by_event=True,
         returns="The payment is dismissed",
         problems=_PROBLEMS,
     )
@@ -285,7 +285,7 @@ class UnmatchedPaymentOperations:
         ORGANIZER,
         scope=Scope.WRITE,
         replay="_replay_reopening",
-        by_event=True,
+        filters_by_event=True,
         returns="The payment needs review again",
         problems=("unknown_payment",),
     )
@@ -316,7 +316,7 @@ class UnmatchedPaymentOperations:
         return await self._question_out(request, question, payer)
 
     async def _replay_reopening(self, request: HttpRequest, payment_id: str) -> PaymentQuestion:
-        question = await self._find(await event_scope(self._event_cache, request), payment_id)
+        question = await self._find_open_question(await event_scope(self._event_cache, request), payment_id)
         if question is None:
             raise Problem("unknown_payment")
         (payer,) = await self._questions.payers([question])
@@ -343,7 +343,7 @@ class UnmatchedPaymentOperations:
         """Record a payment, or dismiss it if `body` is None. An interrupted answer is completed instead."""
         scope = await event_scope(self._event_cache, request)
         async with self._locks.hold(scope.organizer, PAYMENTS_LOCK):
-            question = await self._find(scope, request.params["payment"])
+            question = await self._find_open_question(scope, request.params["payment"])
             if question is None or await self._close_leftovers(request, [question]):
                 return Settled([])
             # `decided` is the allocation that an earlier, interrupted answer has stored, if any.
@@ -353,23 +353,25 @@ class UnmatchedPaymentOperations:
                 await self._returned.mark_returned(scope, refund)
             elif body is not None and not question.value.decided:
                 parts = await self._chosen_parts(scope, question.value, body)
-                question = await self._questions.decide(question, parts, accept_less=body.accept_less)
+                question = await self._questions.save_allocation(
+                    question, parts, accept_less=body.accept_less
+                )
                 if question is None:
                     raise Problem("unavailable").retry_after(1)
             settled_events = None if refund else _settled_events(question, scope)
-            dismissed = not refund and _is_recorded_nowhere(question.value)
+            dismissed = not refund and _stays_unrecorded(question.value)
             if refund or question.value.decided:
                 await self._questions.forget_dismissed(scope.organizer, question.id)
             else:
                 await self._questions.keep_dismissed(question, self._ports.clock.now_ms())
-            for other in await self._others_about_payment(question):
+            for other in await self._other_questions_for_payment(question):
                 if not other.value.decided and (settled_events is None or events_of(other) <= settled_events):
                     await self._close(request, other, settled_events, dismissed=dismissed)
             await self._record_parts(request, question)
             await self._close(request, question, settled_events, dismissed=dismissed, refund=refund)
         return Settled(question.value.decided)
 
-    async def _find(self, scope: EventScope, question_id: str) -> _Question | None:
+    async def _find_open_question(self, scope: EventScope, question_id: str) -> _Question | None:
         """Return the open question, or None if it is already answered. Raises `Problem` unknown_payment."""
         question = await self._questions.get(scope.organizer, question_id)
         if question is not None and _is_in_scope(question, scope):
@@ -382,7 +384,7 @@ class UnmatchedPaymentOperations:
         now_ms = self._ports.clock.now_ms()
         return await close_leftover_questions(self._questions, self._recorder, request, questions, now_ms)
 
-    async def _others_about_payment(self, question: _Question) -> list[_Question]:
+    async def _other_questions_for_payment(self, question: _Question) -> list[_Question]:
         organizer, key = question.document.organizer, question.value.payment_key
         seen = await self._history.get(organizer, key) if key and not question.value.reversal else None
         ids = [] if seen is None else [other for other in seen.questions if other != question.id]
@@ -401,7 +403,7 @@ class UnmatchedPaymentOperations:
                 registrations[registration.id] = registration
                 parts.append(Part(registration.id, part.amount_minor))
                 payer = only_payer(registration, question.orders)
-                order = await self._allocator.order(scope.key, registration, payer)
+                order = await self._allocator.payable_occurrences(scope.key, registration, payer)
                 debts[registration.id] = sum(payable_amounts(order, registration).values())
         return [
             (registrations[part.registration], part.amount_minor, debts[part.registration])
@@ -415,7 +417,9 @@ class UnmatchedPaymentOperations:
         except Problem:  # its event is gone
             return None
         event = None if registration is None else await self._event(registration.event)
-        is_visible = event is not None and event.organizer == scope.organizer and scope.key.sees(event.id)
+        is_visible = (
+            event is not None and event.organizer == scope.organizer and scope.key.can_access_event(event.id)
+        )
         return registration if is_visible else None
 
     async def _event(self, event: str) -> Event | None:
@@ -527,7 +531,9 @@ class UnmatchedPaymentOperations:
 
 
 def _is_in_scope(question: _Question, scope: EventScope) -> bool:
-    return scope.key.sees(question.document.event) and any(map(scope.includes, events_of(question)))
+    return scope.key.can_access_event(question.document.event) and any(
+        map(scope.includes, events_of(question))
+    )
 
 
 def _check_sum(question: UnmatchedPayment, amounts: Iterable[int]) -> None:
@@ -539,7 +545,7 @@ def _check_sum(question: UnmatchedPayment, amounts: Iterable[int]) -> None:
         raise invalid_body(FieldFault("/parts", "wrong_sum", {"most": maximum}))
 
 
-def _is_recorded_nowhere(question: UnmatchedPayment) -> bool:
+def _stays_unrecorded(question: UnmatchedPayment) -> bool:
     """Whether the money stays unrecorded.
 
     Dismissing a duplicate or a payment in another currency means that it was recorded in another way.

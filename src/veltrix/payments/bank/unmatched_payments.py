@@ -181,12 +181,12 @@ def events_of(question: Record[UnmatchedPayment]) -> frozenset[str]:
     return frozenset({question.document.event, *question.value.events})
 
 
-def is_of_month(day: str, created_at: str, month: str) -> bool:
+def is_in_month(day: str, created_at: str, month: str) -> bool:
     """Whether a payment falls in the month, by its statement date or else its import date."""
     return (day or created_at).startswith(f"{month}-")
 
 
-def one_for_each_payment(questions: list[Record[UnmatchedPayment]]) -> list[Record[UnmatchedPayment]]:
+def deduplicate_by_payment(questions: list[Record[UnmatchedPayment]]) -> list[Record[UnmatchedPayment]]:
     """Keep one question per payment, preferring one with an interrupted answer, then with a suggestion."""
     best: dict[str, str] = {}
     for question in sorted(
@@ -233,7 +233,7 @@ class UnmatchedPaymentStore:
         """Fill in the empty answers of releases up to 0.7.0 with whether they recorded the payment."""
         if records:
             # Make the following reads current, because the result is stored permanently.
-            await self._queries.barrier()
+            await self._queries.sync_reads()
         references = {
             event: await self._payment_references(event)
             for event in {record.document.event for record in records}
@@ -260,10 +260,10 @@ class UnmatchedPaymentStore:
         records = await self._open.load_all(organizer, event=event)
         return [record for record in records if await self._is_visible(record.value)]
 
-    async def count_of_month(self, organizer: str, month: str) -> int:
+    async def count_open_in_month(self, organizer: str, month: str) -> int:
         return sum(
-            is_of_month(record.value.day, format_timestamp(record.document.created_ms), month)
-            for record in one_for_each_payment(await self.list_open(organizer))
+            is_in_month(record.value.day, format_timestamp(record.document.created_ms), month)
+            for record in deduplicate_by_payment(await self.list_open(organizer))
         )
 
     async def get(self, organizer: str, question: str) -> Record[UnmatchedPayment] | None:
@@ -319,7 +319,7 @@ class UnmatchedPaymentStore:
         pairs = zip(questions, await self.payers(questions), strict=True)
         return [(question, payer) for question, payer in pairs if payer is not None]
 
-    async def encrypt_with_any(self, question: Record[UnmatchedPayment], key_ids: Sequence[str]) -> None:
+    async def add_encryption_key(self, question: Record[UnmatchedPayment], key_ids: Sequence[str]) -> None:
         """Encrypt the payer's details under one of a person's keys too, so that an erasure covers them.
 
         Does nothing if one of the keys is already used. Raises `Problem` unavailable after a concurrent
@@ -337,7 +337,7 @@ class UnmatchedPaymentStore:
         ):
             raise Problem("unavailable").retry_after(1)
 
-    async def decide(
+    async def save_allocation(
         self, question: Record[UnmatchedPayment], parts: list[Part], *, accept_less: bool
     ) -> Record[UnmatchedPayment] | None:
         """Store the organizer's allocation before it is recorded, so that it cannot change halfway.

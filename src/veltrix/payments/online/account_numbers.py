@@ -55,7 +55,7 @@ class AccountNumbers:
         number = 1
         for known_id in ids:
             account_id = live_account_id(provider_name, number)
-            if not (known_id and provider_id) and await self._may_own(
+            if not (known_id and provider_id) and await self._may_be_same_account(
                 organizer, account_id, provider, credentials
             ):
                 ids[number - 1] = known_id or provider_id
@@ -67,7 +67,7 @@ class AccountNumbers:
             raise Unavailable("another key is being saved")
         return number
 
-    async def _may_own(
+    async def _may_be_same_account(
         self, organizer: str, account_id: str, provider: PaymentProvider, credentials: ProviderAccount
     ) -> bool:
         """Whether the credentials can read one of the account's newest payments, or it has no payments."""

@@ -24,7 +24,7 @@ from veltrix.payments.online.problems import WaitingSum
 from veltrix.payments.online.records import PaymentMode, PaymentRecord, Stage
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
-from veltrix.ports.payment_books import BookedProvider, Page, Payout, PayoutState
+from veltrix.ports.payment_books import FullPaymentProvider, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import Movement, MovementKind
 from veltrix.records.store import Record, RecordStore
 from veltrix.schemas.registration_responses import format_timestamp
@@ -279,7 +279,7 @@ class OnlineAccountingOperations:
 
     async def events_of(self, organizer: str, page: list[Movement]) -> list[str]:
         """Return the event id of each movement; empty if it belongs to none of the organizer's events."""
-        records = [await self.record(organizer, movement.payment) for movement in page]
+        records = [await self.payment_record(organizer, movement.payment) for movement in page]
         return [_NO_EVENT if record is None else record.document.event for record in records]
 
     async def title_of(self, event: str) -> str | None:
@@ -287,15 +287,15 @@ class OnlineAccountingOperations:
             return None
         return (await self._event_cache.find(event)).event.spec.title.best("")
 
-    async def record(self, organizer: str, payment: str) -> Record[PaymentRecord] | None:
+    async def payment_record(self, organizer: str, payment: str) -> Record[PaymentRecord] | None:
         return await self._payments.records.get(organizer, payment)
 
-    def provider(self, account: StoredProviderAccount) -> BookedProvider:
+    def provider(self, account: StoredProviderAccount) -> FullPaymentProvider:
         return self._payments.accounts.providers[account.provider]
 
     async def account(self, request: HttpRequest) -> StoredProviderAccount:
         """Return the organizer's current provider account. Raises `Problem`."""
-        account = await self._payments.accounts.of(request.organizer_key.organizer)
+        account = await self._payments.accounts.current_account(request.organizer_key.organizer)
         if account is None:
             raise Problem("no_payment_account")
         return account

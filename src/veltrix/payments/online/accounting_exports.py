@@ -30,18 +30,20 @@ from veltrix.web.signatures import Query
 _CSV: Final = "text/csv"
 _BYTE_ORDER_MARK: Final = "\ufeff"
 _FORMATS: Final = ("xlsx", "csv", "excel")
-_FORMAT: Final = QueryParam(
+_FORMAT_PARAM: Final = QueryParam(
     "format",
     "`xlsx` is a workbook, `excel` is CSV for spreadsheet programs.",
     {"type": "string", "enum": [*_FORMATS], "default": "xlsx"},
 )
 _DELIMITERS: Final = {"comma": ",", "semicolon": ";"}
-_DELIMITER: Final = QueryParam(
+_DELIMITER_PARAM: Final = QueryParam(
     "delimiter",
     "The CSV delimiter. Excel expects `semicolon` where numbers have a decimal comma.",
     {"type": "string", "enum": [*_DELIMITERS], "default": "comma"},
 )
-_FILE: Final = {200: BodySchema(None, xlsx_export.XLSX, "The rows; also as `text/csv`", also=(_CSV,))}
+_FILE_RESPONSES: Final = {
+    200: BodySchema(None, xlsx_export.XLSX, "The rows; also as `text/csv`", other_media_types=(_CSV,))
+}
 _COLUMN_TYPES: Final = {
     "time": ColumnType.TIME,
     "amount_minor": ColumnType.PRICE,
@@ -65,7 +67,7 @@ class OnlineAccountingExports:
     ) -> None:
         self._event_cache = event_cache
         self._isolation = isolation
-        self._books = books
+        self._accounting = books
 
     @Operation(
         "GET",
@@ -75,15 +77,15 @@ class OnlineAccountingExports:
         ORGANIZER,
         "A row for each payment, refund and dispute. Outgoing amounts are negative.",
         scope=Scope.READ,
-        query=(_FORMAT, _DELIMITER),
-        answers=_FILE,
+        query=(_FORMAT_PARAM, _DELIMITER_PARAM),
+        answers=_FILE_RESPONSES,
         problems=("unknown_event",),
     )
     async def download_event_payments(self, request: HttpRequest, query: Query) -> StreamingResponse:
         file_format, event = _format_of(query), (await load_own_event(self._event_cache, request)).event
 
         async def rows() -> Rows:
-            async for page in self._books.paid_pages(event.organizer, event.id):
+            async for page in self._accounting.paid_pages(event.organizer, event.id):
                 yield [row for record in page if not record.value.is_test for row in _payment_rows(record)]
 
         name = f"{event.spec.slug}-online-payments"
@@ -98,24 +100,24 @@ class OnlineAccountingExports:
         "Download the items of a payout",
         ORGANIZER,
         scope=Scope.READ,
-        query=(_FORMAT, _DELIMITER),
-        answers=_FILE,
+        query=(_FORMAT_PARAM, _DELIMITER_PARAM),
+        answers=_FILE_RESPONSES,
         problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
     async def download_payout(
         self, request: HttpRequest, organizer: str, payout_id: str, query: Query
     ) -> StreamingResponse:
         file_format = _format_of(query)
-        account, payout = await call_provider(self._books.find_payout(request, payout_id))
+        account, payout = await call_provider(self._accounting.find_payout(request, payout_id))
         rows = self._payout_rows(organizer, account, payout)
         return await self._file_response(
             request, query, f"payout-{payout.id}", _PAYOUT_COLUMNS, rows, file_format, "UTC"
         )
 
     async def _payout_rows(self, organizer: str, account: StoredProviderAccount, payout: Payout) -> Rows:
-        async for page in self._books.movements(account, payout):
-            events = await self._books.events_of(organizer, page)
-            titles = {event_id: await self._books.title_of(event_id) for event_id in set(events)}
+        async for page in self._accounting.movements(account, payout):
+            events = await self._accounting.events_of(organizer, page)
+            titles = {event_id: await self._accounting.title_of(event_id) for event_id in set(events)}
             yield [
                 _movement_row(movement, event, titles[event] or "")
                 for movement, event in zip(page, events, strict=True)
@@ -137,7 +139,7 @@ class OnlineAccountingExports:
         delimiter = _delimiter_of(query)
         if file_format != "xlsx":
             return StreamingResponse(
-                lambda: _lines(columns, rows, file_format == "excel", delimiter),
+                lambda: _csv_chunks(columns, rows, file_format == "excel", delimiter),
                 f"{_CSV}; charset=utf-8".encode(),
                 headers,
             )
@@ -154,11 +156,11 @@ class OnlineAccountingExports:
             request, xlsx_export.write_workbook(self._isolation, xlsx_export.Sheet(spec, rows))
         )
         return StreamingResponse(
-            lambda: xlsx_export.chunks(workbook), xlsx_export.XLSX.encode(), headers, closed=workbook.close
+            lambda: xlsx_export.chunks(workbook), xlsx_export.XLSX.encode(), headers, on_close=workbook.close
         )
 
 
-async def _lines(
+async def _csv_chunks(
     columns: tuple[str, ...], rows: Rows, for_spreadsheets: bool, delimiter: str
 ) -> AsyncGenerator[bytes, None]:
     yield ((_BYTE_ORDER_MARK if for_spreadsheets else "") + csv_line(columns, delimiter=delimiter)).encode()

@@ -26,7 +26,7 @@ from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
-from veltrix.ports.payment_books import BookedProvider
+from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import ProviderAccount
 from veltrix.ports.payment_setup import Permission, is_permitted
 from veltrix.ports.system import Clock, Entropy
@@ -42,14 +42,14 @@ KIND: Final = "payment_account"
 The records are saved with `due_ms=1`, so that `veltrix doctor` finds all organizers' accounts by querying due
 records.
 """
-_ID: Final = "account"
-_FORGOTTEN: Final = "forgotten"
+_RECORD_ID: Final = "account"
+_INVALID_KEY: Final = "forgotten"
 """The invalid API key that stands in for the key of an account that is no longer stored."""
-_UNREAD: Final = "unread"
+_PLACEHOLDER_PROVIDER: Final = "unread"
 """The placeholder provider for an account that cannot be read now, so that sales continue."""
 NOT_SET_UP: Final = "not_set_up"
 """The key of the message that says that online payment is unavailable."""
-_METHOD: Final = r"^[a-z][a-z0-9_]{1,30}$"
+_METHOD_PATTERN: Final = r"^[a-z][a-z0-9_]{1,30}$"
 
 
 class SecretCheck(StrEnum):
@@ -116,7 +116,7 @@ class StoredProviderAccount(msgspec.Struct):
         """
         provider = account_id.partition("-")[0]
         return self.by_id.get(account_id) or next(
-            iter(self.accounts_at(provider)), StoredProviderAccount(provider, _FORGOTTEN)
+            iter(self.accounts_at(provider)), StoredProviderAccount(provider, _INVALID_KEY)
         )
 
     def inherit_from(self, previous: StoredProviderAccount) -> None:
@@ -155,7 +155,7 @@ class AccountIn(msgspec.Struct, forbid_unknown_fields=True):
     notice_secret: Annotated[str, Meta(max_length=limits.PROVIDER_SECRET_MAX_CHARS)] = ""
     books_secret: Annotated[str, Meta(max_length=limits.PROVIDER_SECRET_MAX_CHARS)] = ""
     methods: Annotated[
-        list[Annotated[str, Meta(pattern=_METHOD)]], Meta(max_length=limits.PROVIDER_METHODS_MAX)
+        list[Annotated[str, Meta(pattern=_METHOD_PATTERN)]], Meta(max_length=limits.PROVIDER_METHODS_MAX)
     ] = []
 
 
@@ -196,21 +196,21 @@ class AccountStore:
         clock: Clock,
         entropy: Entropy,
         signer: Signer,
-        providers: Mapping[str, BookedProvider],
+        providers: Mapping[str, FullPaymentProvider],
     ) -> None:
         self.providers = providers
         self.records = RecordStore(documents, signer, entropy, KIND, StoredProviderAccount)
         self.numbers = AccountNumbers(documents, signer, entropy)
-        self.recent = RecordCache(
+        self.cache = RecordCache(
             self.records,
             clock,
             StoredProviderAccount("", ""),
-            unread=StoredProviderAccount(_UNREAD, ""),
+            on_error=StoredProviderAccount(_PLACEHOLDER_PROVIDER, ""),
         )
 
-    async def of(self, organizer: str) -> StoredProviderAccount | None:
+    async def current_account(self, organizer: str) -> StoredProviderAccount | None:
         """Return the organizer's account, or None if there is none or its provider is not supported."""
-        record = await self.records.get(organizer, _ID)
+        record = await self.records.get(organizer, _RECORD_ID)
         return None if record is None or record.value.provider not in self.providers else record.value
 
     async def record_check(self, organizer: str, account: StoredProviderAccount, check: SecretCheck) -> None:
@@ -219,7 +219,7 @@ class AccountStore:
         """
         if not account.notice_secret or account.notice_secret_check is check:
             return
-        record = await self.records.get(organizer, _ID)
+        record = await self.records.get(organizer, _RECORD_ID)
         if record is not None and record.value.notice_secret == account.notice_secret:
             await self.records.change(
                 record, msgspec.structs.replace(record.value, notice_secret_check=check)
@@ -230,7 +230,7 @@ class AccountStore:
 
         `just_read` is the id of an account whose statement was just read successfully.
         """
-        record = await self.records.get(organizer, _ID)
+        record = await self.records.get(organizer, _RECORD_ID)
         if (
             record is not None
             and (value := await self.with_permissions(record.value, just_read)) != record.value
@@ -253,7 +253,7 @@ class AccountStore:
 
         Cached briefly.
         """
-        account = await self.recent.get(organizer, _ID)
+        account = await self.cache.get(organizer, _RECORD_ID)
         if not account.provider:
             return NOT_SET_UP
         return (
@@ -266,13 +266,13 @@ class AccountStore:
 
     async def sells_online(self, organizer: str) -> bool:
         """Whether the organizer accepts online payments, including test mode. Cached for a few seconds."""
-        return bool((await self.recent.get(organizer, _ID)).provider)
+        return bool((await self.cache.get(organizer, _RECORD_ID)).provider)
 
     async def accepts_real_payments(self, event: Event) -> bool:
         """Whether buyers can pay for the event online with real money."""
         if event.spec.payment is None or event.spec.payment.online is None:
             return False
-        account = await self.of(event.organizer)
+        account = await self.current_account(event.organizer)
         return account is None or account.provider != TEST_MODE_PROVIDER
 
 
@@ -325,7 +325,7 @@ class ProviderAccounts:
         if provider is None:
             expected = ", ".join(self._store.providers)
             raise invalid_body(FieldFault("/provider", "wrong_value", {"expected": expected}))
-        existing = await self._store.records.get(organizer, _ID)
+        existing = await self._store.records.get(organizer, _RECORD_ID)
         previous = None if existing is None or existing.value.provider != body.provider else existing.value
         account = StoredProviderAccount(
             body.provider,
@@ -357,15 +357,15 @@ class ProviderAccounts:
             organizer, account, existing.value.resolve(account.id) if existing else account
         )
         account = await self._store.with_permissions(account)
-        if not await self._store.records.put(organizer, _ID, existing, account, now_ms, due_ms=1):
+        if not await self._store.records.put(organizer, _RECORD_ID, existing, account, now_ms, due_ms=1):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
-        self._store.recent.invalidate(organizer, _ID)
+        self._store.cache.invalidate(organizer, _RECORD_ID)
         if (
             existing is not None
             and existing.value.provider == TEST_MODE_PROVIDER
             and account.provider != TEST_MODE_PROVIDER
         ):
-            await self._test_mode_cleanup.end(organizer)
+            await self._test_mode_cleanup.schedule_deletion(organizer)
         return await self._account_out(request, account)
 
     @Operation(
@@ -379,12 +379,12 @@ class ProviderAccounts:
         problems=("no_payment_account",),
     )
     async def remove(self, organizer: str) -> None:
-        existing = await self._store.records.get(organizer, _ID)
-        if not await self._store.records.remove(organizer, _ID):
+        existing = await self._store.records.get(organizer, _RECORD_ID)
+        if not await self._store.records.remove(organizer, _RECORD_ID):
             raise Problem("no_payment_account")
-        self._store.recent.invalidate(organizer, _ID)
+        self._store.cache.invalidate(organizer, _RECORD_ID)
         if existing is not None and existing.value.provider == TEST_MODE_PROVIDER:
-            await self._test_mode_cleanup.end(organizer)
+            await self._test_mode_cleanup.schedule_deletion(organizer)
 
     async def _complete_secrets(
         self, organizer: str, account: StoredProviderAccount, previous: StoredProviderAccount
@@ -411,7 +411,7 @@ class ProviderAccounts:
         return f"{self._settings.current.base_url}/payment-notices/{account.provider}/{organizer}"
 
     async def _require_account(self, organizer: str) -> StoredProviderAccount:
-        account = await self._store.of(organizer)
+        account = await self._store.current_account(organizer)
         if account is None:
             raise Problem("no_payment_account")
         return account

@@ -1,7 +1,7 @@
 """Computes how much of an online payment's failed refunds is still owed.
 
 The amount shrinks when the money pays for something else, moves with a rebooking, or is refunded in another
-way. A `Holding` is the payment's money in one registration.
+way. A `PaymentShare` is the payment's money in one registration.
 """
 
 from __future__ import annotations
@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.payments.online.holdings import Holding, HoldingLookup
+from veltrix.payments.online.holdings import HoldingLookup, PaymentShare
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord
-from veltrix.payments.online.refunds_legacy import LegacyFailures, account_knows_failure, still_owed_minor
+from veltrix.payments.online.refunds_legacy import LegacyFailures, is_failure_recorded, still_owed_minor
 from veltrix.payments.online.unresolved_refunds import UnresolvedRefundIndex
 from veltrix.ports.payment_provider import RefundState
 from veltrix.records.store import Record
@@ -24,7 +24,7 @@ class FailedRefund:
     """A failed refund, and the holding that now contains its money."""
 
     refund: OnlineRefund
-    holding: Holding
+    holding: PaymentShare
     is_legacy: bool
     """Whether the refund failed in release 0.7.0 or older, which did not record failures in the registration.
 
@@ -58,8 +58,8 @@ class FailedRefunds:
         self.legacy = legacy
         self.unresolved = unresolved
 
-    async def of(
-        self, record: Record[PaymentRecord], loaded: Mapping[str, Holding] | None = None
+    async def for_payment(
+        self, record: Record[PaymentRecord], loaded: Mapping[str, PaymentShare] | None = None
     ) -> list[FailedRefund]:
         """Return the payment's failed refunds, newest first. Holdings in `loaded` are not read again."""
         failures, holdings = [], dict(loaded or {})
@@ -73,32 +73,32 @@ class FailedRefunds:
                 continue
             holdings[refund.registration] = holding
             may_be_owed = refund.recorded and not refund.seen and not refund.nothing_owed
-            if may_be_owed and not account_knows_failure(holding, refund):
+            if may_be_owed and not is_failure_recorded(holding, refund):
                 holding = await self.legacy.follow_rebookings(holding)
                 holding = holdings.setdefault(holding.registration.id, holding)
-            is_legacy = may_be_owed and not account_knows_failure(holding, refund)
+            is_legacy = may_be_owed and not is_failure_recorded(holding, refund)
             failures.append(FailedRefund(refund, holding, is_legacy))
         for holding in holdings.values():
             _assign_owed(holding, [failure for failure in failures if failure.holding is holding])
         return failures
 
 
-def _assign_owed(holding: Holding, failures: list[FailedRefund]) -> None:
+def _assign_owed(holding: PaymentShare, failures: list[FailedRefund]) -> None:
     """Set `owed_minor` of each failure to its share of what the holding still owes."""
-    recorded_failures = [failure for failure in failures if account_knows_failure(holding, failure.refund)]
-    _spread(
+    recorded_failures = [failure for failure in failures if is_failure_recorded(holding, failure.refund)]
+    _distribute_owed(
         holding.line.failed_minor,
         [failure for failure in recorded_failures if not failure.refund.nothing_owed],
     )
     if legacy := [failure for failure in failures if failure.is_legacy]:
-        _spread(still_owed_minor(holding, [failure.refund for failure in legacy]), legacy)
+        _distribute_owed(still_owed_minor(holding, [failure.refund for failure in legacy]), legacy)
     for failure in failures:
         if not failure.refund.recorded and not failure.refund.seen:  # the payment is in no registration
             failure.owed_minor = failure.refund.amount_minor
 
 
-def _spread(owed_minor: int, failures: list[FailedRefund]) -> None:
-    for index, part_minor in in_turn(
+def _distribute_owed(owed_minor: int, failures: list[FailedRefund]) -> None:
+    for index, part_minor in take_in_order(
         owed_minor, enumerate(failure.refund.amount_minor for failure in failures)
     ):
         failures[index].owed_minor = part_minor

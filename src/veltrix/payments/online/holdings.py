@@ -1,7 +1,7 @@
 """Finds the registrations that hold the money of an online payment.
 
 The money follows the tickets when they are transferred to another person or rebooked to another date, so one
-payment can be spread over several registrations. Each share is a `Holding`.
+payment can be spread over several registrations. Each share is a `PaymentShare`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from veltrix.ports.queries import Queries
 
 
 @dataclass(frozen=True, slots=True)
-class Holding:
+class PaymentShare:
     """One registration's share of a payment."""
 
     event: Event
@@ -36,7 +36,7 @@ class Holding:
     """All refunds of the registration by id, including refunds of other payments."""
 
     @property
-    def is_gone(self) -> bool:
+    def is_inactive(self) -> bool:
         """Whether the registration is no longer active, or its event is cancelled."""
         return self.registration.status not in ACTIVE or self.event.status is EventStatus.CANCELLED
 
@@ -49,7 +49,7 @@ class Holding:
         return refund_id in self.refunds and self.refunds[refund_id].status is status
 
 
-def holding_of(event: Event, registration: Registration, payment_id: str) -> Holding:
+def holding_of(event: Event, registration: Registration, payment_id: str) -> PaymentShare:
     statement = statement_of(event, registration)
     line = next((line for line in statement.payments if line.payment.id == payment_id), None)
     if line is None:
@@ -63,7 +63,7 @@ def holding_of(event: Event, registration: Registration, payment_id: str) -> Hol
             arrived_minor=0,
         )
         line = PaymentLine(registration.id, payment, by_previous_holder=False, refund_source=payment.source)
-    return Holding(event, registration, line, {refund.id: refund for refund in statement.refunds})
+    return PaymentShare(event, registration, line, {refund.id: refund for refund in statement.refunds})
 
 
 class HoldingLookup:
@@ -71,13 +71,13 @@ class HoldingLookup:
         self._queries = queries
         self._event_cache = event_cache
 
-    async def load(self, registration_id: str, payment_id: str) -> Holding | None:
+    async def load(self, registration_id: str, payment_id: str) -> PaymentShare | None:
         registration = await self._queries.registration(registration_id)
         return None if registration is None else await self._holding(registration, payment_id)
 
-    async def follow(
+    async def find_all(
         self, payment_id: str, bought: Iterable[Registration], known_ids: Iterable[str]
-    ) -> dict[str, Holding]:
+    ) -> dict[str, PaymentShare]:
         """Return the payment's holdings by registration id.
 
         Starts from the registrations in `bought` and `known_ids`, and follows their transfers and rebookings.
@@ -101,11 +101,11 @@ class HoldingLookup:
             pending = _successor_ids(loaded)
         return holdings
 
-    async def _holding(self, registration: Registration, payment_id: str) -> Holding:
+    async def _holding(self, registration: Registration, payment_id: str) -> PaymentShare:
         return holding_of((await self._event_cache.find(registration.event)).event, registration, payment_id)
 
 
-def _successor_ids(holdings: Iterable[Holding]) -> list[str]:
+def _successor_ids(holdings: Iterable[PaymentShare]) -> list[str]:
     ids = []
     for holding in holdings:
         ids += transferred_registration_ids(holding.registration)

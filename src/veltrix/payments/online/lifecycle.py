@@ -41,11 +41,16 @@ from veltrix.payments.online.books.disputes import Disputes
 from veltrix.payments.online.books.reversals import reverse_test_payment
 from veltrix.payments.online.books.statements import ProviderStatements
 from veltrix.payments.online.failed_refunds import FailedRefunds
-from veltrix.payments.online.holdings import Holding, holding_of
+from veltrix.payments.online.holdings import PaymentShare, holding_of
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.poll_schedule import next_poll_ms
 from veltrix.payments.online.problems import PaymentProblemIndex
-from veltrix.payments.online.purchases import Purchases, RecordedPaymentResult, closing_periods, opened_of
+from veltrix.payments.online.purchases import (
+    Purchases,
+    RecordedPaymentResult,
+    closing_periods,
+    open_checkout_of,
+)
 from veltrix.payments.online.records import (
     PaymentRecord,
     RefundReason,
@@ -63,7 +68,7 @@ from veltrix.payments.online.throttle import Endpoint, ProviderThrottle
 from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.payment_provider import (
-    Opening,
+    CheckoutRequest,
     ProviderPayment,
     ProviderPaymentState,
     RateLimit,
@@ -140,17 +145,17 @@ class OnlinePayments:
             records,
             self._step,
             retries,
-            at_once=round(buyers_per_s * limits.PROVIDER_STEP_S),
-            stalls_as=_work_kind,
+            concurrency=round(buyers_per_s * limits.PROVIDER_STEP_S),
+            failure_kind_of=_work_kind,
         )
         self._requested_polls = RequestedPolls(
             ports.clock, self.work, self._throttle, self.advance, self._latest
         )
-        self._to_check: dict[tuple[str, str], dict[str, int]] = {}
+        self._pending_checks: dict[tuple[str, str], dict[str, int]] = {}
         """The versions of registrations whose facts call for a check, by organizer and payment."""
-        self._unclosed: dict[str, NumberedFact] = {}
+        self._holds_awaiting_close: dict[str, NumberedFact] = {}
         """The latest fact of each registration whose hold keeps waiting for its checkout to be closed."""
-        self._checks_failures = True
+        self._must_check_failures = True
         """Whether all failed refunds await a check: after the start, and after new rules were adopted."""
 
     async def begin(
@@ -168,9 +173,9 @@ class OnlinePayments:
         With `at_door`, the payer may not see the registration. With `on_page`, they return to our page in
         `language`, and unless at the door, pay for all occurrences of their booking.
         """
-        find_unpaid = partial(self.purchases.owed_with, all_dates=on_page and not at_door)
+        find_unpaid = partial(self.purchases.registrations_to_pay, all_dates=on_page and not at_door)
         requested, unpaid = registration, await find_unpaid(registration)
-        checkout = opened_of(unpaid[0])
+        checkout = open_checkout_of(unpaid[0])
         existing = None if checkout is None else await self.records.get(organizer, checkout.id)
         if existing is not None:
             existing = await self._expedite(existing)
@@ -180,7 +185,7 @@ class OnlinePayments:
                 return existing
             unpaid = await find_unpaid(await self._ports.queries.registration(requested.id) or requested)
         registration = unpaid[0]
-        account = await self.accounts.of(organizer)
+        account = await self.accounts.current_account(organizer)
         if account is None:
             raise Problem("no_payment_account")
         closes_ms = self._ports.clock.now_ms() + limits.PROVIDER_PAGE_MINUTES * 60_000
@@ -202,7 +207,7 @@ class OnlinePayments:
             await submit(command)  # if refused, `_open` deletes the record
         return await self._expedite(record)
 
-    async def return_to(self, record: Record[PaymentRecord], url: str) -> Record[PaymentRecord]:
+    async def set_return_url(self, record: Record[PaymentRecord], url: str) -> Record[PaymentRecord]:
         """Set the URL to which the payer is redirected after returning from the provider."""
         while record.value.return_url != url:
             changed = await self.records.change(record, replace(record.value, return_url=url))
@@ -217,14 +222,16 @@ class OnlinePayments:
         throttle = self._throttle(record.document.organizer)
         if record.value.stage is not Stage.WAITING:
             throttle.dequeue(record.id)
-            return await (self.advance(record) if await self.is_outdated(record) else self.check(record))
+            return await (
+                self.advance(record) if await self.is_outdated(record) else self.poll_for_visitor(record)
+            )
         if throttle.is_queued(record.id) or throttle.is_crowded or throttle.wait_s > _MAX_WAIT_S:
             throttle.enqueue(record.id)
             return record
-        with throttle.opening():
+        with throttle.direct_checkout():
             return await self.advance(record)
 
-    async def check(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+    async def poll_for_visitor(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Advance the payment for a visitor, rate-limited. `looked_ms` shows whether it was polled."""
         return await self._requested_polls.poll(record)
 
@@ -232,33 +239,43 @@ class OnlinePayments:
         """Open a waiting payer's checkout if a backoff or a possibly dead worker's lease delays it."""
         due_in_s = (record.document.due_ms - self._ports.clock.now_ms()) / 1000
         is_stuck = _RETRY_DELAY_MS / 1000 < due_in_s < limits.WORK_LEASE_S - limits.PAYER_TAKES_OVER_S
-        return await self.check(record) if is_stuck and record.value.stage is Stage.WAITING else record
+        return (
+            await self.poll_for_visitor(record)
+            if is_stuck and record.value.stage is Stage.WAITING
+            else record
+        )
 
     async def check_on_return(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Poll for a returning payer. A rate-limited first poll jumps the queue: no webhook may come."""
-        record, now_ms = await self.check(record), self._ports.clock.now_ms()
+        record, now_ms = await self.poll_for_visitor(record), self._ports.clock.now_ms()
         is_due = is_due_or_leased(record, now_ms)
         if record.value.stage is Stage.OPEN and not record.value.looked_ms and not is_due:
             record = await self._store(record, record.value, await self._front_of_queue_ms(now_ms) or now_ms)
             self.work.wake()
         return record
 
-    async def opened(self, organizer: str, registration: Registration) -> Record[PaymentRecord] | None:
+    async def find_open_checkout(
+        self, organizer: str, registration: Registration
+    ) -> Record[PaymentRecord] | None:
         """Return the open checkout of the registration's current holder, if any."""
-        opened = opened_of(registration)
+        opened = open_checkout_of(registration)
         record = None if opened is None else await self.records.get(organizer, opened.id)
         if record is not None and record.value.stage is not Stage.WAITING:
             self._throttle(organizer).dequeue(record.id)
-        return record if record is not None and record.value.is_of_holder(registration) else None
+        return record if record is not None and record.value.belongs_to_current_holder(registration) else None
 
     async def is_outdated(self, record: Record[PaymentRecord]) -> bool:
         """Whether the checkout still has a `url` although it must no longer be paid."""
         value = record.value
-        return bool(value.url) and not await self._is_payable(record, await self.purchases.of(value))
+        return bool(value.url) and not await self._is_payable(
+            record, await self.purchases.load_registrations(value)
+        )
 
-    async def payable(self, organizer: str, registration: Registration) -> Record[PaymentRecord] | None:
+    async def find_payable_checkout(
+        self, organizer: str, registration: Registration
+    ) -> Record[PaymentRecord] | None:
         """Return the open checkout if the registration's holder may still pay it."""
-        record = await self.opened(organizer, registration)
+        record = await self.find_open_checkout(organizer, registration)
         return None if record is None or await self.is_outdated(record) else record
 
     def wait_s(self, record: Record[PaymentRecord]) -> float:
@@ -281,8 +298,8 @@ class OnlinePayments:
 
     async def _step(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         organizer, now_ms = record.document.organizer, self._ports.clock.now_ms()
-        account = await self.accounts.of(organizer)
-        registrations = await self.purchases.of(record.value)
+        account = await self.accounts.current_account(organizer)
+        registrations = await self.purchases.load_registrations(record.value)
         if record.value.in_test_mode and (account is None or account.provider != TEST_MODE_PROVIDER):
             return await self.test_cleanup.delete(record)
         if account is None or not registrations:
@@ -296,7 +313,7 @@ class OnlinePayments:
             if record.value.stage is Stage.OPEN:
                 return await self._poll_open(record, registrations, account)
             if record.value.stage is Stage.PAID:
-                return await self._follow_paid(record, registrations, account)
+                return await self._process_paid(record, registrations, account)
             return await self._store(record, record.value, due_ms=0)
         except OutcomeUnknown:
             value = deepcopy(record.value)
@@ -316,18 +333,18 @@ class OnlinePayments:
             _log.warning("payment_not_read", payment=record.id, error=str(error))
             return await self._store(record, record.value, now_ms + _DAY_MS)
 
-    async def _follow_paid(
+    async def _process_paid(
         self, record: Record[PaymentRecord], registrations: list[Registration], account: StoredProviderAccount
     ) -> Record[PaymentRecord]:
         now_ms = self._ports.clock.now_ms()
         record = await self._poll_paid(record, account)
-        registrations += await self.purchases.transferred_of(record.value)
-        holdings = await self.failures.holdings.follow(record.id, registrations, record.value.versions)
+        registrations += await self.purchases.load_transferred(record.value)
+        holdings = await self.failures.holdings.find_all(record.id, registrations, record.value.versions)
         if record.value.needs_reversal and await reverse_test_payment(
             record, holdings, self.purchases, self.statements
         ):
             return await self._store(record, replace(record.value, needs_reversal=False), now_ms)
-        if (value := await self._disputes.follow(record, holdings)) != record.value:
+        if (value := await self._disputes.process(record, holdings)) != record.value:
             return await self._store(record, value, now_ms)
         record = await self._announce_failures(record, holdings)
         record, is_complete = await self.refunds.advance(record, holdings, account)
@@ -339,7 +356,7 @@ class OnlinePayments:
 
         Repeat this until the payment is paid and has no unread refunds. Other work is left due.
         """
-        account = await self.accounts.of(record.document.organizer)
+        account = await self.accounts.current_account(record.document.organizer)
         if account is None:
             raise Problem("no_payment_account")
         account = account.resolve(record.value.account_id)
@@ -347,7 +364,9 @@ class OnlinePayments:
         provider = self.accounts.providers[record.value.provider]
         status = await provider.look(account.credentials, record.value.provider_id)
         if record.value.stage is Stage.OPEN and status.state is ProviderPaymentState.PAID:
-            record = await self._mark_paid(record, await self.purchases.of(record.value), status)
+            record = await self._mark_paid(
+                record, await self.purchases.load_registrations(record.value), status
+            )
         if record.value.stage is not Stage.PAID:
             return record
         value, now_ms = deepcopy(record.value), self._ports.clock.now_ms()
@@ -357,7 +376,7 @@ class OnlinePayments:
             raise Problem("unavailable").retry_after(1)
         record = marked
         for _ in range(_TAKEOVER_ROUNDS):
-            await self._ports.queries.barrier()  # the next reads must include the commands decided so far
+            await self._ports.queries.sync_reads()  # the next reads must include the commands decided so far
             record, _ = await self.refunds.advance(
                 record, await self.holdings_of(record), account, may_send=False
             )
@@ -365,13 +384,16 @@ class OnlinePayments:
                 break
         return await self.problems.update(record)
 
-    async def holdings_of(self, record: Record[PaymentRecord]) -> dict[str, Holding]:
-        bought = [*await self.purchases.of(record.value), *await self.purchases.transferred_of(record.value)]
-        return await self.failures.holdings.follow(record.id, bought, record.value.versions)
+    async def holdings_of(self, record: Record[PaymentRecord]) -> dict[str, PaymentShare]:
+        bought = [
+            *await self.purchases.load_registrations(record.value),
+            *await self.purchases.load_transferred(record.value),
+        ]
+        return await self.failures.holdings.find_all(record.id, bought, record.value.versions)
 
     async def poll_soon(self, organizer: str, registration: Registration) -> None:
         """Queue a poll for a returning payer in case the webhook is lost, unless the provider is busy."""
-        record, now_ms = await self.opened(organizer, registration), self._ports.clock.now_ms()
+        record, now_ms = await self.find_open_checkout(organizer, registration), self._ports.clock.now_ms()
         if record is None or record.value.stage is not Stage.OPEN:
             return
         quiet_ms = now_ms - max(record.value.looked_ms, record.document.created_ms)
@@ -380,22 +402,22 @@ class OnlinePayments:
             await self.records.change(record, record.value, due_ms=now_ms)
             self.work.wake()
 
-    def learn(self, numbered: NumberedFact) -> None:
+    def on_fact(self, numbered: NumberedFact) -> None:
         """Queue a check of the payments that a changed registration may need refunded or closed."""
         fact = numbered.fact
         if (registration := fact.registration) is not None:
             for payment in payments_to_check(registration):
-                self._to_check.setdefault((fact.organizer, payment), {})[registration.id] = (
+                self._pending_checks.setdefault((fact.organizer, payment), {})[registration.id] = (
                     registration.version
                 )
                 self.work.wake()
             if closing_periods(numbered):
-                self._unclosed[registration.id] = numbered
+                self._holds_awaiting_close[registration.id] = numbered
         elif fact.kind is FactKind.RULES_ADOPTED:
-            self._checks_failures = True
+            self._must_check_failures = True
             self.work.wake()
 
-    async def due_now(self, organizer: str, payment: str, versions: Mapping[str, int] | None = None) -> None:
+    async def make_due(self, organizer: str, payment: str, versions: Mapping[str, int] | None = None) -> None:
         """Make a payment due: after a webhook, or after facts about registrations with these versions."""
         now_ms = self._ports.clock.now_ms()
         while (record := await self.records.get(organizer, payment)) is not None:
@@ -458,20 +480,22 @@ class OnlinePayments:
         await self.work.run_overlapping(self._prepare_round)
 
     async def _prepare_round(self) -> None:
-        """Before each round of work, make the payments due that `learn` has queued."""
+        """Before each round of work, make the payments due that `on_fact` has queued."""
         for throttle in self._throttles.values():
             # A new payment becomes due `_RETRY_DELAY_MS` after it joins the queue.
             throttle.forget_until(self.work.caught_up_ms - _RETRY_DELAY_MS)
-        if self._checks_failures:
+        if self._must_check_failures:
             await self._check_failures()
-        while self._to_check:
-            organizer, payment = key = next(iter(self._to_check))
-            versions = dict(self._to_check[key])
-            await self.due_now(organizer, payment, versions)  # if this fails, it is repeated
-            if self._to_check[key] == versions:
-                del self._to_check[key]
-        for registration_id in [*self._unclosed]:  # if this fails, the hold's next extension repeats it
-            await self._close_if_lost(self._unclosed.pop(registration_id))
+        while self._pending_checks:
+            organizer, payment = key = next(iter(self._pending_checks))
+            versions = dict(self._pending_checks[key])
+            await self.make_due(organizer, payment, versions)  # if this fails, it is repeated
+            if self._pending_checks[key] == versions:
+                del self._pending_checks[key]
+        for registration_id in [
+            *self._holds_awaiting_close
+        ]:  # if this fails, the hold's next extension repeats it
+            await self._close_if_lost(self._holds_awaiting_close.pop(registration_id))
 
     async def _close_if_lost(self, numbered: NumberedFact) -> None:
         """Close a checkout whose record was lost in a restore, so that its hold can end.
@@ -479,26 +503,26 @@ class OnlinePayments:
         It cannot be polled, so a comparison with the provider must first show whether it was paid.
         """
         organizer, registration = numbered.fact.organizer, numbered.fact.registration
-        checkout = None if registration is None else opened_of(registration)
+        checkout = None if registration is None else open_checkout_of(registration)
         if registration is None or checkout is None or await self.records.get(organizer, checkout.id):
             return
         now_ms = self._ports.clock.now_ms()
         if closing_periods(numbered) == 1:
             await self._unaccounted.compare_again(organizer, now_ms)
-        elif await self._unaccounted.is_compared(organizer, now_ms):
+        elif await self._unaccounted.are_comparisons_finished(organizer, now_ms):
             await self.purchases.close_lost(registration, checkout.id)
 
     async def _check_failures(self) -> None:
         """Queue a check of failed refunds and chargebacks, which upgraded rules may now record."""
-        self._checks_failures = False
+        self._must_check_failures = False
         try:
             for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
-                for record in await self.problems.indexed(organizer):
-                    if record.value.is_stuck:
-                        self._to_check.setdefault((organizer, record.id), {})
+                for record in await self.problems.list_indexed(organizer):
+                    if record.value.blocks_automatic_refunds:
+                        self._pending_checks.setdefault((organizer, record.id), {})
         except PortError as error:
             _log.warning("payments_not_read", error=str(error))
-            self._checks_failures = True
+            self._must_check_failures = True
 
     async def _create_record(
         self, organizer: str, record_id: str, registration: Registration, value: PaymentRecord
@@ -539,7 +563,7 @@ class OnlinePayments:
         shares = {
             registration.id: opened.amount_minor
             for registration in held
-            if (opened := opened_of(registration)) is not None
+            if (opened := open_checkout_of(registration)) is not None
         }
         value.amount_minor = sum(shares.values()) + sum(value.transferred.values())
         value.currency = held[0].seats[0].currency
@@ -564,7 +588,7 @@ class OnlinePayments:
 
     async def _build_checkout_request(
         self, record: Record[PaymentRecord], value: PaymentRecord, registration: Registration
-    ) -> Opening:
+    ) -> CheckoutRequest:
         document = record.document
         cached_event = await self._event_cache.latest(document.event)
         (data,) = await decrypt_registrations(self._ports.vault, [registration])
@@ -575,7 +599,7 @@ class OnlinePayments:
         if not value.at_door:  # the registration drops the checkout's id once it is paid or closed
             return_url += f"{'&' if value.on_page else '?'}payment={record.id}"
         webhook_url = self._links.provider_webhook(value.provider, document.organizer)
-        return Opening(
+        return CheckoutRequest(
             record.id,
             value.attempt,
             value.amount_minor,
@@ -647,7 +671,7 @@ class OnlinePayments:
         return await self._store(record, value, now_ms)
 
     async def _announce_failures(
-        self, record: Record[PaymentRecord], holdings: Mapping[str, Holding]
+        self, record: Record[PaymentRecord], holdings: Mapping[str, PaymentShare]
     ) -> Record[PaymentRecord]:
         """Queue the webhooks of failed refunds that no fact reports."""
         document, value = record.document, deepcopy(record.value)
@@ -703,7 +727,7 @@ class OnlinePayments:
         value.stage, value.url, value.paid_ms = Stage.PAID, "", now_ms
         value.amount_minor, value.reference = status.paid_minor, status.reference
         value.update_from(status, now_ms)
-        late = list[tuple[Holding, int]]()
+        late = list[tuple[PaymentShare, int]]()
         for registration, amount_minor, decided in recorded:
             updated = value.note_decision(decided)
             if (
@@ -721,17 +745,19 @@ class OnlinePayments:
                     holder_id = holding.registration.id
                     requested = [refund for refund in value.refunds if refund.registration == holder_id]
                     late_minor = too_late_minor(holding) - sum(refund.amount_minor for refund in requested)
-                    if holding.is_gone and late_minor > 0:  # the organizer may have refunded it
+                    if holding.is_inactive and late_minor > 0:  # the organizer may have refunded it
                         late.append((holding, late_minor))
         self.refunds.add_late(value, record.id, late)
         return value
 
-    async def _holdings_after_payment(self, payment_id: str, registration: Registration) -> list[Holding]:
+    async def _holdings_after_payment(
+        self, payment_id: str, registration: Registration
+    ) -> list[PaymentShare]:
         """Return the holdings for which a payment may be too late, following transfers if cancelled."""
         event = (await self._event_cache.latest(registration.event)).event
         if event.status is not EventStatus.CANCELLED:
             return [holding_of(event, registration, payment_id)]
-        return list((await self.failures.holdings.follow(payment_id, [registration], ())).values())
+        return list((await self.failures.holdings.find_all(payment_id, [registration], ())).values())
 
     async def _close(self, record: Record[PaymentRecord], problem: str = "") -> Record[PaymentRecord]:
         """Record that the checkout is closed."""
@@ -748,7 +774,7 @@ class OnlinePayments:
         """Whether the checkout takes test money although the organizer now has a live key."""
         if not record.value.is_test:
             return False
-        account = await self.accounts.of(record.document.organizer)
+        account = await self.accounts.current_account(record.document.organizer)
         return account is not None and not account.test
 
     async def _is_payable(self, record: Record[PaymentRecord], registrations: Sequence[Registration]) -> bool:
@@ -762,9 +788,9 @@ class OnlinePayments:
 
     async def _is_payable_for(self, record: Record[PaymentRecord], registration: Registration) -> bool:
         """Whether the checkout belongs to the current holder, matches the amount due and has not expired."""
-        if not record.value.is_of_holder(registration):
+        if not record.value.belongs_to_current_holder(registration):
             return False
-        opened, ends_ms = opened_of(registration), registration.hold_deadline_ms
+        opened, ends_ms = open_checkout_of(registration), registration.hold_deadline_ms
         if opened is None or opened.id != record.id or registration.status not in SEATED:
             return False
         if opened.closing_until_ms is not UNSET or (

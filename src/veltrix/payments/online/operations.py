@@ -21,12 +21,12 @@ from veltrix.domain.statement import statement_of
 from veltrix.organizers.websites import WebsiteOperations, origin_of
 from veltrix.payments.online.accounts import SecretCheck, StoredProviderAccount
 from veltrix.payments.online.check.operations import AccountChecks
-from veltrix.payments.online.check.steps import CHECK_PAYMENT
+from veltrix.payments.online.check.steps import CHECK_PAYMENT_PREFIX
 from veltrix.payments.online.failed_refunds import FailedRefund
 from veltrix.payments.online.holdings import holding_of
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.payer import payer_of
-from veltrix.payments.online.purchases import opened_of
+from veltrix.payments.online.purchases import open_checkout_of
 from veltrix.payments.online.records import OnlineRefund, PaymentMode, PaymentRecord, RefundReason, Stage
 from veltrix.payments.online.throttle import retry_after_s
 from veltrix.payments.online.webhook_monitor import PAYMENT_ID, WebhookMonitor
@@ -45,11 +45,11 @@ from veltrix.web.authorization import Audience
 from veltrix.web.cursors import encode_time_cursor, page_size, parse_time_cursor
 from veltrix.web.headers import REPLAYED
 from veltrix.web.operations import (
-    BY_REF_CHANGING,
     CURSOR,
     LIMIT,
     ORGANIZER,
     PUBLIC,
+    REGISTRATION_CHANGE_ERRORS,
     Operation,
 )
 from veltrix.web.problems import FieldFault, MoneyParam, Problem, invalid_body
@@ -206,7 +206,7 @@ class OnlinePaymentOperations:
         example={},
         returns="The payment",
         problems=(
-            *BY_REF_CHANGING,
+            *REGISTRATION_CHANGE_ERRORS,
             Refusal.PAYMENT_REFUSED,
             Refusal.NOT_HELD,
             "no_payment_account",
@@ -228,7 +228,7 @@ class OnlinePaymentOperations:
             ),
         )
         if body.return_url:
-            record = await self._payments.return_to(record, body.return_url)
+            record = await self._payments.set_return_url(record, body.return_url)
         # A retry with the same idempotency key passes this id to `_replay_checkout`.
         request.result = record.id
         return self._checkout_response(record)
@@ -290,7 +290,7 @@ class OnlinePaymentOperations:
         returns="The payments",
         problems=("unknown_registration",),
     )
-    async def of_registration(self, access: RegistrationAccess) -> PaymentList:
+    async def list_for_registration(self, access: RegistrationAccess) -> PaymentList:
         event, registration = access.cached_event.event, access.registration
         payment_ids = [
             line.payment.id
@@ -299,7 +299,7 @@ class OnlinePaymentOperations:
         ]
         disputes = registration.account.disputes if registration.account else ()
         payment_ids += [dispute.payment for dispute in disputes if dispute.payment not in payment_ids]
-        if (checkout := opened_of(registration)) is not None and checkout.id not in payment_ids:
+        if (checkout := open_checkout_of(registration)) is not None and checkout.id not in payment_ids:
             payment_ids.append(checkout.id)
         records = [
             await self._payments.records.get(event.organizer, payment_id) for payment_id in payment_ids
@@ -360,7 +360,7 @@ class OnlinePaymentOperations:
                 fault = "payment_disputed"
             raise invalid_body(FieldFault("/amount_minor", fault, {"most": maximum}))
         value = deepcopy(record.value)
-        failures = await self._payments.failures.of(
+        failures = await self._payments.failures.for_payment(
             Record(value, record.document), {registration.id: holding}
         )
         _settle_retried([failure for failure in failures if failure.holding is holding], amount_minor)
@@ -383,9 +383,9 @@ class OnlinePaymentOperations:
         returns="The payments",
         problems=("unknown_event",),
     )
-    async def problems(self, event: Event) -> PaymentList:
+    async def list_problems(self, event: Event) -> PaymentList:
         """List the event's payments that need the organizer's attention."""
-        records = await self._payments.problems.of(event.organizer, event.id)
+        records = await self._payments.problems.list_unresolved(event.organizer, event.id)
         return PaymentList([await self._organizer_view(record) for record in records], next_cursor=None)
 
     @Operation(
@@ -399,10 +399,10 @@ class OnlinePaymentOperations:
         returns="The sum",
         problems=("unknown_event",),
     )
-    async def unsent(self, event: Event) -> UnsentRefunds:
+    async def read_unsendable(self, event: Event) -> UnsentRefunds:
         """Return the event's money that cannot be refunded automatically."""
         sums = UnsentRefunds()
-        unsent = await self._payments.problems.unsent(event.organizer)
+        unsent = await self._payments.problems.find_unsendable(event.organizer)
         for registration_id, payments in unsent.by_registration.items():
             if payments[0].event.id == event.id and (
                 registration := await self._queries.registration(registration_id)
@@ -457,7 +457,7 @@ class OnlinePaymentOperations:
         if record.document.event != event.id or value.stage is not Stage.PAID:
             raise Problem("unknown_payment")
         if value.mode is PaymentMode.UNKNOWN:
-            if account := await accounts.of(event.organizer):
+            if account := await accounts.current_account(event.organizer):
                 with suppress(Rejected):
                     credentials = account.resolve(value.account_id).credentials
                     value.set_mode(
@@ -490,7 +490,7 @@ class OnlinePaymentOperations:
         if await self._payments.is_outdated(record):
             response.url = None
         refunds = {refund.id: refund for refund in response.refunds}
-        for failure in await self._payments.failures.of(record):
+        for failure in await self._payments.failures.for_payment(record):
             refund = refunds[failure.refund.id]
             refund.unsettled = failure.is_open and refund.id not in record.value.dismissed
             if not failure.owed_minor:
@@ -510,29 +510,29 @@ class OnlinePaymentOperations:
         documented=False,
         open_to=Audience.EVERYBODY,
     )
-    async def notice(self, request: HttpRequest) -> HttpResponse:
+    async def receive_webhook(self, request: HttpRequest) -> HttpResponse:
         """Receive a provider's webhook, and schedule a poll of the payment that it is about."""
         body = await request.body(limits.PROVIDER_NOTICE_MAX_BYTES)
         organizer = request.params["organizer"]
-        stored = await self._payments.accounts.of(organizer)
+        stored = await self._payments.accounts.current_account(organizer)
         accounts = stored.accounts_at(request.params["provider"]) if stored else []
         if not accounts:
-            self._webhooks.junk()
+            self._webhooks.count_junk()
             raise Problem("not_found")
         account = accounts[0]
         try:
             account, payment = await self._verify(request, body, accounts)
         except Rejected as error:
             lacks_webhook = partial(self._payments.lacks_webhook, account)
-            if await self._webhooks.rejected(organizer, body, str(error), lacks_webhook):
+            if await self._webhooks.count_rejected(organizer, body, str(error), lacks_webhook):
                 await self._payments.accounts.record_check(organizer, account, SecretCheck.REFUSED)
             raise Problem("not_found") from None
-        self._webhooks.accepted()
+        self._webhooks.count_accepted()
         if payment is not None:
-            if payment.startswith(CHECK_PAYMENT):
-                await self._checks.note_webhook(organizer, payment)
+            if payment.startswith(CHECK_PAYMENT_PREFIX):
+                await self._checks.record_webhook(organizer, payment)
             else:
-                await self._payments.due_now(organizer, payment)
+                await self._payments.make_due(organizer, payment)
             if account.notice_secret and account.notice_secret_check is SecretCheck.NOT_CHECKED:
                 await self._webhooks.forget_refusals(organizer)  # they concerned the previous secret
             await self._payments.accounts.record_check(organizer, account, SecretCheck.ACCEPTED)

@@ -5,14 +5,16 @@ from __future__ import annotations
 
 from veltrix.commands.buyers import find_buyer
 from veltrix.encoding.encryption import Person
-from veltrix.payments.online.holdings import Holding
+from veltrix.payments.online.holdings import PaymentShare
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 from veltrix.schemas.personal_data import decrypt_payloads
 
 
-async def payer_of(queries: Queries, vault: Vault, payment: PaymentRecord, holding: Holding) -> Person | None:
+async def payer_of(
+    queries: Queries, vault: Vault, payment: PaymentRecord, holding: PaymentShare
+) -> Person | None:
     """Return the payer with their current address, or None if they were erased or are unknown."""
     buyer = await find_buyer(queries, holding.registration, holding.line.payment.payer)
     if buyer is None:

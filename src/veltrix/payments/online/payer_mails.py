@@ -17,7 +17,7 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
-from veltrix.payments.online.holdings import Holding
+from veltrix.payments.online.holdings import PaymentShare
 from veltrix.payments.online.payer import payer_in_record
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord
 from veltrix.ports.payment_provider import RefundState
@@ -54,7 +54,9 @@ class PayerRefundMails:
         self._deliverability = deliverability
         self._mailer = mailer
 
-    async def notify(self, record: Record[PaymentRecord], refund: OnlineRefund, holding: Holding) -> None:
+    async def notify(
+        self, record: Record[PaymentRecord], refund: OnlineRefund, holding: PaymentShare
+    ) -> None:
         """Mail the payer that the refund was sent, failed, or was repaid in another way; once per outcome."""
         organizer, registration, spec = record.document.organizer, holding.registration, holding.event.spec
         # If the registration records both the refund and its payer, the regular refund mail is sent.

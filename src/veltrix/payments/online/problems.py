@@ -49,7 +49,7 @@ class UnsendableMoney:
 
     by_registration: Mapping[str, Sequence[_StuckMoney]]
 
-    def minor(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> int:
+    def unsendable_minor(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> int:
         """Return the part of the refund that cannot be sent, in minor units."""
         return self.preview(registration, cancelled=cancelled, percent=percent)[1]
 
@@ -145,28 +145,30 @@ class PaymentProblemIndex:
         self._index = RecordStore(ports.documents, signer, ports.entropy, "payment_problem", bytes)
         self.waiting = WaitingRefundIndex(ports, signer)
 
-    async def indexed(self, organizer: str, event: str = "") -> list[Record[PaymentRecord]]:
+    async def list_indexed(self, organizer: str, event: str = "") -> list[Record[PaymentRecord]]:
         """Return the payments that may have a problem, even a dismissed one, newest first."""
         items = self._index.scan(organizer, event=event)
         return [record async for item in items if (record := await self._payments.get(organizer, item.id))]
 
-    async def of(self, organizer: str, event: str) -> list[Record[PaymentRecord]]:
+    async def list_unresolved(self, organizer: str, event: str) -> list[Record[PaymentRecord]]:
         """Return the event's payments with problems that the organizer has not dealt with, newest first."""
-        return [record for record in await self.indexed(organizer, event) if await self.open_problems(record)]
+        return [
+            record for record in await self.list_indexed(organizer, event) if await self.open_problems(record)
+        ]
 
     async def open_problems(self, record: Record[PaymentRecord]) -> list[str]:
-        return _open_problems(record.value, await self._failures.of(record))
+        return _open_problems(record.value, await self._failures.for_payment(record))
 
-    async def unsent(self, organizer: str) -> UnsendableMoney:
+    async def find_unsendable(self, organizer: str) -> UnsendableMoney:
         """Find the money that cannot be refunded, in all events: one payment may span several."""
         by_registration: dict[str, list[_StuckMoney]] = {}
-        for record in await self.indexed(organizer):
+        for record in await self.list_indexed(organizer):
             value = record.value
-            if not value.is_stuck:
+            if not value.blocks_automatic_refunds:
                 continue
             known_ids = (value.registration, *value.dates, *value.transferred, *value.versions)
-            holdings = await self._failures.holdings.follow(record.id, (), known_ids)
-            failures = await self._failures.of(record, holdings)
+            holdings = await self._failures.holdings.find_all(record.id, (), known_ids)
+            failures = await self._failures.for_payment(record, holdings)
             for registration_id, holding in holdings.items():
                 failed_minor = sum(failure.owed_minor for failure in failures if failure.holding is holding)
                 by_registration.setdefault(registration_id, []).append(
@@ -188,7 +190,7 @@ class PaymentProblemIndex:
             holding = holding_of(event, registration, record.id)
             owed_minor = sum(
                 failure.owed_minor
-                for failure in await self._failures.of(record, {registration.id: holding})
+                for failure in await self._failures.for_payment(record, {registration.id: holding})
                 if failure.holding is holding
                 and failure.refund.lacked_balance
                 and failure.refund.id not in record.value.dismissed
@@ -231,12 +233,12 @@ class PaymentProblemIndex:
         Returns None if the request must be retried.
         """
         draft = Record(deepcopy(record.value), record.document)
-        failures = await self._failures.of(draft)
+        failures = await self._failures.for_payment(draft)
         problems, settled = _open_problems(draft.value, failures), set[str]()
         is_owed = any(failure.owed_minor for failure in failures)  # if so, `returned` covers only these
         for failure in failures:
             is_returned = returned and (failure.owed_minor > 0 if is_owed else failure.is_open)
-            if is_returned and not await self._record_return(draft, failure):
+            if is_returned and not await self._record_manual_refund(draft, failure):
                 return None
             if returned or failure.refund.nothing_owed:
                 settled.add(failure.refund.id)
@@ -254,7 +256,7 @@ class PaymentProblemIndex:
                 return await self.update(changed)
         return None
 
-    async def _record_return(self, draft: Record[PaymentRecord], failure: FailedRefund) -> bool:
+    async def _record_manual_refund(self, draft: Record[PaymentRecord], failure: FailedRefund) -> bool:
         """Record a manual refund in place of a failed one.
 
         Returns False if the command is pending or refused.
@@ -282,7 +284,7 @@ class PaymentProblemIndex:
 
 
 def _has_problem(value: PaymentRecord) -> bool:
-    return bool(value.dispute_problems) or value.is_stuck
+    return bool(value.dispute_problems) or value.blocks_automatic_refunds
 
 
 def _waiting_sum(value: PaymentRecord) -> WaitingSum:

@@ -53,7 +53,7 @@ class RecordedPaymentResult(NamedTuple):
         Returns False for a repeated command, whose result may be outdated.
         """
         # `own` is the fact that reports the command's direct result.
-        updated = None if self.decided.own is None else self.decided.own.fact.registration
+        updated = None if self.decided.result_fact is None else self.decided.result_fact.fact.registration
         if updated is None or updated.account is UNSET or updated.version <= self.registration.version:
             return False
         return self.amount_minor == sum(
@@ -79,10 +79,12 @@ class Purchases:
         self._event_cache = event_cache
         self._online_sales = online_sales
         self._commands = system_commands
-        self.dates = booked_occurrences
+        self.bookings = booked_occurrences
         self._mails = mails
 
-    async def owed_with(self, registration: Registration, *, all_dates: bool) -> list[Registration]:
+    async def registrations_to_pay(
+        self, registration: Registration, *, all_dates: bool
+    ) -> list[Registration]:
         """Return the registrations to pay in one checkout: the given registration, or its booking's unpaid
         ones.
 
@@ -91,14 +93,14 @@ class Purchases:
         """
         if not is_incomplete(registration):
             unpaid = (
-                await self.unpaid(registration, await self.dates.occurrences_of(registration))
+                await self.unpaid_confirmed(registration, await self.bookings.occurrences_of(registration))
                 if all_dates
                 else []
             )
             return unpaid or [registration]
-        return await self.held(await self.dates.occurrences_of(registration)) or [registration]
+        return await self.payable_holds(await self.bookings.occurrences_of(registration)) or [registration]
 
-    async def held(self, dates: Sequence[BookedOccurrence]) -> list[Registration]:
+    async def payable_holds(self, dates: Sequence[BookedOccurrence]) -> list[Registration]:
         """Return the held registrations among these occurrences that can be paid online, including those
         that expect a bank transfer.
         """
@@ -110,7 +112,7 @@ class Purchases:
             or await self._online_sales.accepts_real_payments(booked.event)
         ]
 
-    async def unpaid(
+    async def unpaid_confirmed(
         self, registration: Registration, dates: Sequence[BookedOccurrence]
     ) -> list[Registration]:
         """Return the confirmed, unpaid registrations among these occurrences that one checkout can cover.
@@ -132,15 +134,15 @@ class Purchases:
         )
         return [candidate for candidate in owed if _opened_id(candidate) == _opened_id(primary)]
 
-    async def of(self, payment: PaymentRecord) -> list[Registration]:
+    async def load_registrations(self, payment: PaymentRecord) -> list[Registration]:
         """Load the payer's registrations that a payment is for, starting with its main registration."""
         return await self._load([*payment.dates] or [payment.registration])
 
     async def transferred_due(self, registration: Registration) -> dict[str, int]:
         """Return what the holder still owes for tickets that they transferred, by registration id."""
-        return (await self.dates.order_occurrences(registration)).transferred_due()
+        return (await self.bookings.order_occurrences(registration)).transferred_due()
 
-    async def transferred_of(self, payment: PaymentRecord) -> list[Registration]:
+    async def load_transferred(self, payment: PaymentRecord) -> list[Registration]:
         """Load the registrations of transferred tickets that the payment also pays for."""
         return await self._load([*payment.transferred])
 
@@ -153,16 +155,18 @@ class Purchases:
         """
         held: list[Registration] = []
         for registration in registrations:
-            opened = opened_of(registration)
+            opened = open_checkout_of(registration)
             updated: Registration | None = registration
             if opened is None and record.value.dates:
                 updated = await self._open(record, registration, "open")
-            elif opened is not None and opened.id == record.id and self._needs_time(record, registration):
+            elif (
+                opened is not None and opened.id == record.id and self._needs_extension(record, registration)
+            ):
                 minute = self._ports.clock.now_ms() // _EXTEND_INTERVAL_MS  # one extension per minute
                 updated = await self._open(record, registration, f"{_EXTEND_COMMAND}/{minute}")
             if updated is None:
                 return None
-            opened = opened_of(updated)
+            opened = open_checkout_of(updated)
             if opened is None or opened.id != record.id:
                 return []
             held.append(updated)
@@ -173,7 +177,7 @@ class Purchases:
     ) -> list[RecordedPaymentResult] | None:
         """Record each registration's share of the payment. Returns None if a command is not decided yet."""
         recorded, dates = [], record.value.dates | record.value.transferred
-        for registration in (*registrations, *await self.transferred_of(record.value)):
+        for registration in (*registrations, *await self.load_transferred(record.value)):
             is_announced = record.value.one_mail and registration.id not in record.value.transferred
             amount_minor = dates.get(registration.id, 0)
             if registration.id == record.value.registration:
@@ -199,7 +203,7 @@ class Purchases:
                 return None
             recorded.append(RecordedPaymentResult(registration, amount_minor, decided))
         if dates:
-            await self.dates.settle_after_payment(registrations[0], [share.decided for share in recorded])
+            await self.bookings.settle_after_payment(registrations[0], [share.decided for share in recorded])
         if record.value.one_mail:
             await self._send_paid_mail(record, recorded)
         return recorded
@@ -254,7 +258,7 @@ class Purchases:
             )  # a refused extension means that another worker has closed the checkout
         return record.value.note_decision(decided) or registration
 
-    def _needs_time(self, record: Record[PaymentRecord], registration: Registration) -> bool:
+    def _needs_extension(self, record: Record[PaymentRecord], registration: Registration) -> bool:
         """Whether the payer waited so long for the checkout that the hold leaves too little time to pay."""
         now_ms, ends_ms = self._ports.clock.now_ms(), registration.hold_deadline_ms
         waited_ms = now_ms - record.document.created_ms
@@ -269,10 +273,10 @@ class Purchases:
         accepted = [share for share in recorded if share.decided.decision.outcome is Outcome.ACCEPTED]
         if not accepted:
             return
-        await self._ports.queries.barrier()  # the mail says what is left to pay
+        await self._ports.queries.sync_reads()  # the mail says what is left to pay
         paid = {share.registration.id: share.amount_minor for share in accepted}
         (first,) = await self._load([accepted[0].registration.id])
-        order = await self.dates.order_occurrences(first)
+        order = await self.bookings.order_occurrences(first)
         paid_occurrences = [
             occurrence
             for occurrence in order.held
@@ -293,7 +297,7 @@ class Purchases:
         ]
 
 
-def opened_of(registration: Registration) -> OpenedPayment | None:
+def open_checkout_of(registration: Registration) -> OpenedPayment | None:
     """Return the registration's open checkout, if any."""
     payment = registration.payment
     return None if payment is UNSET or payment.opened is UNSET else payment.opened
@@ -308,7 +312,7 @@ def closing_periods(numbered: NumberedFact) -> int:
     registration = numbered.fact.registration
     if registration is None or numbered.fact.kind is not FactKind.REGISTRATION_HOLD_EXTENDED:
         return 0
-    checkout = opened_of(registration)
+    checkout = open_checkout_of(registration)
     if checkout is None or checkout.closing_until_ms is UNSET:
         return 0
     since_ms = checkout.closing_until_ms - limits.PAYMENT_CLOSING_DAYS_MAX * limits.DAY_MS
@@ -316,7 +320,7 @@ def closing_periods(numbered: NumberedFact) -> int:
 
 
 def _opened_id(registration: Registration) -> str:
-    opened = opened_of(registration)
+    opened = open_checkout_of(registration)
     return "" if opened is None else opened.id
 
 

@@ -16,10 +16,10 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.payments.online.accounting import OnlineAccountingOperations, call_provider, paid_records
 from veltrix.payments.online.accounts import StoredProviderAccount
-from veltrix.payments.online.records import PAYMENT, PaymentRecord, Stage
+from veltrix.payments.online.records import PAYMENT_ID_PREFIX, PaymentRecord, Stage
 from veltrix.payments.online.unaccounted import UnaccountedStore, derived_id, find_payment_record
 from veltrix.ports.access import Scope
-from veltrix.ports.payment_books import BookedProvider, KnownPayment
+from veltrix.ports.payment_books import FullPaymentProvider, KnownPayment
 from veltrix.ports.payment_provider import RefundState
 from veltrix.ports.system import Clock
 from veltrix.records.store import Record, RecordStore
@@ -29,8 +29,8 @@ from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import HttpRequest, StreamingResponse
 from veltrix.web.signatures import Query
 
-_LINES: Final = "application/x-ndjson"
-_TIME: Final = {"type": "string", "format": "date-time"}
+_NDJSON: Final = "application/x-ndjson"
+_TIME_SCHEMA: Final = {"type": "string", "format": "date-time"}
 
 
 class Difference(StrEnum):
@@ -86,7 +86,7 @@ class Reconciliation:
         clock: Clock,
         records: RecordStore[PaymentRecord],
         unaccounted: UnaccountedStore,
-        providers: Mapping[str, BookedProvider],
+        providers: Mapping[str, FullPaymentProvider],
     ) -> None:
         self._clock = clock
         self._records = records
@@ -96,8 +96,10 @@ class Reconciliation:
     async def scope(self, organizer: str, query: dict[str, str]) -> ComparedScope:
         """Parse the query. For one event, the period starts at its first payment. Raises `Problem`."""
         event, now_ms = query.get("event", ""), self._clock.now_ms()
-        since_ms = _time(query, "since", 0 if event else now_ms - limits.COMPARED_DAYS * limits.DAY_MS)
-        first_ms = until_ms = _time(query, "until", now_ms)
+        since_ms = _parse_time_ms(
+            query, "since", 0 if event else now_ms - limits.COMPARED_DAYS * limits.DAY_MS
+        )
+        first_ms = until_ms = _parse_time_ms(query, "until", now_ms)
         if event:
             async for page in paid_records(self._records, organizer, event):
                 first_ms = min([first_ms, *(record.document.created_ms for record in page)])
@@ -149,7 +151,7 @@ class Reconciliation:
             page = await call_provider(provider.payments(account.credentials, since_ms, until_ms, cursor))
             differences, count = list[DifferenceOut](), 0
             for provider_payment in page.items:
-                if not provider_payment.payment.startswith(PAYMENT):
+                if not provider_payment.payment.startswith(PAYMENT_ID_PREFIX):
                     continue  # another shop uses the same provider account
                 record = await find_payment_record(self._records, organizer, provider_payment)
                 if record is None or not event or record.document.event == event:
@@ -185,7 +187,7 @@ class ReconciliationOperations:
         self, event_cache: EventCache, books: OnlineAccountingOperations, reconciliation: Reconciliation
     ) -> None:
         self._event_cache = event_cache
-        self._books = books
+        self._accounting = books
         self._reconciliation = reconciliation
 
     @Operation(
@@ -199,21 +201,26 @@ class ReconciliationOperations:
         scope=Scope.READ,
         query=(
             QueryParam("event", "Only payments of this event.", {"type": "string"}),
-            QueryParam("since", "Only payments started at or after this time. Default: 30 days ago.", _TIME),
-            QueryParam("until", "Only payments started up to this time.", _TIME),
+            QueryParam(
+                "since", "Only payments started at or after this time. Default: 30 days ago.", _TIME_SCHEMA
+            ),
+            QueryParam("until", "Only payments started up to this time.", _TIME_SCHEMA),
         ),
-        answers={200: BodySchema(Compared, _LINES, "Differences")},
+        answers={200: BodySchema(Compared, _NDJSON, "Differences")},
         problems=("unknown_event", "no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
     async def compare(self, request: HttpRequest, organizer: str, query: Query) -> StreamingResponse:
         """Stream the differences as they are found."""
-        account = await self._books.account(request)
+        account = await self._accounting.account(request)
         if "event" in query:
             event = (await self._event_cache.latest(query["event"])).event
             if event.organizer != organizer:
                 raise Problem("unknown_event")
             query["event"] = event.id
-        scope, provider = await self._reconciliation.scope(organizer, query), self._books.provider(account)
+        scope, provider = (
+            await self._reconciliation.scope(organizer, query),
+            self._accounting.provider(account),
+        )
         await call_provider(
             provider.payments(account.credentials, scope.until_ms, scope.until_ms)
         )  # fail before the stream starts
@@ -226,7 +233,7 @@ class ReconciliationOperations:
                 yield msgspec.json.encode(Compared(compared, complete=False, differences=differences)) + b"\n"
             yield msgspec.json.encode(Compared(compared, complete=True)) + b"\n"
 
-        return StreamingResponse(lines, _LINES.encode())
+        return StreamingResponse(lines, _NDJSON.encode())
 
 
 def _differences(record: Record[PaymentRecord] | None, provider_payment: KnownPayment) -> list[DifferenceOut]:
@@ -311,7 +318,7 @@ def _difference(
     )
 
 
-def _time(query: dict[str, str], name: str, default_ms: int) -> int:
+def _parse_time_ms(query: dict[str, str], name: str, default_ms: int) -> int:
     """Parse a query parameter as milliseconds since the epoch. Raises `Problem`."""
     if name not in query:
         return default_ms

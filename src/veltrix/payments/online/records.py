@@ -29,19 +29,19 @@ from veltrix.ports.payment_provider import DisputeStatus, ProviderPayment, Refun
 from veltrix.ports.system import Entropy
 from veltrix.records.store import Record, RecordStore
 
-PAYMENT: Final = "pay_"
+PAYMENT_ID_PREFIX: Final = "pay_"
 TEST_SUFFIX: Final = "-test"
 """The suffix of the id of an account with a test key."""
 DISPUTE: Final = "dispute"
 LOST_DISPUTE: Final = "lost_dispute"
-PART: Final = "."
+PART_SEPARATOR: Final = "."
 """Separates the id of a combined refund from the number of a part.
 
 The registrations store these ids, so the parts can be found again if the payment's record is lost.
 """
 COMMAND_TOPIC: Final = "online payment"
 """A part of the id of every command that follows from a payment."""
-ACCEPTED: Final = frozenset({RefundState.ON_ITS_WAY, RefundState.DONE})
+ACCEPTED_REFUND_STATES: Final = frozenset({RefundState.ON_ITS_WAY, RefundState.DONE})
 """The states of refunds that the provider has accepted.
 
 They may still fail: a bank can return money days later.
@@ -123,7 +123,7 @@ class OnlineRefund(msgspec.Struct):
     @property
     def order_id(self) -> str:
         """Our id of the refund at the provider, of which this may be one of several parts."""
-        return self.id.partition(PART)[0]
+        return self.id.partition(PART_SEPARATOR)[0]
 
     @property
     def is_unsettled(self) -> bool:
@@ -262,7 +262,7 @@ class PaymentRecord(msgspec.Struct):
             self.refunds or self.refunds_unread or has_dispute or self.needs_reversal
         )
 
-    def is_of_holder(self, registration: Registration) -> bool:
+    def belongs_to_current_holder(self, registration: Registration) -> bool:
         """Whether the checkout belongs to the current holder, i.e. there was no transfer since it began.
 
         Otherwise it has the previous holder's address and link, and its money counts as theirs.
@@ -272,7 +272,7 @@ class PaymentRecord(msgspec.Struct):
 
     def note_decision(self, command: DecidedCommand) -> Registration | None:
         """Remember the registration's version after a command of ours, and return the registration."""
-        updated = None if command.own is None else command.own.fact.registration
+        updated = None if command.result_fact is None else command.result_fact.fact.registration
         if updated is not None:
             self.note_version(updated.id, updated.version)
         return updated
@@ -287,7 +287,7 @@ class PaymentRecord(msgspec.Struct):
             return any(refund.state is RefundState.REQUESTED for refund in self.refunds)
         return now_ms < self.closes_ms + limits.DAY_MS
 
-    def has_failed(self, registration: str) -> bool:
+    def has_failed_refund(self, registration: str) -> bool:
         """Whether this registration has money that the provider could not refund."""
         return any(
             refund.registration == registration and refund.is_unsettled and not refund.nothing_owed
@@ -318,7 +318,7 @@ class PaymentRecord(msgspec.Struct):
         return [name for name, applies in causes.items() if applies and name not in self.dismissed]
 
     @property
-    def is_stuck(self) -> bool:
+    def blocks_automatic_refunds(self) -> bool:
         """Whether a chargeback or failed refund blocks automatic refunds, even if the problem was
         dismissed.
         """
@@ -346,7 +346,7 @@ class PaymentRecord(msgspec.Struct):
     @property
     def accepted_minor(self) -> int:
         """The sum of the refunds that the provider is known to have."""
-        return sum(refund.amount_minor for refund in self.refunds if refund.state in ACCEPTED)
+        return sum(refund.amount_minor for refund in self.refunds if refund.state in ACCEPTED_REFUND_STATES)
 
     def ordered_minor(self, order_id: str) -> int:
         """Return the total of the parts that form the provider refund `order_id`, excluding failed parts."""
@@ -398,7 +398,10 @@ def payment_command_id(event: Event, payment: str, name: str) -> str:
 
 def payment_id(registration: Registration) -> str:
     """Return the id of a registration's next payment. A double click or a second tab gets the same id."""
-    return PAYMENT + command_id((registration.id, "pay online", str(registration.version))).partition("_")[2]
+    return (
+        PAYMENT_ID_PREFIX
+        + command_id((registration.id, "pay online", str(registration.version))).partition("_")[2]
+    )
 
 
 def payment_records(documents: Documents, signer: Signer, entropy: Entropy) -> RecordStore[PaymentRecord]:

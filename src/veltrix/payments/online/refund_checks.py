@@ -15,7 +15,7 @@ from veltrix.domain.accounts.account import Account, MoneySource, Pot, RefundSta
 from veltrix.domain.orders.registration import PaymentState, Registration
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.records import PaymentRecord
-from veltrix.payments.online.refunds_legacy import old_online_payments
+from veltrix.payments.online.refunds_legacy import legacy_online_payment_ids
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
 from veltrix.records.store import RecordStore
@@ -23,7 +23,7 @@ from veltrix.records.store import RecordStore
 _log = get_logger("registration")
 
 _CHECK_AFTER_MS: Final = 60_000
-_NONE: Final = frozenset[str]()
+_NO_PAYMENTS: Final = frozenset[str]()
 
 
 class RefundChecks:
@@ -40,7 +40,7 @@ class RefundChecks:
         """
         account, due_ms = registration.account, self._clock.now_ms() + _CHECK_AFTER_MS
         if account is UNSET:
-            payment_ids = old_online_payments(registration)
+            payment_ids = legacy_online_payment_ids(registration)
         else:
             payment_ids = _filter_online_payments(account, {funds.payment for funds in account.funds})
         try:
@@ -66,14 +66,14 @@ def payments_to_check(registration: Registration) -> Set[str]:
     account = registration.account
     if account is UNSET:
         is_owed = registration.payment_state() is PaymentState.REFUND_OWED
-        return old_online_payments(registration) if is_owed else _NONE
+        return legacy_online_payment_ids(registration) if is_owed else _NO_PAYMENTS
     payment_ids = {funds.payment for funds in account.funds if funds.pot is Pot.OWED}
     for dispute in account.disputes:
         payment_ids.add(dispute.payment)
     for refund in account.refunds:
         if refund.status is RefundStatus.FAILED:
             payment_ids.update(part.payment for part in refund.parts)
-    return _filter_online_payments(account, payment_ids) if payment_ids else _NONE
+    return _filter_online_payments(account, payment_ids) if payment_ids else _NO_PAYMENTS
 
 
 def _filter_online_payments(account: Account, payment_ids: Set[str]) -> set[str]:

@@ -17,15 +17,15 @@ from dataclasses import replace
 from typing import Final
 
 from veltrix.domain.accounts.account import MoneySource, Refund, RefundStatus
-from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.commands import Command, QuestionPayment
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.statement import if_cancelled
 from veltrix.observability.logging import get_logger
-from veltrix.payments.online.holdings import Holding, holding_of
+from veltrix.payments.online.holdings import PaymentShare, holding_of
 from veltrix.payments.online.records import (
-    ACCEPTED,
-    PART,
+    ACCEPTED_REFUND_STATES,
+    PART_SEPARATOR,
     OnlineRefund,
     PaymentRecord,
     RefundReason,
@@ -47,10 +47,13 @@ from veltrix.records.store import Record
 
 _log = get_logger("registration")
 
-_UNSENT: Final = {RefundStatus.SENDING: RefundState.REQUESTED, RefundStatus.FAILED: RefundState.FAILED}
+_STATE_BY_UNSENT_STATUS: Final = {
+    RefundStatus.SENDING: RefundState.REQUESTED,
+    RefundStatus.FAILED: RefundState.FAILED,
+}
 _ID_CHARS: Final = 12
 Draft = Record[PaymentRecord]
-Holdings = Mapping[str, Holding]
+Holdings = Mapping[str, PaymentShare]
 
 
 class RefundTakeover:
@@ -84,9 +87,9 @@ class RefundTakeover:
             is_new = all(refund.id != remote.order for refund in payment.refunds)
             # If only the record was lost, the log knows the refund. The next poll records its state.
             sent = replace(remote, state=RefundState.ON_ITS_WAY)
-            if is_new and (holding := await self._begun_in(draft, holdings, remote.order)):
+            if is_new and (holding := await self._find_reserving_holding(draft, holdings, remote.order)):
                 self._add(draft, remote.order, sent, holding)
-            elif parts := _forgotten_parts(payment, holdings, remote.order):
+            elif parts := _missing_parts(payment, holdings, remote.order):
                 for part, holding in parts:
                     self._add(draft, part.id, replace(sent, amount_minor=part.amount_minor), holding)
             elif remote.state is not RefundState.FAILED:
@@ -97,7 +100,7 @@ class RefundTakeover:
             for refund in requested:
                 await self._withdraw(draft, holdings, refund)
         else:
-            self._plan(draft, holdings, unknown)
+            self._allocate(draft, holdings, unknown)
         return True
 
     async def book(self, draft: Draft, holdings: Holdings) -> bool:
@@ -110,19 +113,21 @@ class RefundTakeover:
                 _log.warning("refund_taken_over", payment=draft.id, refund=refund.id)
         return True
 
-    async def lacks_failure(self, draft: Draft, holdings: Holdings) -> bool:
+    async def has_unrecorded_failure(self, draft: Draft, holdings: Holdings) -> bool:
         """Whether the log shows that a refund failed although the record still lists it as accepted.
 
         Under release 0.7.0's rules, the money is then simply owed again, and would be sent a second time.
         """
         for refund in draft.value.refunds:
-            if refund.state in ACCEPTED:
+            if refund.state in ACCEPTED_REFUND_STATES:
                 event, name = holdings[refund.registration].event, f"{refund.id}/{RefundStatus.FAILED}"
                 if await self._queries.decision(payment_command_id(event, draft.id, name)) is not None:
                     return True
         return False
 
-    async def _begun_in(self, draft: Draft, holdings: Holdings, refund_id: str) -> Holding | None:
+    async def _find_reserving_holding(
+        self, draft: Draft, holdings: Holdings, refund_id: str
+    ) -> PaymentShare | None:
         """Return the holding in which the log has reserved money for this refund id, if any."""
         for event in {holding.event.id: holding.event for holding in holdings.values() if refund_id}.values():
             result = await self._queries.decision(payment_command_id(event, draft.id, refund_id))
@@ -144,7 +149,7 @@ class RefundTakeover:
         no_op = QuestionPayment(refund.registration, "", answered=True)  # waits for a queued BeginRefund
         if await self._submit(draft, no_op, f"{refund.id}/withdrawn") is None:
             return
-        if holding := await self._begun_in(draft, holdings, refund.id):
+        if holding := await self._find_reserving_holding(draft, holdings, refund.id):
             cancel = end_command(draft, refund, holding.registration, RefundStatus.CANCELLED)
             if (decided := await self._submit(draft, cancel, f"{refund.id}/{cancel.status}")) is None:
                 return
@@ -157,11 +162,13 @@ class RefundTakeover:
             refund.is_unannounced = is_by_organizer
             refund.detail = "the provider had already made another refund of this payment"
 
-    def _plan(self, draft: Draft, holdings: Holdings, unknown: Sequence[ProviderRefund]) -> None:
+    def _allocate(self, draft: Draft, holdings: Holdings, unknown: Sequence[ProviderRefund]) -> None:
         """Divide each refund among the registrations that have the payment's money."""
         # Refunds that the registrations have and the record lacks count as manually recorded.
         manual_minor = _sent_minor(draft.id, holdings) - draft.value.refunded_minor
-        available = _available(holdings, min(remote.at_ms for remote in unknown) or self._clock.now_ms())
+        available = _available_amounts(
+            holdings, min(remote.at_ms for remote in unknown) or self._clock.now_ms()
+        )
         main_holding = holdings[draft.value.registration]
         for remote in unknown:
             refund_id = f"{draft.id}-x{derived_id(remote.id)[-_ID_CHARS:]}"
@@ -173,7 +180,9 @@ class RefundTakeover:
                 self._add(draft, refund_id, remote, main_holding).recorded = False
                 continue
             shares = Counter[str]()
-            for (holding_id, rank), share_minor in list(in_turn(remote.amount_minor, available.items())):
+            for (holding_id, rank), share_minor in list(
+                take_in_order(remote.amount_minor, available.items())
+            ):
                 available[holding_id, rank] -= share_minor
                 shares[holding_id] += share_minor
             for number, (registration_id, share_minor) in enumerate(shares.items(), 1):
@@ -197,7 +206,9 @@ class RefundTakeover:
                     self._add(draft, booked.id, replace(remote, amount_minor=booked.amount_minor), holding)
         return len(draft.value.refunds) > initial_count
 
-    def _add(self, draft: Draft, refund_id: str, remote: ProviderRefund, holding: Holding) -> OnlineRefund:
+    def _add(
+        self, draft: Draft, refund_id: str, remote: ProviderRefund, holding: PaymentShare
+    ) -> OnlineRefund:
         registration, at_ms = holding.registration, remote.at_ms or self._clock.now_ms()
         refund = OnlineRefund(
             refund_id,
@@ -213,7 +224,7 @@ class RefundTakeover:
         draft.value.note_version(registration.id, registration.version)
         return refund
 
-    async def _book(self, draft: Draft, refund: OnlineRefund, holding: Holding) -> bool:
+    async def _book(self, draft: Draft, refund: OnlineRefund, holding: PaymentShare) -> bool:
         event, registration = holding.event, holding.registration
         if refund.recorded:
             # `announced` suppresses the mail to the buyer.
@@ -258,15 +269,15 @@ def resume_from_accounts(draft: Draft, holdings: Holdings) -> None:
         for refund in holding.refunds.values():
             payment, _, number = refund.id.partition("-")
             is_ours = payment == draft.id and number[:1].isdigit()
-            if is_ours and refund.status in _UNSENT and refund.id not in known_ids:
-                reason, state = RefundReason.GIVEN_BACK, _UNSENT[refund.status]
+            if is_ours and refund.status in _STATE_BY_UNSENT_STATUS and refund.id not in known_ids:
+                reason, state = RefundReason.GIVEN_BACK, _STATE_BY_UNSENT_STATUS[refund.status]
                 draft.value.refunds.append(
                     OnlineRefund(refund.id, refund.amount_minor, reason, refund.at_ms, registration_id, state)
                 )
                 draft.value.note_version(registration_id, holding.registration.version)
 
 
-def _available(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
+def _available_amounts(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
     """Return the available amounts by (registration id, rank), in the order in which they are used.
 
     The ranks are: owed or undecided money, what a cancellation at `at_ms` would refund, and the rest.
@@ -277,7 +288,7 @@ def _available(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
     for registration_id, holding in holdings.items():
         event, registration, line = holding.event, holding.registration, holding.line
         free_minor = refundable_minor = line.owed_minor + line.undecided_minor
-        if not holding.is_gone:
+        if not holding.is_inactive:
             cancelled = if_cancelled(
                 event, registration, {ticket.number for ticket in registration.active_tickets()}, at_ms
             )
@@ -288,14 +299,16 @@ def _available(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
     return dict(sorted(available.items(), key=lambda item: item[0][1]))
 
 
-def _forgotten_parts(value: PaymentRecord, holdings: Holdings, order_id: str) -> list[tuple[Refund, Holding]]:
+def _missing_parts(
+    value: PaymentRecord, holdings: Holdings, order_id: str
+) -> list[tuple[Refund, PaymentShare]]:
     """Return the parts of a combined refund that the registrations list as sent but the record lacks."""
     known_ids = {refund.id for refund in value.refunds}
     return [
         (part, holding)
         for holding in holdings.values()
         for part in holding.refunds.values()
-        if part.id.startswith(order_id + PART)
+        if part.id.startswith(order_id + PART_SEPARATOR)
         and part.status is RefundStatus.SENT
         and part.id not in known_ids
     ]

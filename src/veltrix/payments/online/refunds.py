@@ -1,6 +1,6 @@
 """Sends refunds of online payments to the original payment method.
 
-Each registration's account shows what is owed; a `Holding` is one registration's share of the payment. A
+Each registration's account shows what is owed; a `PaymentShare` is one registration's share of the payment. A
 refund takes four steps, each of which may be repeated after a crash: store it in the payment's record,
 reserve its amount (`BeginRefund`), request ("order") it from the provider, and record the result
 (`EndRefund`). A failed refund is owed again, and the organizer must resolve it. Refunds owed at the same time
@@ -30,9 +30,16 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.payments.online.failed_refunds import FailedRefunds
-from veltrix.payments.online.holdings import Holding, holding_of
+from veltrix.payments.online.holdings import PaymentShare, holding_of
 from veltrix.payments.online.payer_mails import PayerRefundMails
-from veltrix.payments.online.records import ACCEPTED, PART, OnlineRefund, PaymentRecord, RefundReason, Submit
+from veltrix.payments.online.records import (
+    ACCEPTED_REFUND_STATES,
+    PART_SEPARATOR,
+    OnlineRefund,
+    PaymentRecord,
+    RefundReason,
+    Submit,
+)
 from veltrix.payments.online.refund_commands import begin_command, end_command
 from veltrix.payments.online.refund_takeover import RefundTakeover, resume_from_accounts
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected
@@ -90,7 +97,9 @@ class OnlineRefundProcessor:
         payment.note_version(registration.id, registration.version)
         return refund
 
-    def add_late(self, payment: PaymentRecord, payment_id: str, late: Sequence[tuple[Holding, int]]) -> None:
+    def add_late(
+        self, payment: PaymentRecord, payment_id: str, late: Sequence[tuple[PaymentShare, int]]
+    ) -> None:
         """Request refunds of amounts that arrived too late. The caller stores `payment`."""
         parts = [
             self.add(payment, payment_id, amount_minor, RefundReason.TOO_LATE, holding.registration)
@@ -103,7 +112,7 @@ class OnlineRefundProcessor:
     async def advance(
         self,
         record: Record[PaymentRecord],
-        holdings: Mapping[str, Holding],
+        holdings: Mapping[str, PaymentShare],
         account: StoredProviderAccount,
         *,
         may_send: bool = True,
@@ -120,7 +129,7 @@ class OnlineRefundProcessor:
         # What is owed can only be read from holdings that include the result of every refund.
         is_complete = may_send and not _requested(draft.value) and not draft.value.refunds_unread
         if is_complete and (owed := await self._owed_after_failures(draft, holdings)) is not None:
-            if self._may_more_follow(draft.value, holdings, owed):
+            if self._should_wait_to_combine(draft.value, holdings, owed):
                 return await self._store(draft, limits.REFUND_GATHER_MS) or record, False
             if added := self._request_owed(draft, holdings, owed):
                 if (stored := await self._store(draft, due_in_ms=0)) is None:
@@ -133,7 +142,7 @@ class OnlineRefundProcessor:
             return await self._store(draft, due_in_ms) or record, False
         for parts in _requested_orders(draft.value).values() if may_send else ():
             await self._send(draft, parts, holdings, account)
-            is_complete = is_complete and all(refund.state in ACCEPTED for refund in parts)
+            is_complete = is_complete and all(refund.state in ACCEPTED_REFUND_STATES for refund in parts)
         if not is_complete:
             now_ms = self._clock.now_ms()
             waits_ms = [
@@ -148,7 +157,7 @@ class OnlineRefundProcessor:
         return await self._records.change(record, record.value, due_ms=self.next_poll_ms(record)) or record
 
     async def notify_payer(
-        self, record: Record[PaymentRecord], refund: OnlineRefund, holding: Holding
+        self, record: Record[PaymentRecord], refund: OnlineRefund, holding: PaymentShare
     ) -> None:
         """Mail the payer if the regular refund mail cannot reach them (see `payer_mails.py`)."""
         try:
@@ -185,7 +194,7 @@ class OnlineRefundProcessor:
     async def _sync(
         self,
         draft: Record[PaymentRecord],
-        holdings: Mapping[str, Holding],
+        holdings: Mapping[str, PaymentShare],
         account: StoredProviderAccount,
         *,
         may_cancel: bool,
@@ -218,7 +227,7 @@ class OnlineRefundProcessor:
             provider_refunds = [
                 await self._cancel_if_waiting(draft, account, remote) for remote in provider_refunds
             ]
-        if not await self._record_listed(draft, holdings, account, provider_refunds):
+        if not await self._record_provider_states(draft, holdings, account, provider_refunds):
             return _RETRY_DELAY_MS
         if _are_outdated(holdings, payment):
             return 0
@@ -241,10 +250,10 @@ class OnlineRefundProcessor:
             return refund
         return replace(refund, state=RefundState.FAILED, detail=_CHARGED_BACK, awaits_balance=False)
 
-    async def _record_listed(
+    async def _record_provider_states(
         self,
         draft: Record[PaymentRecord],
-        holdings: Mapping[str, Holding],
+        holdings: Mapping[str, PaymentShare],
         account: StoredProviderAccount,
         provider_refunds: Sequence[ProviderRefund],
     ) -> bool:
@@ -252,7 +261,7 @@ class OnlineRefundProcessor:
         by_id = {remote.id: remote for remote in provider_refunds}
         by_order = {(remote.order, remote.amount_minor): remote for remote in provider_refunds}
         for refund in draft.value.refunds:
-            remote = by_id.get(refund.provider_id) if refund.state in ACCEPTED else None
+            remote = by_id.get(refund.provider_id) if refund.state in ACCEPTED_REFUND_STATES else None
             if remote and not await self._record_result(draft, refund, holdings[refund.registration], remote):
                 return False
         for order_id, parts in _requested_orders(draft.value).items():
@@ -263,7 +272,7 @@ class OnlineRefundProcessor:
         return True
 
     async def _owed_after_failures(
-        self, draft: Record[PaymentRecord], holdings: Mapping[str, Holding]
+        self, draft: Record[PaymentRecord], holdings: Mapping[str, PaymentShare]
     ) -> Counter[str] | None:
         """Update the failed refunds, and return the amounts to refund by registration id.
 
@@ -273,22 +282,24 @@ class OnlineRefundProcessor:
         owed = Counter(
             {registration_id: holding.line.automatic_minor for registration_id, holding in holdings.items()}
         )
-        for failure in await self._failures.of(draft, holdings):
+        for failure in await self._failures.for_payment(draft, holdings):
             refund, registration = failure.refund, failure.holding.registration
             refund.registration = registration.id
             draft.value.note_version(registration.id, registration.version)
             if failure.is_legacy:
-                if await self._failures.legacy.enter(draft, refund, failure.holding, failure.owed_minor):
+                if await self._failures.legacy.record_failure(
+                    draft, refund, failure.holding, failure.owed_minor
+                ):
                     return None
                 owed[registration.id] -= failure.owed_minor
             refund.seen = failure.is_settled
         # Unary plus drops the amounts that are not positive.
-        if +owed and await self._takeover.lacks_failure(draft, holdings):
+        if +owed and await self._takeover.has_unrecorded_failure(draft, holdings):
             return None
         return +owed
 
-    def _may_more_follow(
-        self, payment: PaymentRecord, holdings: Mapping[str, Holding], owed: Mapping[str, int]
+    def _should_wait_to_combine(
+        self, payment: PaymentRecord, holdings: Mapping[str, PaymentShare], owed: Mapping[str, int]
     ) -> bool:
         """Whether to wait for more refunds, because a booking's other dates may be about to be cancelled."""
         if not _may_combine(payment, holdings, owed):
@@ -300,7 +311,7 @@ class OnlineRefundProcessor:
         )
 
     def _request_owed(
-        self, draft: Record[PaymentRecord], holdings: Mapping[str, Holding], owed: Mapping[str, int]
+        self, draft: Record[PaymentRecord], holdings: Mapping[str, PaymentShare], owed: Mapping[str, int]
     ) -> int:
         """Add a refund for each owed amount, and return their number. Charged-back amounts fail at once."""
         payment = draft.value
@@ -324,7 +335,7 @@ class OnlineRefundProcessor:
         self,
         draft: Record[PaymentRecord],
         parts: Sequence[OnlineRefund],
-        holdings: Mapping[str, Holding],
+        holdings: Mapping[str, PaymentShare],
         account: StoredProviderAccount,
         result: ProviderRefund | None = None,
     ) -> None:
@@ -333,19 +344,22 @@ class OnlineRefundProcessor:
         The request is skipped if `result` is given. If a retry is needed, the parts stay in the state
         `REQUESTED`.
         """
-        reserved: list[tuple[OnlineRefund, Holding]] = []
+        reserved: list[tuple[OnlineRefund, PaymentShare]] = []
         for refund in parts:
             if holding := await self._reserve_amount(draft, refund, holdings[refund.registration]):
                 reserved.append((refund, holding))
             elif refund.state is RefundState.REQUESTED:  # the command is pending, so the sum is unknown
                 return
-        if reserved and (result := result or await self._order(draft, parts, account)) is not None:
+        if (
+            reserved
+            and (result := result or await self._request_from_provider(draft, parts, account)) is not None
+        ):
             for refund, holding in reserved:
                 await self._record_result(draft, refund, holding, result)
 
     async def _reserve_amount(
-        self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: Holding
-    ) -> Holding | None:
+        self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: PaymentShare
+    ) -> PaymentShare | None:
         payment = draft.value
         earlier = payment.refunds[: payment.refunds.index(refund)]
         sent_minor = sum(other.amount_minor for other in earlier if other.state is not RefundState.FAILED)
@@ -354,7 +368,7 @@ class OnlineRefundProcessor:
             return None
         return await self._begin(draft, refund, holding) if refund.recorded else holding
 
-    async def _order(
+    async def _request_from_provider(
         self, draft: Record[PaymentRecord], parts: Sequence[OnlineRefund], account: StoredProviderAccount
     ) -> ProviderRefund | None:
         """Request one refund for all parts from the provider. Returns None if a retry is needed."""
@@ -384,8 +398,8 @@ class OnlineRefundProcessor:
             return ProviderRefund("", RefundState.FAILED, str(error))
 
     async def _begin(
-        self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: Holding
-    ) -> Holding | None:
+        self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: PaymentShare
+    ) -> PaymentShare | None:
         """Reserve the refund's money.
 
         Returns the new holding, or None if the command is pending or refused.
@@ -393,7 +407,9 @@ class OnlineRefundProcessor:
         is_by_organizer = refund.reason is RefundReason.DECIDED
         command = replace(
             begin_command(draft, refund, holding.registration),
-            owed_only=not (is_by_organizer or (refund.reason is RefundReason.TOO_LATE and holding.is_gone)),
+            owed_only=not (
+                is_by_organizer or (refund.reason is RefundReason.TOO_LATE and holding.is_inactive)
+            ),
             accept_less=refund.accept_less,
             seat=refund.seat,
             announced=_is_announced(draft.value, refund),
@@ -409,14 +425,18 @@ class OnlineRefundProcessor:
         return _holding_after(draft, holding, decided)
 
     async def _record_result(
-        self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: Holding, result: ProviderRefund
+        self,
+        draft: Record[PaymentRecord],
+        refund: OnlineRefund,
+        holding: PaymentShare,
+        result: ProviderRefund,
     ) -> bool:
         """Record the provider's result in the registration, then in the payment's record.
 
         Returns False if the command is still pending.
         """
         has_failed = result.state is RefundState.FAILED
-        is_paid_out = result.state in ACCEPTED and not result.awaits_balance
+        is_paid_out = result.state in ACCEPTED_REFUND_STATES and not result.awaits_balance
         is_sending = holding.has_refund(refund.id, RefundStatus.SENDING)
         is_sent = is_paid_out and is_sending
         is_charged_back = has_failed and is_sending and draft.value.is_overdrawn
@@ -434,7 +454,7 @@ class OnlineRefundProcessor:
             if has_failed and refund.reason is RefundReason.DECIDED:
                 refund.nothing_owed = not (holding.line.owed_minor or holding.line.undecided_minor)
         should_notify = (has_failed and not is_charged_back) or (
-            is_paid_out and refund.shown_state not in ACCEPTED
+            is_paid_out and refund.shown_state not in ACCEPTED_REFUND_STATES
         )
         refund.state, refund.detail = result.state, result.detail
         refund.lacked_balance = has_failed and (refund.awaits_balance or "insufficient" in result.detail)
@@ -456,7 +476,7 @@ def _requested_orders(payment: PaymentRecord) -> dict[str, list[OnlineRefund]]:
     return orders
 
 
-def _may_combine(payment: PaymentRecord, holdings: Mapping[str, Holding], owed: Iterable[str]) -> bool:
+def _may_combine(payment: PaymentRecord, holdings: Mapping[str, PaymentShare], owed: Iterable[str]) -> bool:
     """Whether the refunds may be sent as one.
 
     Every registration needs an account, because until then a rollback to release 0.7.0 is possible, which
@@ -470,17 +490,19 @@ def _combine(parts: Sequence[OnlineRefund]) -> None:
     """Give the refunds ids with a common prefix, so that the provider receives them as one refund."""
     if len(parts) > 1:
         for number, part in enumerate(parts, 1):
-            part.id = f"{parts[0].order_id}{PART}{number}"
+            part.id = f"{parts[0].order_id}{PART_SEPARATOR}{number}"
 
 
-def _are_outdated(holdings: Mapping[str, Holding], payment: PaymentRecord) -> bool:
+def _are_outdated(holdings: Mapping[str, PaymentShare], payment: PaymentRecord) -> bool:
     return any(
         registration_id not in holdings or holdings[registration_id].registration.version < version
         for registration_id, version in payment.versions.items()
     )
 
 
-def _holding_after(draft: Record[PaymentRecord], holding: Holding, decided: DecidedCommand) -> Holding:
+def _holding_after(
+    draft: Record[PaymentRecord], holding: PaymentShare, decided: DecidedCommand
+) -> PaymentShare:
     after = draft.value.note_decision(decided)
     return holding if after is None else holding_of(holding.event, after, draft.id)
 

@@ -3,7 +3,7 @@
 Those rules did not mark a failure in the registration: the money just became refundable again, and only the
 payment's record shows the failure. Such a refund must not be sent again automatically. Once the event runs on
 rules with a payment journal, the failure is added to the registration's account (its list of payments and
-refunds). A `Holding` is one registration's share of the payment.
+refunds). A `PaymentShare` is one registration's share of the payment.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.money.orders import refund_id
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome
-from veltrix.payments.online.holdings import Holding, HoldingLookup
+from veltrix.payments.online.holdings import HoldingLookup, PaymentShare
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord, Submit, payment_command_id
 from veltrix.payments.online.refund_commands import begin_command, end_command
 from veltrix.records.bookings import RebookingRecord
@@ -43,7 +43,7 @@ class LegacyFailures:
         self._rebookings = rebookings
         self._submit = submit
 
-    async def follow_rebookings(self, holding: Holding) -> Holding:
+    async def follow_rebookings(self, holding: PaymentShare) -> PaymentShare:
         """Return the holding that has the money now. Legacy rebookings moved all of it, even owed refunds."""
         visited = set[str]()
         while not holding.line.held_minor and holding.registration.id not in visited:
@@ -57,8 +57,8 @@ class LegacyFailures:
                 holding = successor or holding
         return holding
 
-    async def enter(
-        self, record: Record[PaymentRecord], refund: OnlineRefund, holding: Holding, owed_minor: int
+    async def record_failure(
+        self, record: Record[PaymentRecord], refund: OnlineRefund, holding: PaymentShare, owed_minor: int
     ) -> bool:
         """Record a failure in the registration's account without a mail, if the rules support that.
 
@@ -86,7 +86,7 @@ class LegacyFailures:
         return True
 
 
-def account_knows_failure(holding: Holding, refund: OnlineRefund) -> bool:
+def is_failure_recorded(holding: PaymentShare, refund: OnlineRefund) -> bool:
     """Whether the registration's account lists the refund as failed.
 
     If the failure was submitted before the upgrade from release 0.7.0 but decided after it, the refund's id
@@ -96,7 +96,7 @@ def account_knows_failure(holding: Holding, refund: OnlineRefund) -> bool:
     return any(holding.has_refund(name, RefundStatus.FAILED) for name in (refund.id, refund_id(command)))
 
 
-def still_owed_minor(holding: Holding, failures: Sequence[OnlineRefund]) -> int:
+def still_owed_minor(holding: PaymentShare, failures: Sequence[OnlineRefund]) -> int:
     """Return the amount still owed for failed refunds that are missing from the registration's account.
 
     Later manual refunds are subtracted, so that money which became owed afterwards is not attributed to the
@@ -115,7 +115,7 @@ def still_owed_minor(holding: Holding, failures: Sequence[OnlineRefund]) -> int:
     return max(0, min(unflagged_minor, failed_minor - returned_minor))
 
 
-def too_late_minor(holding: Holding) -> int:
+def too_late_minor(holding: PaymentShare) -> int:
     """Return the amount to refund of a payment that just arrived for tickets that no longer exist.
 
     A registration without an account (from release 0.7.0 or older) does not mark that money as owed.
@@ -123,7 +123,7 @@ def too_late_minor(holding: Holding) -> int:
     return holding.line.held_minor if holding.registration.account is UNSET else holding.line.automatic_minor
 
 
-def old_online_payments(registration: Registration) -> set[str]:
+def legacy_online_payment_ids(registration: Registration) -> set[str]:
     """Return the ids of the online payments of a registration that has no account yet."""
     money = () if registration.payment is UNSET else registration.payment.money or ()
     return {part.reference for part in money if part.source is MoneySource.PROVIDER}

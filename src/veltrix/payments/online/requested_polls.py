@@ -47,7 +47,7 @@ class RequestedPolls:
         if (ended := pending.get(record.id)) is not None:
             await ended.wait()
             return await self._reload(record)
-        if max(throttle.wait_s, len(pending) / throttle.per_s) > limits.REQUESTED_POLLS_QUEUE_S:
+        if max(throttle.wait_s, len(pending) / throttle.requests_per_s) > limits.REQUESTED_POLLS_QUEUE_S:
             return record
         ended = pending[record.id] = asyncio.Event()
         try:

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.domain import limits
-from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.credentials import Signer
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.orders import order_of
@@ -29,8 +29,8 @@ from veltrix.jobs.stalls import WorkKind
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.lifecycle import OnlinePayments
-from veltrix.payments.online.purchases import opened_of
-from veltrix.payments.online.records import PAYMENT, PaymentRecord, Stage
+from veltrix.payments.online.purchases import open_checkout_of
+from veltrix.payments.online.records import PAYMENT_ID_PREFIX, PaymentRecord, Stage
 from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.payments.online.unaccounted import (
     Comparison,
@@ -46,7 +46,7 @@ from veltrix.ports.errors import PortError, Rejected
 from veltrix.ports.payment_books import KnownPayment
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
-from veltrix.web.links import HOLDERS_TRIED
+from veltrix.web.links import HOLDER_VERSIONS_TRIED
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
@@ -59,7 +59,7 @@ Its groups are the page (`pay` at the door), the signed link and the language.
 _MAX_CHECKOUT_LIFETIME_MS: Final = limits.CHECKOUT_OPEN_DAYS_MAX * limits.DAY_MS
 
 
-class Origin(NamedTuple):
+class CheckoutOrigin(NamedTuple):
     """The payer who began a checkout, as identified by its return URL."""
 
     registration: str
@@ -115,7 +115,7 @@ class PaymentTakeover:
         Returns the saved progress, or None when the comparison has ended.
         """
         organizer, comparison = record.document.organizer, record.value
-        account = await self._payments.accounts.of(organizer)
+        account = await self._payments.accounts.current_account(organizer)
         if account is None or not account.accounts_at(account.resolve(record.id).provider):
             return await self._end(record)
         try:
@@ -137,11 +137,15 @@ class PaymentTakeover:
                 True,
                 comparison.until_ms - _MAX_CHECKOUT_LIFETIME_MS,
             )
-            due_ms += max(limits.COMPARED_AGAIN_MIN_S * 1000, now_ms - comparison.until_ms)
+            due_ms += max(limits.COMPARISON_REPEAT_MIN_S * 1000, now_ms - comparison.until_ms)
         return await self._store.comparisons.change(record, comparison, due_ms=due_ms) or record
 
-    async def adopt(
-        self, organizer: str, account: StoredProviderAccount, provider_payment: KnownPayment, origin: Origin
+    async def assign_to_registration(
+        self,
+        organizer: str,
+        account: StoredProviderAccount,
+        provider_payment: KnownPayment,
+        origin: CheckoutOrigin,
     ) -> None:
         """Record a provider's payment for the registration in `origin`.
 
@@ -159,9 +163,9 @@ class PaymentTakeover:
         if latest is None or latest.value.stage is not Stage.PAID:
             raise Problem("unavailable").retry_after(1)
 
-    async def claim_minor(self, registration: Registration) -> int:
+    async def booking_due_minor(self, registration: Registration) -> int:
         """Return the amount that the registration and the rest of its booking still have to pay."""
-        return sum(map(_claim_minor, await self._occurrences(registration)))
+        return sum(map(_due_minor, await self._occurrences(registration)))
 
     async def _end(self, record: Record[Comparison]) -> Record[Comparison] | None:
         await self._store.comparisons.remove(record.document.organizer, record.id)
@@ -173,12 +177,14 @@ class PaymentTakeover:
         await self._payments.wait_for_throttle(organizer)
         page = await provider.payments(account.credentials, value.since_ms, value.until_ms, value.after)
         for provider_payment in page.items:
-            if not provider_payment.payment.startswith(PAYMENT):
+            if not provider_payment.payment.startswith(PAYMENT_ID_PREFIX):
                 continue  # another shop uses the same provider account
             if (
                 record := await find_payment_record(self._payments.records, organizer, provider_payment)
             ) is None:
-                await self._take_over_unknown(organizer, account, provider_payment, is_late=value.is_complete)
+                await self._import_unknown_payment(
+                    organizer, account, provider_payment, is_late=value.is_complete
+                )
             elif await self._differs(record, provider_payment):
                 await self._take_over(record)
             self.counts["payments"] += 1
@@ -206,7 +212,7 @@ class PaymentTakeover:
         self.counts["payments_taken_over"] += record.value.stage is not Stage.PAID
         self.counts["refunds_taken_over"] += len(_refund_ids(updated) - _refund_ids(record.value))
 
-    async def _take_over_unknown(
+    async def _import_unknown_payment(
         self, organizer: str, account: StoredProviderAccount, provider_payment: KnownPayment, *, is_late: bool
     ) -> None:
         """Import a payment that has no record if its registration expects it, or else list it as unaccounted.
@@ -254,11 +260,11 @@ class PaymentTakeover:
 
     async def _occurrences(self, registration: Registration) -> list[BookedOccurrence]:
         """Return the occurrences of the registration's booking, its own first."""
-        occurrences = await self._payments.purchases.dates.occurrences_of(registration)
+        occurrences = await self._payments.purchases.bookings.occurrences_of(registration)
         return sorted(occurrences, key=lambda occurrence: occurrence.registration.id != registration.id)
 
     async def _is_expected(
-        self, provider_payment: KnownPayment, origin: Origin, occurrences: Sequence[BookedOccurrence]
+        self, provider_payment: KnownPayment, origin: CheckoutOrigin, occurrences: Sequence[BookedOccurrence]
     ) -> bool:
         """Whether the log knows the payment, or its registration awaits exactly this amount."""
         if _logged_shares(provider_payment.payment, occurrences):
@@ -269,7 +275,7 @@ class PaymentTakeover:
             or provider_payment.refunded_minor == provider_payment.paid_minor
         ):
             return False
-        amounts_due = [_claim_minor(occurrence) for occurrence in occurrences]
+        amounts_due = [_due_minor(occurrence) for occurrence in occurrences]
         transferred_minor = sum((await self._payments.purchases.transferred_due(registration)).values())
         expected_amounts = amounts_due[0], sum(amounts_due), sum(amounts_due) + transferred_minor
         return (
@@ -282,7 +288,7 @@ class PaymentTakeover:
         organizer: str,
         account: StoredProviderAccount,
         provider_payment: KnownPayment,
-        origin: Origin,
+        origin: CheckoutOrigin,
         occurrences: Sequence[BookedOccurrence],
     ) -> Record[PaymentRecord]:
         """Store the payment as an open checkout. It keeps its id, unless another checkout uses that."""
@@ -295,10 +301,10 @@ class PaymentTakeover:
             or (existing.value.stage is Stage.OPEN and not is_recorded)
         ):
             record_id, existing = derived_id(provider_payment.id), None
-        amounts_due = [(occurrence.registration.id, _claim_minor(occurrence)) for occurrence in occurrences]
+        amounts_due = [(occurrence.registration.id, _due_minor(occurrence)) for occurrence in occurrences]
         shares = _logged_shares(record_id, occurrences)  # the restored log may lack some shares
         unlogged = [(booked_id, due) for booked_id, due in amounts_due if booked_id not in shares]
-        shares |= dict(in_turn(max(0, provider_payment.paid_minor - sum(shares.values())), unlogged))
+        shares |= dict(take_in_order(max(0, provider_payment.paid_minor - sum(shares.values())), unlogged))
         language = origin.language or occurrences[0].event.spec.title.default
         payment = PaymentRecord(
             registration.id,
@@ -338,7 +344,7 @@ class PaymentTakeover:
         return record
 
 
-def _origin(signer: Signer, return_url: str) -> Origin | None:
+def _origin(signer: Signer, return_url: str) -> CheckoutOrigin | None:
     """Identify the payer from a return URL. Returns None unless this deployment signed its link."""
     if (match := _RETURN_URL.search(return_url)) is None:
         return None
@@ -347,9 +353,9 @@ def _origin(signer: Signer, return_url: str) -> Origin | None:
     link = signer.read_payer(token) if at_door else signer.read_link(token)
     is_valid = signer.verify_payer if at_door else signer.verify_link
     # The signature covers the holder version, which the URL does not contain, so try each.
-    for holder in range(1, HOLDERS_TRIED + 1):
+    for holder in range(1, HOLDER_VERSIONS_TRIED + 1):
         if link is not None and is_valid(link, holder):
-            return Origin(link.registration, holder, at_door, language or "")
+            return CheckoutOrigin(link.registration, holder, at_door, language or "")
     return None
 
 
@@ -364,7 +370,7 @@ def _logged_shares(payment_id: str, occurrences: Sequence[BookedOccurrence]) -> 
     """
     shares = {}
     for occurrence in occurrences:
-        registration, checkout = occurrence.registration, opened_of(occurrence.registration)
+        registration, checkout = occurrence.registration, open_checkout_of(occurrence.registration)
         if (arrived_minor := _arrived_minor(payment_id, occurrence)) is not None:
             shares[registration.id] = arrived_minor
         elif checkout is not None and checkout.id == payment_id:
@@ -372,7 +378,7 @@ def _logged_shares(payment_id: str, occurrences: Sequence[BookedOccurrence]) -> 
     return shares
 
 
-def _claim_minor(occurrence: BookedOccurrence) -> int:
+def _due_minor(occurrence: BookedOccurrence) -> int:
     """Return the amount due. For an expired hold, that is its unpaid price, as for any late payment."""
     registration, statement = occurrence.registration, occurrence.statement
     if registration.status is RegistrationStatus.EXPIRED:

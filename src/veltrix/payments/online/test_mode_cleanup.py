@@ -46,7 +46,7 @@ class TestModeCleanup:
             }
         )
 
-    async def end(self, organizer: str) -> None:
+    async def schedule_deletion(self, organizer: str) -> None:
         """Schedule all test payments for deletion.
 
         Payments that start concurrently are deleted when they become due.
@@ -76,7 +76,7 @@ class TestModeCleanup:
                 return await self._retry_later(record)
             # Also delete the registrations to which tickets were transferred. `own` is the change that the
             # command made.
-            deleted = None if result.own is None else result.own.fact.registration
+            deleted = None if result.result_fact is None else result.result_fact.fact.registration
             registration_ids += [] if deleted is None else transferred_registration_ids(deleted)
         await self._records.remove(record.document.organizer, record.id)
         return record

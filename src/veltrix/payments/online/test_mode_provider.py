@@ -18,17 +18,17 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import KnownPayment, Page, Payout, PayoutState, WithoutBalance
 from veltrix.ports.payment_provider import (
-    AccountFound,
+    CheckoutRequest,
     Movement,
     MovementKind,
     NoticeEndpoint,
-    Opening,
     ProviderAccount,
     ProviderPayment,
     ProviderPaymentState,
     ProviderRefund,
     RefundOrder,
     RefundState,
+    VerifiedAccount,
 )
 from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
@@ -59,7 +59,7 @@ class BuiltInTestProvider(WithoutBalance):
         self._base_url = base_url
         self._records = RecordStore(documents, signer, entropy, "practice_payment", BuiltInTestPayment)
 
-    async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
+    async def open(self, account: ProviderAccount, opening: CheckoutRequest) -> ProviderPayment:
         """Open a payment with our id."""
         now_ms = self._clock.now_ms()
         value = BuiltInTestPayment(opening.amount_minor, opening.currency, opening.title, opening.success_url)
@@ -104,9 +104,9 @@ class BuiltInTestProvider(WithoutBalance):
     async def cancel_refund(self, account: ProviderAccount, reference: str, refund: str) -> None:
         raise Rejected("no refund waits for balance")
 
-    async def check(self, account: ProviderAccount) -> AccountFound:
+    async def check(self, account: ProviderAccount) -> VerifiedAccount:
         """Accept any credentials."""
-        return AccountFound("", test=True)
+        return VerifiedAccount("", test=True)
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int

@@ -24,7 +24,7 @@ _SHARE_MIN: Final = 0.05
 """The smallest fraction of the account's rate limit that a process uses."""
 _SHARE_GROWTH_PER_S: Final = 0.01
 _SLOWDOWN: Final = 0.75
-_GROUPS_PER_S: Final = 5
+_BURSTS_PER_S: Final = 5
 """The number of bursts into which each second's requests are divided."""
 _RETRIES_PER_WAIT: Final = 2
 """How often a client polls during its estimated wait."""
@@ -61,7 +61,7 @@ class _Window:
         period_s = per_period / limit / limits.PROVIDER_RATE_USED
         for requests, span_s in (
             (per_period, period_s),
-            (ceil(per_period / _GROUPS_PER_S), period_s / _GROUPS_PER_S),
+            (ceil(per_period / _BURSTS_PER_S), period_s / _BURSTS_PER_S),
         ):
             if len(self._sent_s) >= requests:
                 wait_s = self._sent_s[-requests] + span_s - self._clock.monotonic_s()
@@ -81,91 +81,95 @@ class ProviderThrottle:
     def __init__(self, clock: Clock) -> None:
         self.limit = RateLimit()
         self._clock = clock
-        self._slowed_share = 1.0
-        self._slowed_s = 0.0
-        self._total = _Window(clock)
+        self._share_after_slowdown = 1.0
+        self._last_slowdown_s = 0.0
+        self._total_window = _Window(clock)
         self._endpoints = {endpoint: _Window(clock) for endpoint in Endpoint}
-        self._queued = 0
-        self._opening = 0
-        self._line: dict[str, _QueueEntry] = {}
+        self._waiting_requests = 0
+        self._direct_checkouts = 0
+        self._queue: dict[str, _QueueEntry] = {}
         """The payments that wait, in the order of joining."""
         self._numbers = count(1)
-        self._opened_s: deque[float] = deque(maxlen=_SAMPLES_MAX)
+        self._dequeue_times_s: deque[float] = deque(maxlen=_SAMPLES_MAX)
         """The times at which the queue formed and the latest payments left it."""
 
     @property
     def wait_s(self) -> float:
         """The estimated wait of a payment that joins the queue now."""
-        return self._estimate_wait_s(len(self._line))
+        return self._estimate_wait_s(len(self._queue))
 
     @property
     def is_crowded(self) -> bool:
         """Whether buyers' own requests are already opening a second's worth of checkouts."""
-        return self._opening >= self.per_s
+        return self._direct_checkouts >= self.requests_per_s
 
     @contextmanager
-    def opening(self) -> Iterator[None]:
+    def direct_checkout(self) -> Iterator[None]:
         """Count a checkout that a buyer's request opens directly, bypassing the queue.
 
         Without this count, simultaneous buyers would all find the queue empty and bypass it.
         """
-        self._opening += 1
+        self._direct_checkouts += 1
         try:
             yield
         finally:
-            self._opening -= 1
+            self._direct_checkouts -= 1
 
     def is_queued(self, payment: str) -> bool:
-        return payment in self._line
+        return payment in self._queue
 
     def enqueue(self, payment: str) -> float:
         """Queue a payment unless it is already queued, and return its estimated wait in seconds."""
-        if not self._line:
-            self._opened_s = deque([self._clock.monotonic_s()], maxlen=_SAMPLES_MAX)
-        if payment not in self._line:
-            self._line[payment] = _QueueEntry(next(self._numbers), self._clock.now_ms())
-        payments_behind = next(reversed(self._line.values())).number - self._line[payment].number
-        return self._estimate_wait_s(max(0, len(self._line) - 1 - payments_behind))
+        if not self._queue:
+            self._dequeue_times_s = deque([self._clock.monotonic_s()], maxlen=_SAMPLES_MAX)
+        if payment not in self._queue:
+            self._queue[payment] = _QueueEntry(next(self._numbers), self._clock.now_ms())
+        payments_behind = next(reversed(self._queue.values())).number - self._queue[payment].number
+        return self._estimate_wait_s(max(0, len(self._queue) - 1 - payments_behind))
 
     def dequeue(self, payment: str) -> None:
         """Remove a payment from the queue because this process or another has opened its checkout."""
-        if self._line.pop(payment, None) is not None:
-            self._opened_s.append(self._clock.monotonic_s())
+        if self._queue.pop(payment, None) is not None:
+            self._dequeue_times_s.append(self._clock.monotonic_s())
 
     def forget_until(self, joined_ms: int) -> None:
         """Forget the payments that joined the queue by this time: other processes have opened them."""
         for payment in list(
-            takewhile(lambda payment: self._line[payment].joined_ms <= joined_ms, self._line)
+            takewhile(lambda payment: self._queue[payment].joined_ms <= joined_ms, self._queue)
         ):
-            del self._line[payment]
+            del self._queue[payment]
 
     def _estimate_wait_s(self, payments_ahead: int) -> float:
         """Estimate the wait from the provider's rate limit, or from the recently observed rate if that is
         lower.
         """
         per_payment_s = 1 / (self.limit.buyers_per_s * self._share)
-        if payments_ahead and len(self._opened_s) > _SAMPLES_MIN:
+        if payments_ahead and len(self._dequeue_times_s) > _SAMPLES_MIN:
             per_payment_s = max(
-                per_payment_s, (self._clock.monotonic_s() - self._opened_s[0]) / len(self._opened_s)
+                per_payment_s,
+                (self._clock.monotonic_s() - self._dequeue_times_s[0]) / len(self._dequeue_times_s),
             )
-        return self._queued / self.per_s + payments_ahead * per_payment_s
+        return self._waiting_requests / self.requests_per_s + payments_ahead * per_payment_s
 
     @property
-    def per_s(self) -> float:
+    def requests_per_s(self) -> float:
         """How many requests this process may now send to one endpoint each second."""
         return min(self.limit.total, self.limit.endpoint) * limits.PROVIDER_RATE_USED * self._share
 
     @property
     def _share(self) -> float:
         """The fraction of the account's rate limits that this process currently uses."""
-        growth = (self._clock.monotonic_s() - self._slowed_s) * _SHARE_GROWTH_PER_S
-        return min(self._slowed_share + growth, 1.0)
+        growth = (self._clock.monotonic_s() - self._last_slowdown_s) * _SHARE_GROWTH_PER_S
+        return min(self._share_after_slowdown + growth, 1.0)
 
     def slow_down(self) -> None:
         """Lower the rate after the provider reported too many requests, at most once per second."""
         now_s = self._clock.monotonic_s()
-        if now_s >= self._slowed_s + 1:
-            self._slowed_share, self._slowed_s = max(self._share * _SLOWDOWN, _SHARE_MIN), now_s
+        if now_s >= self._last_slowdown_s + 1:
+            self._share_after_slowdown, self._last_slowdown_s = (
+                max(self._share * _SLOWDOWN, _SHARE_MIN),
+                now_s,
+            )
 
     async def acquire(self, endpoint: Endpoint) -> None:
         """Wait until a request to the endpoint may be sent.
@@ -174,7 +178,7 @@ class ProviderThrottle:
         other kind. This gives priority to buyers who have paid, without starving the other kinds.
         """
         window = self._endpoints[endpoint]
-        self._queued += 1
+        self._waiting_requests += 1
         try:
             async with window.lock:
                 await window.take(self.limit.endpoint * self._share)
@@ -183,11 +187,11 @@ class ProviderThrottle:
             if endpoint is Endpoint.STATUS:
                 await self._take_total()
         finally:
-            self._queued -= 1
+            self._waiting_requests -= 1
 
     async def _take_total(self) -> None:
-        async with self._total.lock:
-            await self._total.take(self.limit.total * self._share)
+        async with self._total_window.lock:
+            await self._total_window.take(self.limit.total * self._share)
 
 
 def retry_after_s(wait_s: float) -> int:

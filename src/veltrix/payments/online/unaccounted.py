@@ -19,7 +19,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.orders.registration import SEATED, Registration
 from veltrix.domain.statement import statement_of
-from veltrix.payments.online.records import PAYMENT, TEST_SUFFIX, PaymentRecord, Stage
+from veltrix.payments.online.records import PAYMENT_ID_PREFIX, TEST_SUFFIX, PaymentRecord, Stage
 from veltrix.ports.documents import Documents
 from veltrix.ports.payment_books import KnownPayment
 from veltrix.ports.queries import Queries
@@ -123,7 +123,7 @@ class Comparison(msgspec.Struct):
 
 def derived_id(provider_id: str) -> str:
     """Derive a payment id from the provider's id, for use when our own id is missing or taken."""
-    return PAYMENT + command_id((provider_id, "taken over")).partition("_")[2]
+    return PAYMENT_ID_PREFIX + command_id((provider_id, "taken over")).partition("_")[2]
 
 
 async def find_payment_record(
@@ -223,13 +223,13 @@ class UnaccountedStore:
         records = await self.comparisons.due(_END_OF_TIME_MS, limits.ORGANIZERS_CHECKED_MAX)
         return [record for record in records if not record.value.is_complete]
 
-    async def for_books(self, organizer: str) -> list[Unaccounted]:
+    async def list_for_accounting(self, organizer: str) -> list[Unaccounted]:
         """Return all items, settled or not, except those of test accounts."""
         records = [*await self.all_current(organizer), *await self._settled.load_all(organizer)]
         items = {record.id: record.value for record in records}.values()
         return [item for item in items if not item.account.endswith(TEST_SUFFIX)]
 
-    async def is_compared(self, organizer: str, now_ms: int) -> bool:
+    async def are_comparisons_finished(self, organizer: str, now_ms: int) -> bool:
         """Whether no comparison is due, half done or failing."""
         return all(
             record.value.is_complete

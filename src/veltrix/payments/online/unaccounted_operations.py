@@ -91,7 +91,7 @@ class UnaccountedList(msgspec.Struct):
 
 
 EXCESS_FIELD: Final = "/excess_minor"
-_STATES: Final = {
+_STATES_BY_ACTION: Final = {
     SettleAction.REFUND: (UnaccountedState.REFUNDING, UnaccountedState.REFUNDED),
     SettleAction.ASSIGN: (UnaccountedState.ASSIGNING, UnaccountedState.ASSIGNED),
     SettleAction.HANDLED: (UnaccountedState.HANDLED,),
@@ -154,7 +154,7 @@ class UnaccountedOperations:
             raise Problem("unknown_payment")
         target = body.registration if body.action is SettleAction.ASSIGN else ""
         others = []
-        if record.value.state not in _STATES[body.action] or record.value.target != target:
+        if record.value.state not in _STATES_BY_ACTION[body.action] or record.value.target != target:
             if body.action is SettleAction.ASSIGN and record.value.state is UnaccountedState.OPEN:
                 await self._check_assignment(record, body)
             # An item may consist of several records. The requested one is settled last, so that a retry after
@@ -177,12 +177,12 @@ class UnaccountedOperations:
     async def _settle(
         self, record: Record[Unaccounted], action: SettleAction, target: str
     ) -> Record[Unaccounted]:
-        record = await self._decide(record, action, target)
+        record = await self._save_decision(record, action, target)
         with suppress(PortError, Problem):  # the background worker retries
             record = await self._work.advance(record)
         return record
 
-    async def _decide(
+    async def _save_decision(
         self, record: Record[Unaccounted], action: SettleAction, target: str
     ) -> Record[Unaccounted]:
         value, now_ms = record.value, self._ports.clock.now_ms()
@@ -190,7 +190,7 @@ class UnaccountedOperations:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         if action is not SettleAction.HANDLED and value.kind is not UnaccountedKind.UNKNOWN_PAYMENT:
             raise invalid_body(FieldFault("/action", "wrong_value", {"expected": SettleAction.HANDLED.value}))
-        value = replace(value, state=_STATES[action][0], target=target, detail="")
+        value = replace(value, state=_STATES_BY_ACTION[action][0], target=target, detail="")
         if action is SettleAction.REFUND:
             # The timestamp gives a refund that follows a failed one a new id.
             value.refund, value.attempt = f"{record.id}-u{now_ms:x}", 1

@@ -16,7 +16,7 @@ from veltrix.jobs.stalls import WorkKind
 from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.problems import WaitingSum
-from veltrix.payments.online.takeover import Origin, PaymentTakeover
+from veltrix.payments.online.takeover import CheckoutOrigin, PaymentTakeover
 from veltrix.payments.online.unaccounted import Unaccounted, UnaccountedState, UnaccountedStore
 from veltrix.ports.errors import OutcomeUnknown, Rejected
 from veltrix.ports.payment_provider import ProviderRefund, RefundOrder, RefundState
@@ -24,7 +24,7 @@ from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
 from veltrix.web.problems import Problem
 
-_FOLLOWED_MS: Final = limits.UNACCOUNTED_REFUND_FOLLOWED_DAYS * limits.DAY_MS
+_POLL_AFTER_REFUND_MS: Final = limits.UNACCOUNTED_REFUND_FOLLOWED_DAYS * limits.DAY_MS
 """How long a refunded payment is still polled, because its refund may yet fail."""
 
 
@@ -56,7 +56,7 @@ class UnaccountedWork:
         # Only payments without a registration have `listed`, the provider's description of them.
         if value.listed is None or value.state in (UnaccountedState.HANDLED, UnaccountedState.ASSIGNED):
             return await self._save(record, value, archive=not await self._store.is_unsettled(value))
-        account = await self._payments.accounts.of(organizer)
+        account = await self._payments.accounts.current_account(organizer)
         if account is None:
             if value.state in (UnaccountedState.REFUNDING, UnaccountedState.ASSIGNING):
                 raise Problem("no_payment_account")
@@ -70,20 +70,20 @@ class UnaccountedWork:
             value.attempt += 1
             await self._store.current.change(record, value, due_ms=self._clock.now_ms())
             raise
-        is_old = self._clock.now_ms() > value.entries[-1].at_ms + _FOLLOWED_MS
+        is_old = self._clock.now_ms() > value.entries[-1].at_ms + _POLL_AFTER_REFUND_MS
         return await self._save(record, value, archive=value.state is UnaccountedState.REFUNDED and is_old)
 
     async def excess_minor(self, value: Unaccounted, target: Registration) -> int:
         """Return the overpayment that would be refunded if the payment were assigned to this registration."""
-        return max(0, value.left_minor - await self._takeover.claim_minor(target))
+        return max(0, value.left_minor - await self._takeover.booking_due_minor(target))
 
     async def _assign(
         self, record: Record[Unaccounted], value: Unaccounted, account: StoredProviderAccount
     ) -> Record[Unaccounted]:
         target = await self._queries.registration(value.target)
         assert target is not None and value.listed is not None, "the operation has checked both"
-        origin = Origin(target.id, target.holder)
-        await self._takeover.adopt(record.document.organizer, account, value.listed, origin)
+        origin = CheckoutOrigin(target.id, target.holder)
+        await self._takeover.assign_to_registration(record.document.organizer, account, value.listed, origin)
         value.state = UnaccountedState.ASSIGNED
         value.book("assigned", -value.left_minor, self._clock.now_ms())
         return await self._save(record, value, archive=True)

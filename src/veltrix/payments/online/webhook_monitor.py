@@ -13,7 +13,7 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
-from veltrix.payments.online.records import PAYMENT, PaymentRecord
+from veltrix.payments.online.records import PAYMENT_ID_PREFIX, PaymentRecord
 from veltrix.ports.documents import Document, Documents
 from veltrix.ports.system import Clock
 from veltrix.records.store import Record, RecordStore
@@ -23,7 +23,7 @@ _log = get_logger("registration")
 
 _KIND: Final = "refused_webhook"
 """An organizer has one empty document for each period with refusals, which limits writes and log lines."""
-PAYMENT_ID: Final = re.compile(PAYMENT.encode() + rb"[0-9a-f]{32}")
+PAYMENT_ID: Final = re.compile(PAYMENT_ID_PREFIX.encode() + rb"[0-9a-f]{32}")
 
 
 async def organizers_with_refused_webhooks(documents: Documents, now_ms: int) -> list[str]:
@@ -41,11 +41,11 @@ class WebhookMonitor:
         self._payments = payments
         self._meters = meters
 
-    def accepted(self) -> None:
+    def count_accepted(self) -> None:
         """Count a webhook that passed verification."""
         self._meters.provider_webhook("accepted")
 
-    def junk(self) -> None:
+    def count_junk(self) -> None:
         """Count a rejected request that does not appear to come from the provider."""
         self._meters.provider_webhook("junk")
 
@@ -54,7 +54,7 @@ class WebhookMonitor:
         for unexpired in (period - 1, period):
             await self._documents.remove(organizer, _KIND, str(unexpired))
 
-    async def rejected(
+    async def count_rejected(
         self,
         organizer: str,
         body: bytes,
@@ -65,7 +65,7 @@ class WebhookMonitor:
         id_match = PAYMENT_ID.search(body)
         payment = None if id_match is None else await self._payments.get(organizer, id_match[0].decode())
         if payment is None or not await lacks_webhook(payment):
-            self.junk()
+            self.count_junk()
             return False
         self._meters.provider_webhook("refused")
         now_ms = self._clock.now_ms()

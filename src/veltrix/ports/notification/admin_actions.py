@@ -16,7 +16,7 @@ from veltrix.domain.mail.budget import Usage
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
 from veltrix.ports.notification.notices import WEBHOOK, Notice, NoticeFilter, NoticeStatus
 
-REPLAYED: Final = frozenset(
+REPLAYABLE_STATUSES: Final = frozenset(
     {NoticeStatus.ACCEPTED, NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.UNKNOWN}
 )
 """The statuses that a replay reopens by default."""

@@ -14,7 +14,7 @@ NOTICE_HEADER: Final = "X-Veltrix-Notice"
 """Names a mail's notice in bounces, also if a provider has replaced the Message-ID."""
 
 
-class Sent(StrEnum):
+class SendOutcome(StrEnum):
     """What became of one attempt.
 
     `refused`: a definite no. `not_sent`: it certainly did not arrive and may be tried again. `unknown`: it
@@ -31,7 +31,7 @@ class Sent(StrEnum):
 class Attempt:
     """The result of one delivery attempt, from which `notification/retry.py` decides whether to retry."""
 
-    sent: Sent
+    sent: SendOutcome
     detail: str = ""
     """A description for the operator, without personal data."""
     retry_after_s: float | None = None
@@ -46,7 +46,7 @@ class Attempt:
     """Whether the address does not exist (SMTP 5.1.x)."""
     own_fault: bool = False
     """Whether sending failed although the remote server works. Circuit breakers ignore such failures."""
-    unreached: bool = False
+    is_server_unavailable: bool = False
     """Whether the mail server was unreachable or refuses all our mail, regardless of this message."""
     ambiguous: bool = False
     """Whether the refusal may concern the whole account.
@@ -66,7 +66,7 @@ class Mail:
 
 
 @dataclass(slots=True)
-class Post:
+class WebhookPost:
     """A finished webhook. `notice` is its stable id (`webhook-id`), `at_s` the timestamp of this attempt.
 
     `secrets` are the texts of those that are valid now (`whsec_…`, `whsk_…`), the newest first; each gives
@@ -112,7 +112,7 @@ class MailTransport(Protocol):
 class WebhookTransport(Protocol):
     """Posts webhooks. Remote failures are returned as results, never raised."""
 
-    async def post(self, post: Post) -> Attempt:
+    async def post(self, post: WebhookPost) -> Attempt:
         """Make one delivery attempt within `limits.OUTBOUND_TIMEOUT_S`, including the response."""
         ...
 
@@ -135,14 +135,14 @@ class UrlRejectionReason(StrEnum):
 class UrlRejection:
     """The reason for rejecting a URL. For `NOT_PUBLIC`, `detail` has the address and its reserved use."""
 
-    unfit: UrlRejectionReason
-    shown: str = ""
+    reason: UrlRejectionReason
+    detail: str = ""
 
 
 class Destinations(Protocol):
     """Validates webhook URLs."""
 
-    async def judge(self, url: str) -> UrlRejection | None:
+    async def validate_url(self, url: str) -> UrlRejection | None:
         """Return why a URL cannot be saved; None if it can.
 
         Host names are resolved, within `limits.WEBHOOK_LOOKUP_S`. One that does not resolve now is accepted:

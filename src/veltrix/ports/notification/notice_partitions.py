@@ -24,7 +24,7 @@ MESSAGE_PARTITION: Final = -3
 `seq` is the number of the action that started the message, so nobody gets it twice.
 """
 
-FOLLOW_UPS: Final = -16
+FOLLOW_UP_PARTITION_BASE: Final = -16
 """The highest partition of notices that are sent some time after a fact, such as payment reminders."""
 
 _CHANGE_STEP: Final = 10_000
@@ -46,7 +46,7 @@ def follow_up_partition(fact_partition: int) -> int:
 
     It differs from the fact's partition, because a recipient can have only one notice per partition and fact.
     """
-    return FOLLOW_UPS - fact_partition
+    return FOLLOW_UP_PARTITION_BASE - fact_partition
 
 
 def fact_partition_of(partition: int) -> int | None:
@@ -54,4 +54,4 @@ def fact_partition_of(partition: int) -> int | None:
     from an admin action."""
     if partition >= 0:
         return partition % _CHANGE_STEP
-    return FOLLOW_UPS - partition if partition <= FOLLOW_UPS else None
+    return FOLLOW_UP_PARTITION_BASE - partition if partition <= FOLLOW_UP_PARTITION_BASE else None

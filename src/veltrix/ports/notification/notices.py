@@ -17,8 +17,8 @@ from veltrix.domain.circuit_breakers import Target
 from veltrix.domain.mail.budget import Usage
 from veltrix.domain.mail.kinds import NoticeKind, spec_of
 from veltrix.domain.mail.spec import Priority, Source
-from veltrix.ports.notification.channel import Sent
-from veltrix.ports.notification.notice_partitions import FOLLOW_UPS, fact_partition_of
+from veltrix.ports.notification.channel import SendOutcome
+from veltrix.ports.notification.notice_partitions import FOLLOW_UP_PARTITION_BASE, fact_partition_of
 
 HELD = "held: it may have been sent before the restore"
 """Detail of a notice that is UNKNOWN without a next attempt: an operator decides whether it is sent."""
@@ -47,7 +47,7 @@ SPOOL: Final = "spool"
 UNSENT: Final = "unsent"
 """What people are shown instead of the status of a mail that was only written to a file."""
 
-URGENT: Final = frozenset(
+URGENT_KINDS: Final = frozenset(
     kind.spec.stored_as or kind.value for kind in NoticeKind if kind.spec.priority is Priority.URGENT
 )
 """Notices of these kinds are due `HEAD_START_MS` before they were made, so that they overtake bulk mail."""
@@ -159,17 +159,20 @@ class Notice:
     @property
     def is_delayed_request(self) -> bool:
         """Whether this notice is a request for online payment, sent some minutes after its fact."""
-        return self.partition <= FOLLOW_UPS and self.kind == NoticeKind.HELD
+        return self.partition <= FOLLOW_UP_PARTITION_BASE and self.kind == NoticeKind.HELD
 
     @property
     def is_delayed_result(self) -> bool:
         """Whether this notice is the delayed result for an entry that a draw has waitlisted."""
-        return self.partition <= FOLLOW_UPS and self.kind in (NoticeKind.DRAW_WAITLISTED, NoticeKind.TICKET)
+        return self.partition <= FOLLOW_UP_PARTITION_BASE and self.kind in (
+            NoticeKind.DRAW_WAITLISTED,
+            NoticeKind.TICKET,
+        )
 
     @property
     def first_due_ms(self) -> int:
         """The due time of the first attempt."""
-        return self.created_ms - HEAD_START_MS if self.kind in URGENT else self.created_ms
+        return self.created_ms - HEAD_START_MS if self.kind in URGENT_KINDS else self.created_ms
 
     @property
     def to_endpoint(self) -> bool:
@@ -195,7 +198,7 @@ class ConcurrencyLimit:
     With `hold`, a notice whose lease expired waits for an operator instead of being retried.
     """
 
-    most: int
+    max_concurrent: int
     rate_per_s: float = 0.0
     burst: int = 1
     hold: bool = False
@@ -205,16 +208,16 @@ class ConcurrencyLimit:
 class ConcurrencyLimits:
     """The limits of targets by name, and the limit of all others."""
 
-    others: ConcurrencyLimit
-    named: Mapping[str, ConcurrencyLimit] = field(default_factory=dict)
+    default: ConcurrencyLimit
+    by_target: Mapping[str, ConcurrencyLimit] = field(default_factory=dict)
 
     def of(self, target: str) -> ConcurrencyLimit:
         """Return the limit of a target."""
-        return self.named.get(target, self.others)
+        return self.by_target.get(target, self.default)
 
 
 @dataclass(slots=True)
-class Claimed:
+class ClaimedNotice:
     """A notice that this process may send now. `attempt` counts from 1 since the notice was last opened;
     `fence` rises with each claim and each result."""
 
@@ -236,7 +239,8 @@ class Result:
     next_ms: int | None = None
     """When to retry. With None, the notice is finished, or held if its status is unknown."""
     outcome: str = ""
-    """A `channel.Sent` value to record as an attempt. Empty if nothing was tried, which uses no attempt."""
+    """A `channel.SendOutcome` value to record as an attempt. Empty if nothing was tried, which uses no
+    attempt."""
     started_ms: int | None = None
     """When the attempt started. Defaults to `at_ms`."""
     code: int | None = None
@@ -261,7 +265,7 @@ class FanOut:
 
 
 @dataclass(slots=True)
-class Planned:
+class PlannedNotices:
     """The notices and jobs of a run of facts, recorded together with the new position."""
 
     notices: list[Notice] = field(default_factory=list)
@@ -281,7 +285,9 @@ class Notices(Protocol):
         """Return the sequence number of the last fact that was planned; 0 at the start."""
         ...
 
-    async def record(self, partition: int, after_seq: int, upto_seq: int, planned: Planned) -> list[str]:
+    async def record(
+        self, partition: int, after_seq: int, upto_seq: int, planned: PlannedNotices
+    ) -> list[str]:
         """Move the position from `after_seq` to `upto_seq` and record what is planned, in one transaction.
 
         Existing notices stay as they are. Open notices of `erased` (event, person) become suppressed; returns
@@ -293,7 +299,7 @@ class Notices(Protocol):
 
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
-    ) -> list[Claimed]:
+    ) -> list[ClaimedNotice]:
         """Lease due notices, oldest first, and mark them ATTEMPTING with a new fencing token.
 
         `now_ms` is the store's time, against which leases are checked. Each target gets at most its limit in
@@ -383,7 +389,7 @@ class NoticeFilter:
     until_ms: int | None = None
     held: bool = False
     """Whether to select only notices that wait for an operator."""
-    outcome: Sent | None = None
+    outcome: SendOutcome | None = None
     """An outcome that some attempt must have had, whatever the notice's status. Not for admin actions."""
 
 
@@ -425,7 +431,7 @@ class Delivery:
 
 @dataclass(slots=True)
 class AttemptRow:
-    """One attempt. `outcome` is a `channel.Sent`; `code` the status of the answer, if there was one.
+    """One attempt. `outcome` is a `channel.SendOutcome`; `code` the status of the answer, if there was one.
 
     `excerpt` is the first KiB of the answer as text. It is empty for mail, where answers may contain personal
     data.

@@ -27,8 +27,8 @@ from veltrix.web.event_streams import (
     EventStreamResponse,
     StreamClient,
     StreamHub,
-    event_of,
-    last_id,
+    encode_sse_event,
+    last_event_id_header,
     wake_all,
 )
 from veltrix.web.operations import EVENTS, BodySchema, Operation
@@ -81,7 +81,7 @@ class SeatUpdates:
         """Schedule a refresh, because a fact about the event arrived."""
         self._changed.set()
 
-    async def news(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
+    async def next_event(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
         """Return (message, message id, whether the stream ends), or None if the client is up to date."""
         if not self._latest or _checksum_of(last_event_id) == _checksum_of(self._sse_id):
             return None
@@ -112,7 +112,7 @@ class SeatUpdates:
         if _checksum_of(sse_id) == _checksum_of(self._sse_id):
             return
         self._sse_id = sse_id
-        self._latest = event_of("seats", _encoder.encode(seats), sse_id)
+        self._latest = encode_sse_event("seats", _encoder.encode(seats), sse_id)
         await wake_all(list(self._clients))
 
 
@@ -171,7 +171,7 @@ class SeatStreams:
         )
         self._cache_updates.watch(event.id, lambda: self._mark_changed(event.id))
         # Open the stream, resuming from the client's `Last-Event-ID`.
-        return self._hub.admit(updates, last_id(request))
+        return self._hub.admit(updates, last_event_id_header(request))
 
     def refresh_all(self) -> None:
         """Refresh all watched events, after the feed lost facts."""

@@ -4,8 +4,8 @@ A fact is a state change committed to the ledger (the main database), numbered w
 notice is a mail or webhook. A client that reconnects with `Last-Event-ID` gets each missed fact once and in
 order, or the registration's latest state.
 
-The `news` method of a source returns (encoded messages, last message id, whether the stream ends), or None if
-there is nothing to send.
+The `next_event` method of a source returns (encoded messages, last message id, whether the stream ends), or
+None if there is nothing to send.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ from veltrix.web.event_streams import (
     EventStreamResponse,
     StreamClient,
     StreamHub,
-    event_of,
-    last_id,
+    encode_sse_event,
+    last_event_id_header,
     wake_all,
 )
-from veltrix.web.operations import BY_REF, ORGANIZER, PUBLIC, BodySchema, Operation
+from veltrix.web.operations import ORGANIZER, PUBLIC, REGISTRATION_READ_ERRORS, BodySchema, Operation
 from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
@@ -151,7 +151,7 @@ class EventFactSource:
     def leave(self, client: StreamClient) -> None:
         self._cache.clients.pop(client, None)
 
-    async def news(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
+    async def next_event(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
         """Return the facts after the last one the client has."""
         cache = self._cache
         try:
@@ -180,7 +180,7 @@ class EventFactSource:
         cache = self._cache
         sse_id = f"{cache.partition}-{cache.last}"
         return (
-            event_of("begin", _encoder.encode(Beginning(cache.event, sse_id, missed)), sse_id),
+            encode_sse_event("begin", _encoder.encode(Beginning(cache.event, sse_id, missed)), sse_id),
             sse_id,
             False,
         )
@@ -258,7 +258,7 @@ class RegistrationSource:
         if self._timer is not None:
             self._timer.cancel()
 
-    async def news(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
+    async def next_event(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
         """Return the registration and its notices, each only if it has changed.
 
         Most heartbeats reload only waitlisted registrations, because no fact reports a change of waitlist
@@ -279,7 +279,11 @@ class RegistrationSource:
             )
             notices = await self._notices() if reload_all else None
         except Problem as problem:  # transferred to somebody else: the link no longer works
-            return event_of("gone", problem_response(problem, self._request).body, "gone"), "gone", True
+            return (
+                encode_sse_event("gone", problem_response(problem, self._request).body, "gone"),
+                "gone",
+                True,
+            )
         except PortError as error:
             _log.warning("registration_not_read", registration=self._registration, error=str(error))
             self._schedule_poll(_RETRY_S)
@@ -291,15 +295,15 @@ class RegistrationSource:
         messages = b""
         if checksum != last_checksum:
             self._poll_count = 0
-            messages += event_of("registration", response.body, sse_id)
+            messages += encode_sse_event("registration", response.body, sse_id)
         if notices is not None and notices_checksum != last_notices_checksum:
-            messages += event_of("notices", notices, sse_id)
+            messages += encode_sse_event("notices", notices, sse_id)
         return (messages, sse_id, False) if messages else None
 
     async def _notices(self) -> bytes:
         """Return the encoded notices. Schedules another poll while one is unsent."""
         store = self._changes.deliveries
-        async with self._changes.searching:
+        async with self._changes.search_lock:
             deliveries = await store.search(
                 NoticeFilter(registration=self._registration), None, _NOTICES_SHOWN
             )
@@ -354,13 +358,13 @@ class ChangeStreams:
         self.hub = hub
         self.registration_operations = registration_operations
         self.deliveries = deliveries
-        self.searching = asyncio.Lock()
+        self.search_lock = asyncio.Lock()
         """Serializes searches for notices. All HTTP processes search one database, which keeps few
         connections, and opening another takes longer than a search."""
-        self._updates_by_event: dict[str, EventFactCache] = {}
-        self._by_registration: dict[str, dict[StreamClient, None]] = {}
-        self._by_event: dict[str, dict[StreamClient, None]] = {}
-        self._waking: set[asyncio.Task[None]] = set()
+        self._caches_by_event: dict[str, EventFactCache] = {}
+        self._clients_by_registration: dict[str, dict[StreamClient, None]] = {}
+        self._clients_by_event: dict[str, dict[StreamClient, None]] = {}
+        self._wake_tasks: set[asyncio.Task[None]] = set()
 
     @Operation(
         "GET",
@@ -381,14 +385,16 @@ class ChangeStreams:
         if event.organizer != request.organizer_key.organizer:
             raise Problem("unknown_event")
         for idle_event in [
-            idle_event for idle_event, cache in self._updates_by_event.items() if not cache.clients
+            idle_event for idle_event, cache in self._caches_by_event.items() if not cache.clients
         ]:
-            del self._updates_by_event[idle_event]
-        cache = self._updates_by_event.setdefault(
+            del self._caches_by_event[idle_event]
+        cache = self._caches_by_event.setdefault(
             event.id, EventFactCache(self._queries, self._settings, event.id)
         )
         # Open the stream, resuming from the client's `Last-Event-ID`.
-        return self.hub.admit(EventFactSource(self._queries, self._settings, cache), last_id(request))
+        return self.hub.admit(
+            EventFactSource(self._queries, self._settings, cache), last_event_id_header(request)
+        )
 
     @Operation(
         "GET",
@@ -401,7 +407,7 @@ class ChangeStreams:
         scope=Scope.READ,
         open_to=Audience.HOLDER,
         streams=True,
-        problems=BY_REF,
+        problems=REGISTRATION_READ_ERRORS,
         answers={
             200: BodySchema(
                 RegistrationView, "text/event-stream", "`registration`, `notices` and `gone` events"
@@ -417,15 +423,18 @@ class ChangeStreams:
         source = RegistrationSource(
             self, self.registration_operations, request, registration.id, registration.event, holder
         )
-        return self.hub.admit(source, last_id(request))
+        return self.hub.admit(source, last_event_id_header(request))
 
     def watch(self, registration: str, event: str, client: StreamClient) -> None:
         """Wake this client when the registration or its event changes."""
-        self._by_registration.setdefault(registration, {})[client] = None
-        self._by_event.setdefault(event, {})[client] = None
+        self._clients_by_registration.setdefault(registration, {})[client] = None
+        self._clients_by_event.setdefault(event, {})[client] = None
 
     def unwatch(self, registration: str, event: str, client: StreamClient) -> None:
-        for clients_by_key, key in ((self._by_registration, registration), (self._by_event, event)):
+        for clients_by_key, key in (
+            (self._clients_by_registration, registration),
+            (self._clients_by_event, event),
+        ):
             watchers = clients_by_key.get(key)
             if watchers is not None:
                 watchers.pop(client, None)
@@ -435,23 +444,23 @@ class ChangeStreams:
     def publish(self, numbered: NumberedFact) -> None:
         """Wake the clients that a fact concerns. Facts arrive in the order of their partition."""
         fact = numbered.fact
-        cache = self._updates_by_event.get(fact.event)
+        cache = self._caches_by_event.get(fact.event)
         if cache is not None:
             cache.publish(numbered)
             self._wake(cache.clients)
         if fact.registration is not None:
-            for client in self._by_registration.get(fact.registration.id, ()):
+            for client in self._clients_by_registration.get(fact.registration.id, ()):
                 client.wake()
-        elif fact.event in self._by_event:
-            self._wake(self._by_event[fact.event])
+        elif fact.event in self._clients_by_event:
+            self._wake(self._clients_by_event[fact.event])
 
     def reset_partition(self, partition: int) -> None:
         """Make all clients of a partition reload, after the feed lost facts."""
-        for cache in self._updates_by_event.values():
+        for cache in self._caches_by_event.values():
             if cache.partition == partition:
                 cache.reset()
                 self._wake(cache.clients)
-        for event, clients in self._by_event.items():
+        for event, clients in self._clients_by_event.items():
             if partition_of(event) == partition:
                 self._wake(clients)
 
@@ -459,11 +468,11 @@ class ChangeStreams:
         if not clients:
             return
         task = asyncio.create_task(wake_all(list(clients)), name="changes")
-        self._waking.add(task)
-        task.add_done_callback(self._waking.discard)
+        self._wake_tasks.add(task)
+        task.add_done_callback(self._wake_tasks.discard)
 
 
 def encode_fact_event(numbered: NumberedFact, settings: LiveSettings) -> bytes:
     """Return a fact as a server-sent event: the same CloudEvent as in webhooks."""
     body = _encoder.encode(public_fact(numbered, settings.current.base_url))
-    return event_of("fact", body, f"{numbered.partition}-{numbered.seq}")
+    return encode_sse_event("fact", body, f"{numbered.partition}-{numbered.seq}")

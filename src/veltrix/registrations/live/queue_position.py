@@ -23,8 +23,8 @@ from veltrix.web.event_streams import (
     EventStreamResponse,
     StreamClient,
     StreamHub,
-    event_of,
-    last_id,
+    encode_sse_event,
+    last_event_id_header,
     wake_all,
 )
 from veltrix.web.operations import PUBLIC, BodySchema, Operation
@@ -81,19 +81,19 @@ class WatchersByPartition:
     """The `PartitionWatchers` of each partition."""
 
     def __init__(self, partitions: int, coalesce_s: float) -> None:
-        self._lines = [PartitionWatchers(coalesce_s) for _ in range(partitions)]
+        self._watchers = [PartitionWatchers(coalesce_s) for _ in range(partitions)]
 
     def of(self, partition: int) -> PartitionWatchers:
         """Return the clients that wait for decisions of a partition."""
-        return self._lines[partition]
+        return self._watchers[partition]
 
-    def moved(self, progress: PartitionProgress) -> None:
+    def on_progress(self, progress: PartitionProgress) -> None:
         """Schedule an update for the waiting clients, because more commands of the partition are decided."""
-        self._lines[progress.partition].schedule_update()
+        self._watchers[progress.partition].schedule_update()
 
     async def stop(self) -> None:
         """Stop sending updates."""
-        for watchers in self._lines:
+        for watchers in self._watchers:
             await watchers.stop()
 
 
@@ -140,7 +140,7 @@ class QueuePositionSource:
         if self._reply is not None:
             self._submitter.gateway.unwatch(self._receipt.command, self._reply)
 
-    async def news(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
+    async def next_event(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
         """Return the next event with its id and whether it ends the stream: the decision, or the queue
         position if it has changed."""
         receipt, progress = self._receipt, self._progress
@@ -152,7 +152,7 @@ class QueuePositionSource:
         ):
             body = await self._decision()
             if body is not None:
-                return event_of("decision", body, _DECIDED), _DECIDED, True
+                return encode_sse_event("decision", body, _DECIDED), _DECIDED, True
         position = PlaceInLine(
             progress.queue_position(receipt.offset),
             progress.estimated_wait_s(receipt.offset),
@@ -161,7 +161,7 @@ class QueuePositionSource:
         sse_id = f"{progress.partition}-{position.place_in_line}"
         if sse_id == last_event_id:
             return None
-        return event_of("place", _encoder.encode(position), sse_id), sse_id, False
+        return encode_sse_event("place", _encoder.encode(position), sse_id), sse_id, False
 
     async def _decision(self) -> bytes | None:
         """Return the same body as GET on the receipt; None while undecided."""
@@ -170,7 +170,7 @@ class QueuePositionSource:
             settled = await self._decisions.wait_for_decision(self._receipt, self._fingerprint, 0.0)
             if settled is None:
                 return None
-            return (await self._submitter.decided(self._request, settled)).body
+            return (await self._submitter.decided_response(self._request, settled)).body
         except Problem as problem:
             return problem_response(problem, self._request).body
         except PortError:
@@ -208,8 +208,8 @@ class QueuePositionStreams:
     )
     async def decision(self, request: HttpRequest) -> EventStreamResponse | HttpResponse:
         # The token in the path identifies the command, and the hash of its request body.
-        receipt, fingerprint = self._decisions.receipt(request)
-        last_event_id = last_id(request)
+        receipt, fingerprint = self._decisions.parse_receipt(request)
+        last_event_id = last_event_id_header(request)
         if last_event_id == _DECIDED:  # browsers reconnect after the last event; 204 stops them
             return HttpResponse(204)
         watchers = self._watchers.of(receipt.partition)

@@ -34,7 +34,7 @@ from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import DOOR_SOURCES
-from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.commands import (
     Actor,
     Cancel,
@@ -164,7 +164,7 @@ class BookingActions:
         self._series_reader = series_reader
         self._audit_log = audit_log
         self._jobs = jobs
-        self.dates = booked_occurrences
+        self.booking_lookup = booked_occurrences
         self._mails = mails
         self.job_kind = JobKind[BookingParams, BookingProgress](
             "all-dates", BookingParams, BookingProgress, self.step, indivisible=True
@@ -224,7 +224,7 @@ class BookingActions:
             params,
             event=registration.event,
             about=_jobs_subject(registration),
-            once=idempotency_key,
+            dedup_key=idempotency_key,
         )
         job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
         _require_success(job)
@@ -241,7 +241,7 @@ class BookingActions:
         if isinstance(params, DecideParams):
             return await self._decide_refund(context, registration, keep=params.keep)
         payer = params.payer if isinstance(params, PayParams) else UNSET
-        order = await self.dates.order_occurrences(registration, payer or "")
+        order = await self.booking_lookup.order_occurrences(registration, payer or "")
         occurrences = order.held
         if progress.parts is UNSET:
             if isinstance(params, PayParams):
@@ -259,7 +259,7 @@ class BookingActions:
         if progress.one_refund_mail:
             await self._mails.notify_refund(context.organizer, context.id, occurrences, -paid_minor)
         elif len(progress.parts) > 1 and not is_refund:
-            order = order.with_versions(updated)
+            order = order.with_updated_registrations(updated)
             mentioned = [booked for booked in order.held if booked.registration.id in updated]
             amounts = dict(progress.parts)  # the mail omits occurrences with a share of zero
             mentioned = [booked for booked in mentioned if amounts[booked.registration.id]] or mentioned
@@ -286,7 +286,7 @@ class BookingActions:
         if cancellable and not not_ended:
             raise Problem(Refusal.EVENT_ENDED.value)
         context.progress.parts = [(booked.registration.id, 0) for booked in not_ended]
-        context.progress.fees = await self.dates.cancellation_fees(not_ended, now_ms)
+        context.progress.fees = await self.booking_lookup.cancellation_fees(not_ended, now_ms)
 
     async def _decide_refund(
         self, context: _Context, registration: Registration, *, keep: bool
@@ -297,7 +297,7 @@ class BookingActions:
         """
         progress = context.progress
         if progress.undecided is UNSET:
-            occurrences = await self.dates.cancelled_with(registration)
+            occurrences = await self.booking_lookup.refund_group(registration)
             undecided = total_retainable(occurrences)
             progress.undecided = [booked.registration.id for booked in occurrences if undecided]
             return 0
@@ -336,7 +336,7 @@ class BookingActions:
         if refused_minor:
             command = _share_command(context, params, first, refused_minor)
             results.append(await self._submit(context, first, command, "rest"))
-        await self.dates.settle_after_payment(first, results)
+        await self.booking_lookup.settle_after_payment(first, results)
         return updated
 
     async def _cancel_all(
@@ -414,7 +414,7 @@ class BookingActions:
         cached_event = await self._event_cache.latest(registration.event)
         by_registrant = _is_by_registrant(params)
         actor = actor or (Actor.REGISTRANT if by_registrant else Actor.ORGANIZER)
-        request = RequestIdentity(_ROUTE, job.by, f"{context.id}/{name}", generated_key=False, actor=actor)
+        request = RequestIdentity(_ROUTE, job.by, f"{context.id}/{name}", is_key_generated=False, actor=actor)
         envelope: Envelope = self._submitter.envelope(
             request, cached_event, command, fingerprint_content((_ROUTE, registration.id, name))
         )
@@ -483,7 +483,7 @@ def _transferred_shares(
     # The empty id stands for the buyer's own tickets.
     claims = [*due.items(), ("", total_amount_due(order.held))]
     claims.sort(key=lambda claim: (claim[0] not in same_event_ids, bool(claim[0])))
-    shares = dict(in_turn(params.amount_minor, claims))
+    shares = dict(take_in_order(params.amount_minor, claims))
     return {registration_id: shares.get(registration_id, 0) for registration_id in due}
 
 
@@ -527,7 +527,7 @@ def _is_by_registrant(params: BookingParams) -> bool:
 
 def _registration_after(result: DecidedCommand, previous: Registration) -> Registration:
     """The registration as a decision left it."""
-    updated = None if result.own is None else result.own.fact.registration
+    updated = None if result.result_fact is None else result.result_fact.fact.registration
     return previous if updated is None else updated
 
 

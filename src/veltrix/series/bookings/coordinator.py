@@ -59,7 +59,7 @@ _Command = ConfirmHold | ReleaseHold | Cancel | ReturnMoney
 class BookingInvoicer(Protocol):
     """Implemented by `invoices.reconciler.InvoiceReconciler`."""
 
-    async def issue_wished(self, registration_id: str, /) -> None:
+    async def issue_requested_invoice(self, registration_id: str, /) -> None:
         """Issue the invoice that was asked for with this first registration of a booking, if it is due."""
 
 
@@ -130,7 +130,7 @@ class BookingCoordinator:
             }
             booking.dates.sort(key=lambda entry: not _is_invoiced(loaded[entry.registration]))
             booking.stage = _recovered_stage(loaded.values())
-            if booking.stage is BookingStage.RELEASING and await self._waits_for_transfer(loaded.values()):
+            if booking.stage is BookingStage.RELEASING and await self._awaits_bank_transfer(loaded.values()):
                 booking.stage = BookingStage.HELD
             await self.records.add(self.records.new(organizer, booking_id, booking, now_ms, due_ms=now_ms))
 
@@ -159,7 +159,7 @@ class BookingCoordinator:
             await self._mails.notify_confirmed(record.document.organizer, record.id, booking)
         changed = await self.records.change(record, booking, due_ms=due_ms)
         if needs_payment_request or needs_confirmation_mail:
-            await self._invoices.issue_wished(booking.dates[0].registration)
+            await self._invoices.issue_requested_invoice(booking.dates[0].registration)
         return changed or await self.reload(record)
 
     async def _step(self, record: Record[Booking], booking: Booking) -> int:
@@ -181,7 +181,7 @@ class BookingCoordinator:
         """Move on to `HELD` if all holds were granted, or to `RELEASING` after a refusal."""
         await self._load_decisions(booking)
         if now_ms >= (booking.progress_ms or record.document.created_ms) + _ABANDONED_MS:
-            await self._fence(record, booking, _undecided(booking)[:1])
+            await self._block_hold_requests(record, booking, _undecided(booking)[:1])
         if any(occurrence.refusal for occurrence in booking.dates):
             booking.stage = BookingStage.RELEASING
         elif all(occurrence.registration for occurrence in booking.dates):
@@ -203,7 +203,7 @@ class BookingCoordinator:
             if booking.request and not occurrence.registration:
                 return
 
-    async def _fence(
+    async def _block_hold_requests(
         self, record: Record[Booking], booking: Booking, occurrences: Sequence[BookingEntry]
     ) -> None:
         """Use up the command ids of these hold requests, so that a delayed request can no longer take a
@@ -222,8 +222,8 @@ class BookingCoordinator:
         registrations = await self._load_registrations(booking)
         untransferred = [registration for registration in registrations if not registration.is_passed_on]
         registrations = await without_cancelled_events(self._event_cache, untransferred) or registrations
-        if await self._waits_for_transfer(registrations):
-            return await self._check_transfer(record, booking, registrations, now_ms)
+        if await self._awaits_bank_transfer(registrations):
+            return await self._check_bank_transfer(record, booking, registrations, now_ms)
         unpaid = [registration for registration in registrations if awaits_payment(registration)]
         if any(registration.status is RegistrationStatus.EXPIRED for registration in registrations):
             booking.stage = BookingStage.RELEASING
@@ -239,7 +239,7 @@ class BookingCoordinator:
             + _DEADLINE_GRACE_MS
         )
 
-    async def _waits_for_transfer(self, registrations: Iterable[Registration]) -> bool:
+    async def _awaits_bank_transfer(self, registrations: Iterable[Registration]) -> bool:
         """Return whether the booking must wait for a bank transfer and its first occurrence has not expired.
 
         Courses (series sold only as a whole) and bookings made by the organizer do not wait: they are
@@ -253,7 +253,7 @@ class BookingCoordinator:
                     return registration.status is not RegistrationStatus.EXPIRED
         return False
 
-    async def _check_transfer(
+    async def _check_bank_transfer(
         self, record: Record[Booking], booking: Booking, registrations: Sequence[Registration], now_ms: int
     ) -> int:
         """Check a booking that is paid by bank transfer.
@@ -288,10 +288,10 @@ class BookingCoordinator:
         If a hold has already ended, for example during an outage, release the booking.
         """
         if await self._submit_for_all(record, booking, ConfirmHold):
-            is_intact = await self._is_whole(record, booking)
+            is_intact = await self._is_intact(record, booking)
             booking.stage = BookingStage.CONFIRMED if is_intact else BookingStage.RELEASING
 
-    async def _is_whole(self, record: Record[Booking], booking: Booking) -> bool:
+    async def _is_intact(self, record: Record[Booking], booking: Booking) -> bool:
         """Whether none of the buyer's occurrences has expired or was given up by this booking."""
         untransferred = [
             registration
@@ -312,11 +312,11 @@ class BookingCoordinator:
 
         If a late payment has reinstated all occurrences, the booking is confirmed instead.
         """
-        await self._fence(record, booking, _undecided(booking))
+        await self._block_hold_requests(record, booking, _undecided(booking))
         if not await self._submit_for_all(record, booking, ReleaseHold) or _undecided(booking):
             return
         is_reinstated = booking.paid and all(occurrence.registration for occurrence in booking.dates)
-        if is_reinstated and await self._is_whole(record, booking):
+        if is_reinstated and await self._is_intact(record, booking):
             booking.stage = BookingStage.CONFIRMED
             return
         for registration in await self._load_registrations(booking):
@@ -385,7 +385,7 @@ class BookingCoordinator:
         queries, entries = self._ports.queries, booking.registrations()
         if entries:
             # Make sure that the following reads are not stale.
-            await queries.barrier()
+            await queries.sync_reads()
         loaded = await asyncio.gather(*(queries.registration(entry.registration) for entry in entries))
         return [registration for registration in loaded if registration is not None]
 

@@ -112,7 +112,7 @@ class EmailSync:
     async def has_related(self, registration: Registration) -> bool:
         """Whether a correction of this registration's address would also apply to other registrations."""
         holder = await find_buyer(self._queries, registration, order_of(registration))
-        return holder is not None and bool(await self._related.of(holder))
+        return holder is not None and bool(await self._related.contacts_of(holder))
 
     @asynccontextmanager
     async def propagating(
@@ -132,7 +132,7 @@ class EmailSync:
             key = ApiKey(registration.id, organizer, frozenset({Scope.WRITE}), secret_hash="", created_ms=0)
         due_ms = self._clock.now_ms() + _POLL_MS
         job = await self._jobs.start(
-            key, self.job_kind, params, event=registration.event, once=command.box.command, due_ms=due_ms
+            key, self.job_kind, params, event=registration.event, dedup_key=command.box.command, due_ms=due_ms
         )
         yield
         if await self._queries.decision(command.box.command) is not None:
@@ -147,7 +147,7 @@ class EmailSync:
         if progress.polls + 1 >= _POLLS_MAX:
             await self._require_all_decided(context.event)
         # Make sure that the following read is not stale. It returns a (decision, fact) pair.
-        await self._queries.barrier()
+        await self._queries.sync_reads()
         decided = await self._queries.decision(context.params.command)
         if decided is None:
             progress.polls += 1
@@ -174,8 +174,8 @@ class EmailSync:
         if new_contact is None:
             return True
         corrected = [] if latest is None else [latest]
-        for other in await self._related.of(after):
-            if not context.key.sees(other.registration.event):
+        for other in await self._related.contacts_of(after):
+            if not context.key.can_access_event(other.registration.event):
                 continue
             (person,) = await decrypt_payloads(self._vault, other.registration.event, [other.box])
             if person is not None and same_email(person.email, new_contact.email):
@@ -184,7 +184,7 @@ class EmailSync:
                 old and same_email(person.email, old.email) for old in old_contacts
             ):
                 # Pause this background job while the system is busy.
-                await context.give_way()
+                await context.throttle()
                 corrected.append(await self._correct(context, other, person, new_contact.email))
         if (await self._reload(after) or after).holder != source.holder:
             return False
@@ -239,11 +239,11 @@ class EmailSync:
                 person.email,
                 person.name,
                 mail,
-                once=f"{dedup_key} {registration.id}",
+                dedup_key=f"{dedup_key} {registration.id}",
                 order=buyer.order,
             )
             if buyer.is_holder:
-                covered_ids.update(other.id for other, _ in await self._bookings.cancelled_with(registration))
+                covered_ids.update(other.id for other, _ in await self._bookings.refund_group(registration))
 
     async def _correct(
         self, context: _Context, buyer: BuyerContact, person: Person, email: str
@@ -254,7 +254,7 @@ class EmailSync:
         cached_event = await self._event_cache.latest(registration.event)
         name = f"{context.id}/{registration.id}/{registration.version}"
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
-        request = RequestIdentity(_ROUTE, context.job.by, name, generated_key=False, actor=actor)
+        request = RequestIdentity(_ROUTE, context.job.by, name, is_key_generated=False, actor=actor)
         corrected = msgspec.structs.replace(person, email=email)
         if registration.status is RegistrationStatus.CONFIRMED:
             # `listed` replaces this registration's confirmation with the one mail that lists all links. An
@@ -292,7 +292,11 @@ class EmailSync:
             self._audit_log.add(
                 "changeRegistration", context.key, registration.id, registration.event, audit_detail
             )
-        change = None if result.own is None else await corrected_buyer(self._queries, result.own.fact)
+        change = (
+            None
+            if result.result_fact is None
+            else await corrected_buyer(self._queries, result.result_fact.fact)
+        )
         assert change is not None, "the correction was accepted"
         return change[1]
 

@@ -2,7 +2,7 @@
 
 A booking has one registration per occurrence (also called a date). Instead of a mail per registration, the
 buyer gets a single payment request, confirmation, or mail about a payment, cancellation, refund or corrected
-address. `once` is a mail's deduplication key, and a `card` is the mail's summary box of the occurrences.
+address. `dedup_key` is a mail's deduplication key, and a `card` is the mail's summary box of the occurrences.
 """
 
 from __future__ import annotations
@@ -92,10 +92,10 @@ class BookingMails:
 
     async def request_payment(self, organizer: str, booking_id: str, booking: Booking) -> None:
         """Send the payment request once, unless the booking is paid."""
-        booked = await self._active_dates(booking)
+        booked = await self._active_registrations(booking)
         if any(is_held_until_paid(registration) for registration, _ in booked):
-            once = f"{booking_id} held"
-            await self._send(organizer, booked, self._payment_request_mail, once, NoticeKind.HELD)
+            dedup_key = f"{booking_id} held"
+            await self._send(organizer, booked, self._payment_request_mail, dedup_key, NoticeKind.HELD)
 
     async def notify_confirmed(self, organizer: str, booking_id: str, booking: Booking) -> None:
         """Send the confirmation for the occurrences that are not awaiting payment.
@@ -103,14 +103,16 @@ class BookingMails:
         If the buyer pays in several bank transfers, a new confirmation is sent whenever more occurrences are
         paid. A booking of a single occurrence gets the ordinary confirmation instead.
         """
-        booked = [pair for pair in await self._active_dates(booking) if not is_held_until_paid(pair[0])]
+        booked = [
+            pair for pair in await self._active_registrations(booking) if not is_held_until_paid(pair[0])
+        ]
         if booked and len(booking.dates) > _SINGLE_OCCURRENCE:
             # More dates may have been paid since the booking was checked.
             confirmed = {*booking.announced, *(registration.id for registration, _ in booked)}
-            once = f"{booking_id} dates {len(confirmed)}" if booking.announced else f"{booking_id} dates"
-            await self._send(organizer, booked, self._confirmation_mail, once, NoticeKind.CONFIRMED)
+            dedup_key = f"{booking_id} dates {len(confirmed)}" if booking.announced else f"{booking_id} dates"
+            await self._send(organizer, booked, self._confirmation_mail, dedup_key, NoticeKind.CONFIRMED)
 
-    async def _active_dates(self, booking: Booking) -> BookedRegistrations:
+    async def _active_registrations(self, booking: Booking) -> BookedRegistrations:
         """The active registrations that the buyer still holds, for dates that take place."""
         loaded = [await self._queries.registration(occurrence.registration) for occurrence in booking.dates]
         registrations = [
@@ -161,16 +163,16 @@ class BookingMails:
         await self._send(organizer, booked, payment_mail if paid_minor else self._cancellation_mail, job)
 
     async def notify_refund(
-        self, organizer: str, once: str, occurrences: Sequence[BookedOccurrence], sent_minor: int
+        self, organizer: str, dedup_key: str, occurrences: Sequence[BookedOccurrence], sent_minor: int
     ) -> None:
         """Mail the holder that `sent_minor` was refunded or, if it is 0, what the organizer decided to
         refund.
         """
         booked = [(occurrence.registration, occurrence.event.spec) for occurrence in occurrences]
-        await self._send(organizer, booked, partial(self._refund_mail, sent_minor=sent_minor), once)
+        await self._send(organizer, booked, partial(self._refund_mail, sent_minor=sent_minor), dedup_key)
 
     async def notify_new_links(
-        self, organizer: str, once: str, occurrences: Sequence[BookedOccurrence]
+        self, organizer: str, dedup_key: str, occurrences: Sequence[BookedOccurrence]
     ) -> None:
         """After an address correction, send the new links to the holder's pass and upcoming occurrences."""
         now_ms = self._clock.now_ms()
@@ -183,14 +185,14 @@ class BookingMails:
         upcoming = [pair for pair in booked if pair not in passes and pair[1].ends_ms() > now_ms]
         if passes or upcoming:
             upcoming.sort(key=lambda pair: pair[1].starts_ms())
-            await self._send(organizer, [*passes, *upcoming], self._new_links_mail, once)
+            await self._send(organizer, [*passes, *upcoming], self._new_links_mail, dedup_key)
 
     async def _send(
         self,
         organizer: str,
         booked: BookedRegistrations,
         compose: Callable[[BookedRegistrations, Formatter], Awaitable[DirectMail]],
-        once: str,
+        dedup_key: str,
         replaces: NoticeKind | None = None,
     ) -> None:
         """Send a mail to the booking's contact, unless they were erased, got a combined mail instead, or the
@@ -222,7 +224,9 @@ class BookingMails:
             )
             notice = ReplacedNotice(replaces, event, first, person.locale, self._page_url(first))
             mail = replace(mail, replaces=notice)
-        await self._mailer.send(organizer, person.email, person.name, mail, once=once, order=order_of(first))
+        await self._mailer.send(
+            organizer, person.email, person.name, mail, dedup_key=dedup_key, order=order_of(first)
+        )
 
     async def _with_events(self, booked: BookedRegistrations) -> list[BookedOccurrence]:
         return [
@@ -271,7 +275,7 @@ class BookingMails:
         return BookingPaymentMail(
             fmt.language,
             title=title,
-            card=EventCard(title) if is_cancelled else _card(booked, fmt),
+            card=EventCard(title) if is_cancelled else _summary_card(booked, fmt),
             payment=_format_amount(abs(paid_minor), booked, fmt),
             amount=_format_amount(due_minor, booked, fmt),
             amount_label="due" if due_minor else "",
@@ -285,7 +289,7 @@ class BookingMails:
         return BookingCancelledMail(
             fmt.language,
             title=_titles(booked, fmt),
-            card=_card(cancelled or booked, fmt),
+            card=_summary_card(cancelled or booked, fmt),
             refund=_refund_summary(await self._with_events(cancelled), fmt),
             calendar=await self._calendar(cancelled, RegistrationStatus.CANCELLED),
             url=self._page_url(booked[0][0]),
@@ -305,7 +309,7 @@ class BookingMails:
         return BookingHeldMail(
             fmt.language,
             title=_titles(booked, fmt),
-            card=_card(booked, fmt),
+            card=_summary_card(booked, fmt),
             deadline=event_deadline(min(filter(None, deadlines_ms), default=fmt.now_ms), spec, fmt),
             amount=_format_amount(due_minor, booked, fmt),
             bank_transfer=bank_transfer_view(occurrences, due_minor, fmt),
@@ -372,7 +376,7 @@ def _seats_and_addons(registration: Registration, spec: EventSpec, fmt: Formatte
     return " · ".join(filter(None, (seats, *dict.fromkeys(addons))))
 
 
-def _card(booked: BookedRegistrations, fmt: Formatter) -> EventCard:
+def _summary_card(booked: BookedRegistrations, fmt: Formatter) -> EventCard:
     specs = sorted(starmap(scheduled_for, booked), key=EventSpec.starts_ms)
     return dates_card([(spec, "") for spec in specs], fmt)
 

@@ -27,7 +27,7 @@ from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.identifiers import command_id, partition_of
 from veltrix.domain.money.transfer_calendar import offers_transfer
-from veltrix.domain.orders.groups import first_seats
+from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.orders.registration import PaymentMethod, RegistrationStatus, Source
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
 from veltrix.domain.rules_versions import Fix
@@ -132,7 +132,7 @@ class BookingOperations:
         self._links = links
         self._event_cache = event_cache
         self._submitter = submitter
-        self._typed_codes = typed_codes
+        self._access_codes = typed_codes
         self._series_reader = series_reader
         self._register = register
         self._coordinator = coordinator
@@ -148,7 +148,7 @@ class BookingOperations:
         scope=Scope.WRITE,
         replay="book",
         open_to=Audience.EVERYBODY,
-        by_event=True,
+        filters_by_event=True,
         example={
             "contact": {"name": "Ada Lovelace", "email": "ada@example.org"},
             "dates": [{"event": "evt_" + digit * 32, "seats": [{"category": "regular"}]} for digit in "12"],
@@ -168,7 +168,7 @@ class BookingOperations:
         ),
     )
     async def book(self, request: HttpRequest, body: BookingBody) -> BookingOut:
-        record = await self.create_booking(request, body, self._submitter.request(request, ROUTE))
+        record = await self.create_booking(request, body, self._submitter.request_identity(request, ROUTE))
         await self.check_same_request(record.value, body)
         return await self._booking_out(record)
 
@@ -237,7 +237,7 @@ class BookingOperations:
             await self._admit(request, cached_events, body)
         elif record.value.stage is not BookingStage.RELEASED:
             record = await coordinator.advance(record)
-        if record is not None and not _awaits_request(record.value, request_hash):
+        if record is not None and not _can_continue(record.value, request_hash):
             return record
         envelopes: list[Envelope] = []
         for cached in cached_events:
@@ -250,7 +250,7 @@ class BookingOperations:
         for cached, envelope in zip(cached_events, envelopes, strict=True):
             await self._submitter.gateway.require_rules_for(cached.partition, envelope.body)
         record = record or await coordinator.create(organizer, booking_id, request_hash, envelopes)
-        if not _awaits_request(record.value, request_hash):
+        if not _can_continue(record.value, request_hash):
             return record
         return await coordinator.take_holds(record, envelopes)
 
@@ -313,7 +313,7 @@ class BookingOperations:
         if held and (registration := await self._queries.registration(held[0].registration)):
             seats = iter(list(registration.reserved_seats().values()))
         elif seated_pools and occupancy.has_room_for(seated_pools):
-            firsts = first_seats(cached_events[0].event.spec, compress(commands[0].categories, pools))
+            firsts = group_start_indexes(cached_events[0].event.spec, compress(commands[0].categories, pools))
             seats = iter(occupancy.choose(seated_pools, firsts=firsts))
         else:
             return
@@ -342,7 +342,7 @@ class BookingOperations:
         if request.key is not None:
             require_scope(request.key, Scope.WRITE)
             organizer = request.key.organizer
-            if not all(request.key.sees(cached.event.id) for cached in cached_events):
+            if not all(request.key.can_access_event(cached.event.id) for cached in cached_events):
                 raise Problem("unknown_event")
         if any(cached.event.organizer != organizer for cached in cached_events):
             raise Problem("unknown_event")
@@ -361,14 +361,14 @@ class BookingOperations:
         if request.key is None:
             await self._require_whole_course(cached_events)
             if len(cached_events) > 1 and (
-                faults := await self._separate_dates(cached_events, body, request.language)
+                faults := await self._separate_booking_faults(cached_events, body, request.language)
             ):
                 raise Problem("dates_refused", errors=faults)
         for cached in cached_events:
             # Reject the request if the partition or the event is overloaded.
             self._submitter.gateway.admit(cached.partition, cached.event.id, newcomer=True)
 
-    async def _separate_dates(
+    async def _separate_booking_faults(
         self, cached_events: list[CachedEvent], body: BookingBody, language: str
     ) -> list[FieldFault]:
         """Return a fault for each event that must be booked separately.
@@ -416,7 +416,7 @@ class BookingOperations:
         occurrence = body.dates[index]
         if occurrence.access_code is not None and request.key is None:
             # The lookup throttles the guessing of access codes.
-            self._typed_codes.find(request, cached, occurrence.access_code)
+            self._access_codes.find(request, cached, occurrence.access_code)
         spec, is_course = cached.event.spec, not await self._series_reader.is_sold_individually(cached.event)
         method = _payment_method(spec, body.payment, self._clock.now_ms())
         register_body = RegisterBody(
@@ -488,7 +488,7 @@ def _booking_id(organizer: str, identity: RequestIdentity) -> str:
     return BOOKING + command_id((organizer, ROUTE, identity.credential, identity.key)).partition("_")[2]
 
 
-def _awaits_request(booking: Booking, request_hash: str) -> bool:
+def _can_continue(booking: Booking, request_hash: str) -> bool:
     """Return whether the booking is still taking holds and was created from the same request body.
 
     Continuing it with a different body could mix two people's data.

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.money.refunds import course_returns_ms, promised_until, usable_terms
+from veltrix.domain.money.refunds import cap_refund_deadlines, course_returns_ms, usable_terms
 from veltrix.domain.orders.registration import Registration
 from veltrix.formatting.refund_terms import refund_terms
 
@@ -35,5 +35,5 @@ def occurrence_refund_terms(
     if first is not None:
         first_terms = usable_terms(first.spec, first.registration)
         last_ms = max(course_returns_ms(first.spec), *(term.until_ms for term in first_terms), 0)
-        promised = promised_until(promised, last_ms)
+        promised = cap_refund_deadlines(promised, last_ms)
     return refund_terms(promised, now_ms, spec.time_zone, language)

@@ -43,7 +43,7 @@ class RelatedRegistrations:
         self._pass_registrations = pass_registrations
         self._rebookings = rebooking_records(ports.documents, signer, ports.entropy)
 
-    async def of(self, buyer: BuyerContact) -> list[BuyerContact]:
+    async def contacts_of(self, buyer: BuyerContact) -> list[BuyerContact]:
         """Return one contact for each registration that is related to the buyer's registration.
 
         The contact is the buyer if the buyer has transferred that registration away. Otherwise it is the

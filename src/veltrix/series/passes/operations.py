@@ -21,11 +21,11 @@ from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.passes import (
     may_withdraw,
+    pass_state,
     pass_terms_of,
-    state_of,
+    total_visits,
     valid_until_ms,
     visits_left,
-    visits_of,
     withdrawal_ends_ms,
 )
 from veltrix.domain.seats.hall import hall_of
@@ -44,7 +44,13 @@ from veltrix.series.passes.visits import ROUTE, Visit, VisitIn, VisitStage
 from veltrix.series.passes.visits import PassVisits as Visits
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
-from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, Idempotency, Operation
+from veltrix.web.operations import (
+    PUBLIC,
+    REGISTRATION_CHANGE_ERRORS,
+    REGISTRATION_READ_ERRORS,
+    Idempotency,
+    Operation,
+)
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, JsonResponse
 
@@ -117,7 +123,7 @@ class PassOperations:
         scope=Scope.READ,
         open_to=Audience.CONTACT,
         returns="The pass and its visits, the newest first",
-        problems=(*BY_REF, "no_card"),
+        problems=(*REGISTRATION_READ_ERRORS, "no_card"),
     )
     async def read(self, access: RegistrationAccess) -> CardOut:
         return await self.pass_out(access)
@@ -136,7 +142,7 @@ class PassOperations:
         example={"event": EVENT + "1" * 32},
         returns="The visit",
         problems=(
-            *BY_REF_CHANGING,
+            *REGISTRATION_CHANGE_ERRORS,
             "no_card",
             "card_too_early",
             "person_erased",
@@ -160,7 +166,7 @@ class PassOperations:
         ),
     )
     async def use(self, request: HttpRequest, body: VisitIn, access: RegistrationAccess) -> VisitOut:
-        identity = self._submitter.request(request, ROUTE, access.link)
+        identity = self._submitter.request_identity(request, ROUTE, access.link)
         return await self._visit_out(await self.book_visit(access, identity, body), access.registration)
 
     async def occurrence_for(self, access: RegistrationAccess, event: str) -> EventView:
@@ -180,13 +186,13 @@ class PassOperations:
     ) -> Record[Visit]:
         """Book an occurrence for the holder of a pass. Raises `Problem`."""
         visit_pass, occurrence = access.registration, await self.occurrence_for(access, choice.event)
-        if choice.spot and not ((hall := hall_of(occurrence.event.spec)) and choice.spot in hall.spots):
+        if choice.spot and not ((hall := hall_of(occurrence.event.spec)) and choice.spot in hall.seats):
             raise invalid_body(FieldFault("/spot", "no_spot"))
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
         if decrypted.person is None:
             raise Problem("person_erased")
         begins_ms = self.earliest_start_ms(
-            access, asked=decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
+            access, begins_early=decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
         if access.link is not None and occurrence.event.spec.starts_ms() < begins_ms:
             raise Problem("card_too_early")
@@ -197,14 +203,14 @@ class PassOperations:
             raise Problem(visit.value.refusal)
         return visit
 
-    def earliest_start_ms(self, access: RegistrationAccess, *, asked: bool) -> int:
+    def earliest_start_ms(self, access: RegistrationAccess, *, begins_early: bool) -> int:
         """Return the earliest start of an occurrence that the pass can book, or 0 if there is no limit.
 
         The limit is the end of the legal withdrawal period, unless the buyer asked to begin early.
         """
         spec, visit_pass = access.cached_event.event.spec, access.registration
         ends_ms = withdrawal_ends_ms(spec, visit_pass)
-        return 0 if asked or self._clock.now_ms() >= ends_ms else ends_ms
+        return 0 if begins_early or self._clock.now_ms() >= ends_ms else ends_ms
 
     @Operation(
         "POST",
@@ -217,12 +223,12 @@ class PassOperations:
         scope=Scope.WRITE,
         open_to=Audience.NOBODY,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         etag=True,
         if_match=True,
         example={"more": 1},
         returns="The registration after the change",
-        problems=(*BY_REF_CHANGING, "organizers_only", "no_card", "upgrade_in_progress"),
+        problems=(*REGISTRATION_CHANGE_ERRORS, "organizers_only", "no_card", "upgrade_in_progress"),
     )
     async def correct(
         self, request: HttpRequest, body: CardChange, access: RegistrationAccess
@@ -245,13 +251,18 @@ class PassOperations:
         scope=Scope.WRITE,
         open_to=Audience.CONTACT,
         idempotency=Idempotency.COMMAND,
-        waits=True,
+        awaits_decision=True,
         etag=True,
         if_match=True,
         example={},
         body_required=False,
         returns="The registration after the change",
-        problems=(*BY_REF_CHANGING, "no_card", Refusal.ORGANIZER_MUST_CHANGE, "upgrade_in_progress"),
+        problems=(
+            *REGISTRATION_CHANGE_ERRORS,
+            "no_card",
+            Refusal.ORGANIZER_MUST_CHANGE,
+            "upgrade_in_progress",
+        ),
     )
     async def withdraw(
         self, request: HttpRequest, body: WithdrawBody, access: RegistrationAccess
@@ -277,12 +288,12 @@ class PassOperations:
         begins_early = (
             decrypted.person is not None and decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
-        begins_ms = self.earliest_start_ms(access, asked=begins_early)
+        begins_ms = self.earliest_start_ms(access, begins_early=begins_early)
         list_visits = self.visits.used_visits if access.link is None else self.visits.holder_visits
         visits = await list_visits(cached_event.event.organizer, visit_pass)
         return CardOut(
-            visits_of(spec, visit_pass),
-            len(state_of(visit_pass).uses),
+            total_visits(spec, visit_pass),
+            len(pass_state(visit_pass).uses),
             visits_left(spec, visit_pass) if visit_pass.status is RegistrationStatus.CONFIRMED else 0,
             format_timestamp(valid_until_ms(spec, visit_pass)),
             format_timestamp(begins_ms) if begins_ms else None,

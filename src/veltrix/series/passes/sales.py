@@ -16,9 +16,9 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.events.event import Event, EventStatus, OfSeries
+from veltrix.domain.events.event import Event, EventStatus, SeriesMembership
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.domain.passes import pass_terms_of, state_of, valid_until_ms, visits_left, visits_of
+from veltrix.domain.passes import pass_state, pass_terms_of, total_visits, valid_until_ms, visits_left
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus, NoProgress
 from veltrix.ports.access import ApiKey, Scope
@@ -124,7 +124,7 @@ class PassSaleOperations:
         EVENTS,
         "The passes on offer, with their sales and remaining visits.",
         scope=Scope.READ,
-        by_event=True,
+        filters_by_event=True,
         returns="The passes",
         problems=("unknown_series",),
     )
@@ -141,7 +141,7 @@ class PassSaleOperations:
         "Buyers pay once and choose their dates later. The first pass of a series creates an event that "
         "sells passes while dates are open, with the same VAT rate and payment methods.",
         scope=Scope.WRITE,
-        by_event=True,
+        filters_by_event=True,
         example={"visits": 10, "price": {"amount_minor": 9000, "currency": "EUR"}},
         returns="All passes of the series",
         problems=("unknown_series", "overloaded"),
@@ -166,7 +166,7 @@ class PassSaleOperations:
             series_api_key(organizer, series_id),
             self.job_kind,
             params,
-            once=f"{key.id} {idempotency_key}",
+            dedup_key=f"{key.id} {idempotency_key}",
         )
         job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
         if job.value.status is not JobStatus.DONE:
@@ -201,8 +201,8 @@ class PassSaleOperations:
         async for registration in all_registrations(queries, Filter(view.event.id)):
             if registration.status is RegistrationStatus.CONFIRMED:
                 summary.sold += len(pass_terms_of(spec, registration))
-                summary.visits += visits_of(spec, registration)
-                summary.used += len(state_of(registration).uses)
+                summary.visits += total_visits(spec, registration)
+                summary.used += len(pass_state(registration).uses)
                 summary.left += (
                     visits_left(spec, registration) if now_ms < valid_until_ms(spec, registration) else 0
                 )
@@ -230,7 +230,9 @@ class PassSaleOperations:
         if sale.spec.ticket_type(ticket_type["key"]) is None:
             path = f"/v1/events/{sale.id}"
             body = await self._sync.build_patch(sale, settings, settings, ticket_type)
-            await self._requests.send(context, "PATCH", path, body, key="add", series=OfSeries(params.series))
+            await self._requests.send(
+                context, "PATCH", path, body, key="add", series=SeriesMembership(params.series)
+            )
         return None
 
     async def _active_sale(self, series: Series) -> Event | None:
@@ -251,7 +253,7 @@ class PassSaleOperations:
             try:
                 response = await self._requests.send(
                     context, "POST", "/v1/events", body | {"slug": candidate}, key=f"make-{attempt}",
-                    series=OfSeries(series_id),
+                    series=SeriesMembership(series_id),
                 )  # fmt: skip
             except Problem as problem:
                 if problem.code not in _SLUG_CONFLICTS:

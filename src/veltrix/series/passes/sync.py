@@ -17,7 +17,7 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.events.event import Event, OfSeries, QuestionKind, SeriesAnnouncement, Text
+from veltrix.domain.events.event import Event, QuestionKind, SeriesAnnouncement, SeriesMembership, Text
 from veltrix.events.copies import copy_request_body
 from veltrix.formatting.formats import written_languages
 from veltrix.jobs.api_requests import JobApiClient
@@ -29,7 +29,7 @@ from veltrix.records.store import Record
 from veltrix.schemas.event_parsing import parse_event_spec
 from veltrix.schemas.events import EventIn, editable_fields, event_out
 from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, is_finite
-from veltrix.series.occupancy import PUBLISHED
+from veltrix.series.occupancy import PUBLISHED_STATUSES
 from veltrix.series.occurrence_generator import active_occurrences, series_api_key, template_title
 from veltrix.series.passes.labels import pass_sale_title, pass_text, series_title_in
 from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION
@@ -94,7 +94,7 @@ class PassSaleSync:
         source, on_sale = series.template, series.open and (is_endless or bool(occurrences))
         for occurrence in () if series.open else occurrences:
             view = await self._queries.event(occurrence.event) if occurrence.event else None
-            if view is not None and view.event.status in PUBLISHED:
+            if view is not None and view.event.status in PUBLISHED_STATUSES:
                 hashes = (await self._event_cache.find(view.event.id)).hashes
                 event_body = msgspec.to_builtins(event_out(view.event, "", full=True, hashes=hashes))
                 source, on_sale = copy_request_body(event_body), True
@@ -128,7 +128,7 @@ class PassSaleSync:
             series_api_key(record.document.organizer, record.id),
             f"{series.card_changes} {digest}",
         )
-        await self._jobs.start(api_key, self.job_kind, PassSyncParams(record.id), once=idempotency_key)
+        await self._jobs.start(api_key, self.job_kind, PassSyncParams(record.id), dedup_key=idempotency_key)
 
     async def step(self, context: _Context) -> int | None:
         """Apply the new settings to the event. They are saved last, so that a retry after a crash misses
@@ -139,7 +139,10 @@ class PassSaleSync:
         view = await self._queries.event(series.card)
         if view is not None and old_settings is not None:
             patch = await self.build_patch(view.event, old_settings, new_settings)
-            path, of_series = f"/v1/events/{series.card}", OfSeries(series_id, SeriesAnnouncement.CHANGE)
+            path, of_series = (
+                f"/v1/events/{series.card}",
+                SeriesMembership(series_id, SeriesAnnouncement.CHANGE),
+            )
             for name, value in patch.items():  # separately, so that a refused field does not block the others
                 await self._send_ignoring_refusal(
                     context, "PATCH", path, {name: value, "full_refund_until": None}, of_series
@@ -170,7 +173,10 @@ class PassSaleSync:
         """
         current, starts = editable_fields(sale), sale.spec.starts_local
         ticket_types = [
-            *(_synced(ticket_type, old_settings, new_settings) for ticket_type in current["categories"]),
+            *(
+                _synced_ticket_type(ticket_type, old_settings, new_settings)
+                for ticket_type in current["categories"]
+            ),
             *added,
         ]
         old_fields = pass_sale_fields(old_settings, starts, current["categories"])
@@ -191,7 +197,12 @@ class PassSaleSync:
         return patch if ticket_types == list(current["categories"]) else patch | {"categories": ticket_types}
 
     async def _send_ignoring_refusal(
-        self, context: _Context, method: str, path: str, body: object = None, series: OfSeries | None = None
+        self,
+        context: _Context,
+        method: str,
+        path: str,
+        body: object = None,
+        series: SeriesMembership | None = None,
     ) -> None:
         """Send a request and ignore a permanent refusal, for example if the event is over."""
         try:
@@ -288,7 +299,7 @@ def _without_wording(settings: PassSaleSettings) -> PassSaleSettings:
     return msgspec.structs.replace(settings, fields=fields | {"title": titles, "form": questions})
 
 
-def _synced(
+def _synced_ticket_type(
     ticket_type: dict[str, Any], old_settings: PassSaleSettings, new_settings: PassSaleSettings
 ) -> dict[str, Any]:
     """Apply changed settings to a pass's ticket type: whether it needs an access code, and its VAT.

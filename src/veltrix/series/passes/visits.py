@@ -39,7 +39,7 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.domain.passes import has_visit, is_late, pass_ids, pass_terms_of, state_of
+from veltrix.domain.passes import consumes_visit, is_late_cancellation, pass_ids, pass_state, pass_terms_of
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import FENCED, SystemCommands
@@ -67,7 +67,7 @@ from veltrix.web.problems import Problem
 _log = get_logger("registration")
 
 ROUTE: Final = "POST /v1/registrations/{ref}/visits"
-VISIT: Final = "vis_"
+VISIT_ID_PREFIX: Final = "vis_"
 """The prefix of visit ids."""
 _RETRY_MS: Final = 2_000
 _LEASE_MS: Final = 30_000
@@ -131,7 +131,7 @@ class VisitStore:
         self.records = RecordStore(documents, signer, entropy, "card_visit", Visit)
         self._clock = clock
 
-    async def expect(self, organizer: str, registration: Registration) -> None:
+    async def schedule_fallback_check(self, organizer: str, registration: Registration) -> None:
         """Schedule a check of a registration's visit, or of all visits of a pass, in a minute.
 
         This is a fallback, in case the fact that would trigger the check is lost.
@@ -145,7 +145,7 @@ class VisitStore:
     async def schedule_check(self, organizer: str, about: str, due_ms: int) -> None:
         """Make visits due by `due_ms`. `about` is the id of a visit, or of the registration or event that
         the visits belong to."""
-        if about.startswith(VISIT):
+        if about.startswith(VISIT_ID_PREFIX):
             record = await self.records.get(organizer, about)
             records = [] if record is None else [record]
         else:
@@ -222,7 +222,7 @@ class PassVisits:
             identity = command_id(
                 (organizer, ROUTE, visit_pass.id, event.id, request.credential, request.key)
             )
-            visit_id = VISIT + identity.partition("_")[2]
+            visit_id = VISIT_ID_PREFIX + identity.partition("_")[2]
             record = await self.records.get(organizer, visit_id)
             if record is None or record.value.refusal != FENCED:
                 break
@@ -269,7 +269,7 @@ class PassVisits:
         check.
         """
         now_ms = self._clock.now_ms()
-        for use in state_of(visit_pass).uses:
+        for use in pass_state(visit_pass).uses:
             ticket = tickets.get(use.id)
             pass_id = ticket.visit.card if ticket is not None and ticket.visit else visit_pass.id
             visit = Visit(
@@ -284,7 +284,7 @@ class PassVisits:
 
     async def used_visits(self, organizer: str, visit_pass: Registration) -> list[Record[Visit]]:
         """The visits that count against a pass, whoever booked them, the newest first."""
-        records = [await self.records.get(organizer, use.id) for use in reversed(state_of(visit_pass).uses)]
+        records = [await self.records.get(organizer, use.id) for use in reversed(pass_state(visit_pass).uses)]
         return [record for record in records if record is not None]
 
     async def holder_visits(self, organizer: str, visit_pass: Registration) -> list[Record[Visit]]:
@@ -394,10 +394,10 @@ class PassVisits:
         time of the next check, or 0 if no check is needed.
         """
         now_ms = self._clock.now_ms()
-        await self._queries.barrier()  # avoid a stale read: the next check is hours away
+        await self._queries.sync_reads()  # avoid a stale read: the next check is hours away
         ticket = await self._current_ticket(visit)
         occurrence = None if ticket is None else await self._load_occurrence(ticket.event)
-        if ticket is None or not has_visit(ticket) or occurrence is None:
+        if ticket is None or not consumes_visit(ticket) or occurrence is None:
             return await self._return_visit(record, visit)
         spec, status = occurrence.event.spec, occurrence.event.status
         if status is EventStatus.CANCELLED or _is_cancelled_after_transfer(spec, ticket):
@@ -429,7 +429,7 @@ class PassVisits:
             visit_pass = await self._queries.registration(candidates.pop())
             if visit_pass is None:
                 continue
-            if any(use.id == record.id for use in state_of(visit_pass).uses):
+            if any(use.id == record.id for use in pass_state(visit_pass).uses):
                 return visit_pass
             candidates += transferred_registration_ids(visit_pass)
         return None
@@ -449,7 +449,7 @@ class PassVisits:
         command, name = Cancel(ticket.id, moved=is_announced or UNSET), f"{record.id}/cancel/{ticket.id}"
         if await self._commands.submit_named(occurrence, command, "card", name) is None:
             return False
-        await self._queries.barrier()
+        await self._queries.sync_reads()
         current = await self._current_ticket(record.value)
         return current is None or current.id == ticket.id
 
@@ -459,13 +459,13 @@ class PassVisits:
         Return 0 when done, or a retry time.
         """
         sale, tried = await self._event_cache.latest(visit.sale), set[str]()
-        await self._queries.barrier()
+        await self._queries.sync_reads()
         while (visit_pass := await self._current_pass(record)) is not None and visit_pass.id not in tried:
             command, name = ReturnVisit(visit_pass.id, record.id), f"{record.id}/return/{visit_pass.id}"
             if await self._commands.submit_named(sale, command, "card", name) is None:
                 return self._clock.now_ms() + _RETRY_MS
             tried.add(visit_pass.id)
-            await self._queries.barrier()
+            await self._queries.sync_reads()
         visit.stage = VisitStage.RETURNED
         return 0
 
@@ -501,7 +501,7 @@ class PassVisits:
         If it is no longer valid, use up its command id so that it can never succeed.
         """
         visit, gateway = record.value, self._submitter.gateway
-        envelope = await self._envelope_if_wanted(record, occurrence)
+        envelope = await self._envelope_if_still_valid(record, occurrence)
         if envelope is None:
             await self._commands.fence(occurrence.event.organizer, visit.date, visit.command)
             return
@@ -510,7 +510,9 @@ class PassVisits:
         except Problem as problem:  # the outcome is read from the ledger
             _log.warning("visit_not_asked_for", event=envelope.event, reason=problem.code)
 
-    async def _envelope_if_wanted(self, record: Record[Visit], occurrence: CachedEvent) -> Envelope | None:
+    async def _envelope_if_still_valid(
+        self, record: Record[Visit], occurrence: CachedEvent
+    ) -> Envelope | None:
         """Build the seat request.
 
         Return None if the pass has since been cancelled or transferred, or its holder erased.
@@ -550,7 +552,7 @@ class PassVisits:
             Contact(person.name, person.email, person.locale or None), [ticket], person.answers
         )
         body.payment = choice.payment
-        request = RequestIdentity(ROUTE, "", visit_id, generated_key=False, actor=visit.actor)
+        request = RequestIdentity(ROUTE, "", visit_id, is_key_generated=False, actor=visit.actor)
         source = Source.ORGANIZER if visit.actor is Actor.ORGANIZER else Source.PUBLIC
         envelope = None
         while envelope is None:
@@ -600,7 +602,7 @@ def _is_cancelled_after_transfer(spec: EventSpec, ticket: Registration) -> bool:
     return (
         ticket.visit is UNSET
         and ticket.status is RegistrationStatus.CANCELLED
-        and not is_late(spec, ticket, ticket.changed_ms)
+        and not is_late_cancellation(spec, ticket, ticket.changed_ms)
     )
 
 

@@ -21,7 +21,7 @@ from veltrix.commands.code_lookup import resolve_code_name
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.domain import limits
-from veltrix.domain.codes import MOVED, find_code
+from veltrix.domain.codes import REBOOKED_PREFIX, find_code
 from veltrix.domain.commands import (
     Actor,
     Command,
@@ -32,7 +32,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.money.moved_terms import moved_terms
+from veltrix.domain.money.moved_terms import rebooked_terms
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import all_steps
 from veltrix.domain.orders.payment import MovedDiscount
@@ -248,13 +248,13 @@ class RebookingJob:
         )  # fmt: skip
         source, target = await self._event_cache.latest(old.event), await self._event_cache.latest(new.event)
         # Older versions of the business rules cannot carry over discounts and refund terms.
-        if await self._gateway.has_rules(target.partition, Fix.TICKETS_MOVE_WHOLE.since):
+        if await self._gateway.has_rules(target.partition, Fix.REBOOKING_KEEPS_TERMS.since):
             command = replace(
                 command,
                 discounts=tuple(
                     _moved_discount(ticket, source, target) for ticket in _tickets_with_addons(old)
                 ),
-                terms=moved_terms(source.event, old, target.event.spec, new) if old.payment else UNSET,
+                terms=rebooked_terms(source.event, old, target.event.spec, new) if old.payment else UNSET,
                 test_payments=old.account.test_payments or UNSET,
             )
         decision = await self._submit(context, new, command, f"join-{progress.refused_joins}")
@@ -298,8 +298,10 @@ def _moved_discount(ticket: Ticket, source: CachedEvent, target: CachedEvent) ->
     name = ticket.code
     if name and (code := find_code(source.event.spec, name)) and code.encrypted:
         name = resolve_code_name(target, source.hashes.decrypt_code(code.encrypted))
-    # The `MOVED` prefix marks a code whose use stays counted at the original occurrence.
-    return MovedDiscount(name and MOVED + name.lstrip(MOVED), ticket.group_price, ticket.refunded_minor)
+    # The `REBOOKED_PREFIX` prefix marks a code whose use stays counted at the original occurrence.
+    return MovedDiscount(
+        name and REBOOKED_PREFIX + name.lstrip(REBOOKED_PREFIX), ticket.group_price, ticket.refunded_minor
+    )
 
 
 def _tickets_with_addons(registration: Registration) -> list[Ticket]:

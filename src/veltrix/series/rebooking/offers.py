@@ -18,7 +18,7 @@ from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, TicketType
 from veltrix.domain.money.bookings import is_incomplete
-from veltrix.domain.money.refunds import may_return_moved
+from veltrix.domain.money.refunds import has_full_refund_offer
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.orders.registration import (
     ACTIVE,
@@ -32,7 +32,7 @@ from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.series.occupancy import PUBLISHED, occupancy_of, ticket_types_at
+from veltrix.series.occupancy import PUBLISHED_STATUSES, occupancy_of, ticket_types_at
 from veltrix.series.occurrence_generator import series_api_key, upcoming_occurrences
 from veltrix.series.rebooking.job import RebookingJob, RebookingParams, has_joined
 from veltrix.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebookingJob
@@ -118,10 +118,15 @@ class Rebookings:
         return series if _may_rebook(series, registration, event, now_ms, by_staff=by_staff) else None
 
     async def alternatives(
-        self, registration: Registration, event: Event, *, by_staff: bool = False, to: str | None = None
+        self,
+        registration: Registration,
+        event: Event,
+        *,
+        by_staff: bool = False,
+        target_id: str | None = None,
     ) -> list[EventView] | None:
         """The next occurrences with room for the registration, at any entry time; None if it cannot be
-        rebooked at all. With `to`, only that occurrence is considered, however far ahead it is."""
+        rebooked at all. With `target_id`, only that occurrence is considered, however far ahead it is."""
         now_ms = self._ports.clock.now_ms()
         series = await self.series_if_allowed(registration, event, by_staff=by_staff)
         if series is None or registration.is_test_mode or registration.visit is not UNSET:
@@ -138,12 +143,12 @@ class Rebookings:
         for occurrence in [
             occurrence
             for occurrence in upcoming_occurrences(series, now_ms)
-            if occurrence.event and occurrence.event != event.id and to in (None, occurrence.event)
+            if occurrence.event and occurrence.event != event.id and target_id in (None, occurrence.event)
         ][:_CANDIDATES_MAX]:
             view = await self._ports.queries.event(occurrence.event)
             if (
                 view is not None
-                and any(_can_take(view, registration, now_ms, slot_key) for slot_key in slot_keys)
+                and any(_has_room_for(view, registration, now_ms, slot_key) for slot_key in slot_keys)
                 and await self._policy_allows(view, event, registration, by_staff=by_staff)
                 and await self._rules_can_move(registration, occurrence.event)
                 and (allows_duplicate or not await self._is_registered(occurrence.event, email))
@@ -233,8 +238,11 @@ class Rebookings:
         """
         job = await self._earlier_job(registration, event, target_id)
         if job is None and any(
-            _can_take(view, registration, self._ports.clock.now_ms(), slot)
-            for view in await self.alternatives(registration, event, by_staff=not by_link, to=target_id) or ()
+            _has_room_for(view, registration, self._ports.clock.now_ms(), slot)
+            for view in await self.alternatives(
+                registration, event, by_staff=not by_link, target_id=target_id
+            )
+            or ()
         ):
             if by_link:
                 await self._mail_limit.check_rebooking(event.organizer, registration, target_id)
@@ -319,7 +327,7 @@ class Rebookings:
                     network if existing_job is None else existing_job.value.order.get("network", UNSET)
                 )
                 params.slot = slot if existing_job is None else existing_job.value.order.get("slot", UNSET)
-            job = await self._jobs.start(key, kind, params, event=event.id, once=attempt_key)
+            job = await self._jobs.start(key, kind, params, event=event.id, dedup_key=attempt_key)
             if job.value.status not in _UNSUCCESSFUL:
                 return job  # a failed job is an earlier attempt, so the loop tries the next key
         raise Problem("date_taken")
@@ -352,7 +360,7 @@ def _may_rebook(
         return False
     if any(ticket.checked_in_ms is not None for ticket in registration.seats):
         return False
-    if event.status is EventStatus.CANCELLED or may_return_moved(event.spec, registration, now_ms):
+    if event.status is EventStatus.CANCELLED or has_full_refund_offer(event.spec, registration, now_ms):
         return True
     if event.status is EventStatus.ENDED:
         return False
@@ -367,13 +375,13 @@ def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:
     return [slot for slot in event_slots(spec) if timed.issubset(slot.row.categories)] if timed else []
 
 
-def _can_take(view: EventView, registration: Registration, now_ms: int, slot_key: str) -> bool:
+def _has_room_for(view: EventView, registration: Registration, now_ms: int, slot_key: str) -> bool:
     """Return whether an occurrence is published, has not started, and has room for all tickets.
 
     `slot_key` selects a different entry time; "" keeps each ticket's current time slot.
     """
     spec, tickets = view.event.spec, registration.active_tickets()
-    if view.event.status not in PUBLISHED or spec.starts_ms() <= now_ms or view.waiting:
+    if view.event.status not in PUBLISHED_STATUSES or spec.starts_ms() <= now_ms or view.waiting:
         return False
     free = {pool.key: pool.free for pool in view.pools}
     for ticket, key in zip(

@@ -20,7 +20,7 @@ from veltrix.series.occupancy import occupancy_of
 from veltrix.series.rebooking.offers import Rebookings
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
-from veltrix.web.operations import BY_REF, PUBLIC, Operation
+from veltrix.web.operations import PUBLIC, REGISTRATION_READ_ERRORS, Operation
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
@@ -75,7 +75,7 @@ class RebookingOperations:
         scope=Scope.READ,
         open_to=Audience.CONTACT,
         returns="The dates, the earliest first",
-        problems=BY_REF,
+        problems=REGISTRATION_READ_ERRORS,
     )
     async def list_alternatives(self, request: HttpRequest, access: RegistrationAccess) -> OtherDatesOut:
         registration, event = access.registration, access.cached_event.event
@@ -107,7 +107,7 @@ class RebookingOperations:
         example={"event": EVENT + "1" * 32},
         returns="The new registration",
         problems=(
-            *BY_REF,
+            *REGISTRATION_READ_ERRORS,
             "date_taken",
             "refund_in_file",
             "person_erased",
@@ -139,4 +139,4 @@ class RebookingOperations:
 
 def _caller_sees(request: HttpRequest, event: str) -> bool:
     """Whether the caller may see an event: a member's access can be limited to some events."""
-    return request.key is None or request.key.sees(event)
+    return request.key is None or request.key.can_access_event(event)

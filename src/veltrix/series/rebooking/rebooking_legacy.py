@@ -111,7 +111,7 @@ class LegacyRebookingJob:
             progress.new_registration = (await self._claim_and_register(context, old)).id
             return 0
         if progress.payments is UNSET:
-            self._note_payments(progress, event, old)
+            self._list_payments(progress, event, old)
             return 0
         new = await self._replacements.load(progress.new_registration)
         await self._move_payments(context, old, new)
@@ -164,7 +164,7 @@ class LegacyRebookingJob:
         await replacements.add_to_booking(organizer, old, new)
         return new
 
-    def _note_payments(self, progress: LegacyProgress, event: Event, old: Registration) -> None:
+    def _list_payments(self, progress: LegacyProgress, event: Event, old: Registration) -> None:
         """Store in `progress` the unrefunded part of each payment, and the day on which it arrived."""
         zone, now_ms = event.spec.time_zone, self._clock.now_ms()
         today = local_day(now_ms, zone).isoformat()

@@ -26,7 +26,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
-from veltrix.domain.money.refunds import percent_back
+from veltrix.domain.money.refunds import cancellation_refund_percent
 from veltrix.domain.orders.registration import (
     ACTIVE,
     PaymentMethod,
@@ -123,7 +123,7 @@ class Replacements:
         """
         cached_event = await self._event_cache.find(target_id)
         request = RequestIdentity(
-            ROUTE, context.job.by, f"{context.id}-register", generated_key=False, actor=Actor.ORGANIZER
+            ROUTE, context.job.by, f"{context.id}-register", is_key_generated=False, actor=Actor.ORGANIZER
         )
         existing_decision = await self._ports.queries.decision(
             self._submitter.command_id(request, cached_event)
@@ -157,7 +157,7 @@ class Replacements:
 
     async def find(self, registration_id: str) -> Registration | None:
         # Make sure that the following read sees all committed writes.
-        await self._ports.queries.barrier()
+        await self._ports.queries.sync_reads()
         return await self._ports.queries.registration(registration_id)
 
     async def add_to_booking(self, organizer: str, old: Registration, new: Registration) -> None:
@@ -194,7 +194,7 @@ class Replacements:
         is_paid = statement_of(event, registration).paid_minor or registration.has_paid_elsewhere()
         if not is_paid or event.status is EventStatus.CANCELLED:
             return None
-        percent = percent_back(event.spec, registration, self._ports.clock.now_ms())
+        percent = cancellation_refund_percent(event.spec, registration, self._ports.clock.now_ms())
         return None if percent in (None, _FULL_REFUND_PERCENT) else anchor_ms
 
     async def _build_envelope(

@@ -13,7 +13,7 @@ class AnswerFiles:
     def __init__(self, base: Foundation) -> None:
         store = base.stores.answer_files
         self.uploads = AnswerUploads(
-            base.settings, base.signer, base.event_cache, store, base.code_guesses.address
+            base.settings, base.signer, base.event_cache, store, base.code_guess_limiter.address
         )
         self.downloads = AnswerDownloads(base.ports, store)
         self.cleanup = AnswerFileCleanup(base.ports, store, base.stores.retries)

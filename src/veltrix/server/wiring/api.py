@@ -292,7 +292,7 @@ def _bank_statements(base: Foundation, features: Features) -> list[object]:
 def _lists(base: Foundation, features: Features) -> list[object]:
     """Lists, exports, printing, reports and imports."""
     people, isolation = base.people, base.isolation
-    print_data = AttendeePrintData(base.ports.queries, base.signer, people, base.rows)
+    print_data = AttendeePrintData(base.ports.queries, base.signer, people, base.registration_rows)
     designs = PrintDesigns(
         base.ports.documents,
         base.ports.clock,
@@ -303,7 +303,9 @@ def _lists(base: Foundation, features: Features) -> list[object]:
     reports = ReportOperations(people)
     return [
         features.registrations.changes,
-        RegistrationListOperations(base.ports.queries, base.ports.vault, base.signer, base.rows, people),
+        RegistrationListOperations(
+            base.ports.queries, base.ports.vault, base.signer, base.registration_rows, people
+        ),
         features.exports,
         designs,
         PrintOperations(
@@ -402,7 +404,7 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
 
 def _plans(base: Foundation, features: Features) -> PlanOperations:
     async def setup_for(organizer: str, setup: Setup) -> Setup:
-        account = await base.stores.payment_accounts.of(organizer)
+        account = await base.stores.payment_accounts.current_account(organizer)
         if account and (rate := base.settings.current.provider_rates.get(account.provider)):
             setup = setup.with_provider(rate.buyers_per_s)
         _, budget = await features.bulk.messages.backlog.route(organizer)
@@ -421,7 +423,12 @@ def _notification(base: Foundation, features: Features) -> list[object]:
         WebhookOperations(base.ports.clock, base.ports.entropy, base.links, base.submitter, notification),
         NoticeOperations(base.ports.clock, base.submitter, notification),
         ChangeListOperations(
-            base.ports, base.links, base.stores.changes, base.stores.restores, base.event_cache, base.rows
+            base.ports,
+            base.links,
+            base.stores.changes,
+            base.stores.restores,
+            base.event_cache,
+            base.registration_rows,
         ),
         FactFeedOperations(base.ports.log, base.ports.queries, base.settings),
         SuppressionOperations(base.ports.clock, notification, hashes),

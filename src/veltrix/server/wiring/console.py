@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.console.access.account import AccountPages
-from veltrix.console.access.attempt_limits import Attempts
+from veltrix.console.access.attempt_limits import AttemptLimiter
 from veltrix.console.access.audit_log import AuditPages
 from veltrix.console.access.identities import Identities
 from veltrix.console.access.low_booking_alerts import SeriesWarnings
@@ -36,7 +36,7 @@ from veltrix.console.event.past_attendees import NewsPages
 from veltrix.console.event.plan import PlanPages
 from veltrix.console.event.printing import PrintPages
 from veltrix.console.event.reports import ReportPages
-from veltrix.console.money.accounting import BookPages
+from veltrix.console.money.accounting import AccountingPages
 from veltrix.console.money.bank_refunds import BankRefundPages
 from veltrix.console.money.books import MonthlyBookPages
 from veltrix.console.money.finances import FinancePages
@@ -61,7 +61,7 @@ from veltrix.console.people.invitations import InvitationPages
 from veltrix.console.people.people_list import PeoplePages
 from veltrix.console.people.person import PersonPages
 from veltrix.console.people.personal_data import PersonalDataPages
-from veltrix.console.people.ticket_discontinuation import TicketEndingPages
+from veltrix.console.people.ticket_discontinuation import TicketDiscontinuationPages
 from veltrix.console.series.options import SeriesOptionPages
 from veltrix.console.series.recurrence_pages import RecurrencePages
 from veltrix.console.series.tabs import SeriesTabs
@@ -83,26 +83,64 @@ from veltrix.server.wiring.foundation import Foundation
 
 _PAGES: Final = (
     # people
-    PeoplePages, GuestListPages, PersonalDataPages, TicketEndingPages,
+    PeoplePages,
+    GuestListPages,
+    PersonalDataPages,
+    TicketDiscontinuationPages,
     InvitationPages,
     # setting events up
-    RecurrencePages, SeriesTabs, SeriesOptionPages,
-    NewEventPages, CopyPages, LaterDatePages, OpeningPages, BlankFormPages, TranslationPages,
-    SettingsPages, TicketPages,
-    SharePages, DayPages, SlotPages, HallPages,
+    RecurrencePages,
+    SeriesTabs,
+    SeriesOptionPages,
+    NewEventPages,
+    CopyPages,
+    LaterDatePages,
+    OpeningPages,
+    BlankFormPages,
+    TranslationPages,
+    SettingsPages,
+    TicketPages,
+    SharePages,
+    DayPages,
+    SlotPages,
+    HallPages,
     # running events
     AnswerFilePages,
-    VatPages, EventListPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,
-    JobPages, PlanPages, DrawPages,
+    VatPages,
+    EventListPages,
+    PrintPages,
+    ReportPages,
+    FilePages,
+    ImportPages,
+    NewsPages,
+    MessagePages,
+    JobPages,
+    PlanPages,
+    DrawPages,
     # money
-    FinancePages, PaymentPages, BankRefundPages, BookPages, BankFilePages, PaymentAccountPages, InvoicePages,
-    InvoiceSettingPages, MonthlyBookPages,
+    FinancePages,
+    PaymentPages,
+    BankRefundPages,
+    AccountingPages,
+    BankFilePages,
+    PaymentAccountPages,
+    InvoicePages,
+    InvoiceSettingPages,
+    MonthlyBookPages,
     UnaccountedPages,
     RestorePages,
     # the organization
-    TeamPages, AuditPages, BrandingPages, WebsitePages, MailTextPages, SuppressionPages, WebhookPages,
-    SellerPages, MailAccountPages, NotificationPages,
-)  # fmt: skip
+    TeamPages,
+    AuditPages,
+    BrandingPages,
+    WebsitePages,
+    MailTextPages,
+    SuppressionPages,
+    WebhookPages,
+    SellerPages,
+    MailAccountPages,
+    NotificationPages,
+)
 """The handlers that take only `ConsolePages`."""
 
 
@@ -176,11 +214,11 @@ def _passkeys(base: Foundation, sign_ins: SignIns) -> Passkeys:
 def _sign_in_mails(base: Foundation, sign_ins: SignIns, mailer: DirectMailer) -> SignInMails:
     return SignInMails(
         base.settings,
-        base.code_guesses,
+        base.code_guess_limiter,
         mailer,
         base.notification,
         sign_ins,
-        Attempts(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer),
+        AttemptLimiter(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer),
         base.mail_states,
         base.stores.brandings,
     )

@@ -17,7 +17,7 @@ def fact_follower(base: Foundation, features: Features, preloader: EventPreloade
         on_fact=(
             base.cache_updates.apply,
             base.journal.apply_fact,
-            features.online_payments.learn,
+            features.online_payments.on_fact,
             base.billing.reconciler.apply_fact,
             features.passes.visits.apply_fact,
             features.draw_worker.apply_fact,
@@ -29,7 +29,7 @@ def fact_follower(base: Foundation, features: Features, preloader: EventPreloade
             preloader.apply_fact,
         ),
         on_loss=(
-            base.cache_updates.forget,
+            base.cache_updates.invalidate_partition,
             base.journal.reset_partition,
             lambda _partition: features.draw_worker.rescan(),
             lambda _partition: registrations.seats.refresh_all(),

@@ -167,7 +167,7 @@ class RegistrationParts:
             self.invitation_links,
             base.stores.answer_files,
         )
-        self.register = register_handler(invoices.wish)
+        self.register = register_handler(invoices.build_invoice_request)
         self.decisions = DecisionOperations(
             base.ports.queries, base.ports.clock, base.settings, base.links, base.submitter
         )
@@ -190,15 +190,17 @@ class RegistrationParts:
             base.settings,
             base.event_cache,
             base.cache_updates,
-            base.hub,
+            base.stream_hub,
         )
-        self.queue_positions = QueuePositionStreams(base.submitter, self.decisions, base.hub, base.lines)
+        self.queue_positions = QueuePositionStreams(
+            base.submitter, self.decisions, base.stream_hub, base.queue_watchers
+        )
         self.changes = ChangeStreams(
             base.ports.queries,
             base.ports.clock,
             base.settings,
             base.event_cache,
-            base.hub,
+            base.stream_hub,
             self.actions,
             base.notification.deliveries,
         )
@@ -482,7 +484,7 @@ def _measurements(base: Foundation) -> Measurements:
         base.ports.documents,
         base.ports.clock,
         base.calibrator,
-        lambda: gateway.held >= limits.CROWD_HELD,
+        lambda: gateway.waiting_requests >= limits.RUSH_OPEN_REQUESTS,
         base.http_processes,
     )
 
@@ -533,7 +535,7 @@ class Features:
         self.measurements = _measurements(base)
         self.draw_worker = _draw_worker(base)
         self.exports = RegistrationExports(
-            base.ports.queries, base.event_cache, base.rows, base.isolation, base.people
+            base.ports.queries, base.event_cache, base.registration_rows, base.isolation, base.people
         )
         self.images = _images(base)
         self.websites = WebsiteOperations(

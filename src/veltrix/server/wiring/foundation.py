@@ -63,7 +63,7 @@ from veltrix.ports.beacon import Beacon
 from veltrix.ports.calibrator import Calibrator
 from veltrix.ports.identity import IdentityProvider
 from veltrix.ports.isolation import Isolation
-from veltrix.ports.payment_books import BookedProvider
+from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import ConsolePorts, NotificationPorts, Ports
 from veltrix.ports.system import Clock
@@ -108,7 +108,7 @@ class Externals:
     """Runs tasks such as parsing untrusted files in a separate process."""
     meters: Meters
     tracer: Tracer
-    payment_providers: Mapping[str, BookedProvider]
+    payment_providers: Mapping[str, FullPaymentProvider]
     notification: NotificationPorts
     console: ConsolePorts | None
     people: PeopleSearch | None
@@ -231,13 +231,13 @@ class Foundation:
         people = externals.people or PeopleIndex(ports.queries, ports.vault, stores.notes)
         self.people = BounceAwarePeopleSearch(people, self.notification, ports.queries)
 
-        self.lines = WatchersByPartition(ports.log.identity.partitions, settings.stream_coalesce_s)
-        self.hub = StreamHub(
+        self.queue_watchers = WatchersByPartition(ports.log.identity.partitions, settings.stream_coalesce_s)
+        self.stream_hub = StreamHub(
             ports.clock, settings.stream_clients_max, settings.stream_heartbeat_s, self.meters
         )
         self.demand = DemandEstimator()
-        self.code_guesses = _code_guesses(ports.clock, settings)
-        self.access_codes = AccessCodeLookup(self.code_guesses)
+        self.code_guess_limiter = _code_guesses(ports.clock, settings)
+        self.access_codes = AccessCodeLookup(self.code_guess_limiter)
         self.mail_states, self.deliverability = self._build_mail_checks()
         self._random_bytes = RandomBytes(ports.entropy)
         self.mailer, self.combined_mails = self._build_mailers()
@@ -255,7 +255,7 @@ class Foundation:
         self.record_webhooks = RecordWebhooks(
             self.ports.queries, self.ports.clock, self.notification, self.stores.changes
         )
-        self.rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
+        self.registration_rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
 
     def _build_mail_checks(self) -> tuple[MailStates, DeliverabilityChecker]:
         states = MailStates(self.ports.clock, self.settings, self.stores.mail_accounts, self.notification)
@@ -328,7 +328,7 @@ class Foundation:
             self.meters,
             self.tracer,
             on_fact=self.cache_updates.apply,
-            on_progress=self.lines.moved,
+            on_progress=self.queue_watchers.on_progress,
             on_sweep=lambda: self.meters.gauge("keys_reserved", len(reserve)),
         )
         return CommandSubmitter(
@@ -348,11 +348,11 @@ class Foundation:
             ),
             self.links,
             ports.clock,
-            Origins(ports.vault, self.code_guesses.address, self.mail_states.of),
+            Origins(ports.vault, self.code_guess_limiter.address, self.mail_states.of),
         )
 
 
 def _code_guesses(clock: Clock, settings: Settings) -> RateLimiter:
     """Limits how often a client may type a wrong access code."""
     per_s, burst = 1 / limits.CODE_GUESS_S, limits.CODE_GUESSES_MAX
-    return RateLimiter(clock, per_s, burst, settings.trusted_proxies, settings.rate_times, "codes ")
+    return RateLimiter(clock, per_s, burst, settings.trusted_proxies, settings.rate_buckets, "codes ")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from veltrix.answer_files.personal_data import AnswerFileData
 from veltrix.invitations.personal_data import InvitationData
 from veltrix.invoices.personal_data import InvoiceData
-from veltrix.organizers.privacy.erasure_scope import ErasureScopes
+from veltrix.organizers.privacy.erasure_scope import ErasureScopeFinder
 from veltrix.organizers.privacy.erasures import ErasureOperations
 from veltrix.organizers.privacy.stores import (
     DirectMailData,
@@ -30,7 +30,7 @@ def erasure_operations(base: Foundation, features: Features) -> ErasureOperation
         base.ports,
         base.submitter,
         base.system_commands,
-        ErasureScopes(base.ports.queries, base.ports.vault, base.event_cache, features.bookings.related),
+        ErasureScopeFinder(base.ports.queries, base.ports.vault, base.event_cache, features.bookings.related),
         personal_data_stores(base, features),
         base.key_rotation,
     )

@@ -47,9 +47,9 @@ from veltrix.site.registration.seat_page import SeatChoicePages
 from veltrix.site.registration.slot_page import SlotChoicePages
 from veltrix.site.registration.transfer_page import TicketTransferPages
 from veltrix.site.series.booking_page import BookingPages
-from veltrix.site.series.booking_section import BookingPart
-from veltrix.site.series.pass_page import PassPages, PassPart
-from veltrix.site.series.rebooking_page import RebookingPages, RebookingPart
+from veltrix.site.series.booking_section import BookingSection
+from veltrix.site.series.pass_page import PassPages, PassSections
+from veltrix.site.series.rebooking_page import RebookingPages, RebookingSections
 from veltrix.site.series.visit_page import VisitPages
 from veltrix.site.tickets.apple_wallet_service import AppleWalletOperations
 from veltrix.site.tickets.mailbox_tickets import MailboxTicketsOperations
@@ -102,7 +102,7 @@ def site_handlers(
 ) -> list[object]:
     """Construct the page handlers, except those of `preference_pages` and `address_pages`."""
     refunds = RefundStatus(base.stores.payments, base.booked_occurrences)
-    rebooking = RebookingPart(
+    rebooking = RebookingSections(
         base.ports.vault,
         base.signer,
         base.event_cache,
@@ -117,21 +117,21 @@ def site_handlers(
     passes = _pass_part(base, features, pages)
     # The keys are template variables: `card` is a pass, and `together` a multi-date booking.
     section_loaders: dict[str, SectionLoader] = {
-        "card": passes.part,
-        "of_card": passes.of_visit,
-        "other_dates": rebooking.part,
+        "card": passes.pass_section,
+        "of_card": passes.pass_link_for_visit,
+        "other_dates": rebooking.rebooking_section,
         "money_back": rebooking.refund_section,
-        "together": BookingPart(
+        "together": BookingSection(
             base.ports.clock,
             base.signer,
             base.stores.series,
             base.booked_occurrences,
             pages,
             features.online_payments.purchases,
-        ).together,
+        ).build_view,
         "by_transfer": _reservations(base, features).transfer_path,
         "companion_tickets": companions.tickets,
-        "unreached": bounced_attendees.unreached,
+        "unreached": bounced_attendees.bounced_attendees,
         "refund_failed": refunds.refund_failed,
         "invoices": InvoicePart(pages, features.invoices).part,
     }
@@ -217,7 +217,7 @@ def _event_pages(
             base.deliverability,
             registrations.register,
             registrations.queue_positions,
-            base.hub,
+            base.stream_hub,
         ),
     ]
 
@@ -296,7 +296,7 @@ def _series_pages(
     features: Features,
     pages: Pages,
     renderer: RegistrationRenderer,
-    rebooking: RebookingPart,
+    rebooking: RebookingSections,
 ) -> list[object]:
     """Rebooking and passes."""
     actions, series = features.registrations.actions, features.series
@@ -433,8 +433,8 @@ def _transferred_tickets(base: Foundation) -> TransferredTickets:
     return TransferredTickets(base.ports.queries, base.event_cache, base.booked_occurrences)
 
 
-def _pass_part(base: Foundation, features: Features, pages: Pages) -> PassPart:
-    return PassPart(
+def _pass_part(base: Foundation, features: Features, pages: Pages) -> PassSections:
+    return PassSections(
         base.ports.queries,
         base.ports.vault,
         base.ports.clock,

@@ -16,11 +16,11 @@ from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.server.wiring.console import Console
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.tasks.announcer import NewsAnnouncer
-from veltrix.tasks.event_causes import EventCauses
-from veltrix.tasks.indexes import Indexes
+from veltrix.tasks.event_tasks import EventTaskFinder
+from veltrix.tasks.indexes import SearchIndexes
 from veltrix.tasks.notifier import TaskNotifier
 from veltrix.tasks.operations import TaskOperations
-from veltrix.tasks.organization_causes import OrganizationCauses
+from veltrix.tasks.organization_tasks import OrganizationTaskFinder
 from veltrix.tasks.task_list import TaskList
 
 
@@ -44,7 +44,7 @@ class TaskParts:
         self.restores = RestoreOperations(
             ports.clock, stores.restores, stores.unconfirmed_refunds, refund_files, invoice_details.exist
         )
-        organization = OrganizationCauses(
+        organization = OrganizationTaskFinder(
             ports,
             base.notification,
             base.settings,
@@ -61,8 +61,8 @@ class TaskParts:
             stores.restores,
             stores.answer_files,
         )
-        indexes = Indexes(ports, stores.notes, base.people)
-        events = EventCauses(
+        indexes = SearchIndexes(ports, stores.notes, base.people)
+        events = EventTaskFinder(
             ports,
             indexes,
             base.people,

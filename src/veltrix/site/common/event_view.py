@@ -30,7 +30,7 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.money.pricing import AppliedCode
-from veltrix.domain.money.refunds import Course, promised_now, promised_until
+from veltrix.domain.money.refunds import Course, cap_refund_deadlines, current_refund_terms
 from veltrix.domain.money.transfer_calendar import offers_transfer, transfer_due_ms
 from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.formatting.formats import format_percent
@@ -246,14 +246,16 @@ def cancellation_policy_text(
 ) -> str:
     """The cancellation policy as text: deadline and refund. A free event states only a deadline. For a
     `course`, the first occurrence determines the policy."""
-    ends_ms, refund_steps = spec.returning_ends_ms(), promised_now(spec)
+    ends_ms, refund_steps = spec.cancellation_deadline_ms(), current_refund_terms(spec)
     text, fmt = texts(language, "pages"), Formatter(language, now_ms, read_later=True)
     has_prices = any(ticket_type.may_cost for ticket_type in spec.categories) and not spec.sells_passes
     if not spec.returning or (course is not None and not course.returns_ms):
         return str(text["returning_never"]) if has_prices else ""
     if course is not None:
         ends_ms = course.returns_ms
-        refund_steps = promised_until(promised_now(spec, spec.starts_ms() - course.starts_ms), ends_ms)
+        refund_steps = cap_refund_deadlines(
+            current_refund_terms(spec, spec.starts_ms() - course.starts_ms), ends_ms
+        )
     if ends_ms is not None and now_ms >= ends_ms:
         return str(text["returning_over"])
     steps = [

@@ -31,9 +31,9 @@ from veltrix.formatting.date_parsing import parse_date
 from veltrix.formatting.locales import decimal_point
 from veltrix.formatting.number_parsing import (
     ParseFailure,
+    pad_if_ambiguous,
     parse_amount,
     parse_decimal,
-    unambiguous,
     whole_number,
 )
 from veltrix.formatting.pasted_text import plain_text
@@ -383,7 +383,7 @@ def answers_to_fields(prefix: str, answers: Mapping[str, Answer], form: Form) ->
         if isinstance(answer, list):
             fields |= {f"{prefix}{key}.{choice}": "true" for choice in answer}
         elif kinds.get(key) is QuestionKind.NUMBER:
-            fields[prefix + key] = unambiguous(str(answer))
+            fields[prefix + key] = pad_if_ambiguous(str(answer))
         elif answer is not False or kinds.get(key) is QuestionKind.YES_NO:
             fields[prefix + key] = str(answer).lower() if isinstance(answer, bool) else str(answer)
     return fields

@@ -30,7 +30,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.slots.schedule import missed_slots
+from veltrix.domain.slots.schedule import addons_without_slot
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.formats import language_of, offered_languages
 from veltrix.formatting.formatter import Formatter
@@ -131,7 +131,7 @@ class Pages:
 
     @Operation(
         "GET", "/assets/{name}", "asset", "A file of the pages", documented=False,
-        open_to=Audience.EVERYBODY, always=True,
+        open_to=Audience.EVERYBODY, always_served=True,
     )  # fmt: skip
     async def asset(self, request: HttpRequest) -> HttpResponse:
         """Serve a static file by its content-versioned URL. Rate limiting would cost more than sending it."""
@@ -144,7 +144,7 @@ class Pages:
     @html_page("GET", "/d/{token}", "linePage", Audience.SENDER)
     async def queue_position(self, request: HttpRequest) -> HttpResponse:
         """Show a command's queue position, or redirect to the registration once the command is decided."""
-        receipt, fingerprint = self._decisions.receipt(request)
+        receipt, fingerprint = self._decisions.parse_receipt(request)
         decided = None
         with suppress(PortError):  # the command is safe in the log
             decided = await self._decisions.wait_for_decision(receipt, fingerprint, 0.0)
@@ -258,27 +258,27 @@ class Pages:
         if isinstance(outcome, QueuedCommand):
             done = "pending"
         elif outcome.decision.outcome is not Outcome.ACCEPTED:
-            raise self._submitter.refused(request, outcome)
+            raise self._submitter.refusal_problem(request, outcome)
         return self.redirect(request, f"/r/{access.link}", f"&done={done}")
 
     def registration_path(self, request: HttpRequest, decided: DecidedCommand) -> str:
         """The path of an accepted registration's page. Raises the `Problem` of a refused one."""
         # A command can change several registrations; `own` is the fact about the requester's.
-        own_fact = decided.own
+        own_fact = decided.result_fact
         if (
             decided.decision.outcome is not Outcome.ACCEPTED
             or own_fact is None
             or own_fact.fact.registration is None
         ):
-            raise self._submitter.refused(request, decided)
+            raise self._submitter.refusal_problem(request, decided)
         registration = own_fact.fact.registration
         return f"/r/{self._signer.link(registration.id, registration.holder)}"
 
     def redirect_to_order(self, request: HttpRequest, decided: DecidedCommand) -> HttpResponse:
         """Redirect to a new order's online payment, or to its page. Raises the `Problem` of a refused one."""
         path = self.registration_path(request, decided)
-        order = None if decided.own is None else decided.own.fact.registration
-        if order is None or not awaits_online_payment(order) or missed_slots(order):
+        order = None if decided.result_fact is None else decided.result_fact.fact.registration
+        if order is None or not awaits_online_payment(order) or addons_without_slot(order):
             return self.redirect(request, path, "&done=register")
         return self.redirect(request, f"{path}/checkout", "&form=1")
 
@@ -367,7 +367,7 @@ class Pages:
     def translated(self, request: HttpRequest, event: Event) -> Event:
         """The event with its texts in the reader's preferred language."""
         request.use_event_languages(event.spec)
-        return replace(event, spec=event.spec.read_by(self.preferred_languages(request)))
+        return replace(event, spec=event.spec.localized(self.preferred_languages(request)))
 
     def mail_locale(self, request: HttpRequest, event: Event) -> str:
         """The locale of mails to a visitor who registers on this page."""
@@ -410,9 +410,9 @@ def forces_light_theme(request: HttpRequest) -> bool:
 def security_headers(request: HttpRequest) -> Headers:
     """The security headers of a page. Only the organizer's websites may frame it, if any."""
     # `sites` are the origins of the organizer's websites.
-    if not (is_framed(request) and request.sites):
+    if not (is_framed(request) and request.embedding_sites):
         return SECURITY_HEADERS
-    policy = _CSP_PREFIX + " ".join(request.sites).encode("ascii")
+    policy = _CSP_PREFIX + " ".join(request.embedding_sites).encode("ascii")
     return [
         (b"content-security-policy", policy),
         *(header for header in SECURITY_HEADERS if header[0] not in _FRAMING_HEADERS),

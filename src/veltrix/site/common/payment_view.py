@@ -26,9 +26,9 @@ from veltrix.texts import texts
 
 _METHODS: Final = {MoneySource.PROVIDER: "online", MoneySource.TRANSFER: "transfer"}
 """The name of each payment method in the keys of the text catalogue."""
-_BY_HAND: Final = "by_hand"
+_OTHER_METHOD: Final = "by_hand"
 """The name for all other methods, such as cash."""
-_FAILED: Final = "otherwise"
+_FAILED_ONLINE_METHOD: Final = "otherwise"
 """The name for online refunds that failed and must be paid in another way."""
 
 
@@ -157,7 +157,7 @@ class CancellationPreview(NamedTuple):
     refunds: Counter[str]
     fee_minor: int
     is_undecided: bool
-    concerns_others: bool
+    refunds_previous_holder: bool
     has_paid: bool
     owed_minor: int
     lost_discount_minor: int
@@ -165,7 +165,7 @@ class CancellationPreview(NamedTuple):
 
     @property
     def refunds_anything(self) -> bool:
-        return bool(self.refunds) or self.is_undecided or self.concerns_others
+        return bool(self.refunds) or self.is_undecided or self.refunds_previous_holder
 
 
 def preview_cancellation(
@@ -203,7 +203,7 @@ def describe_cancellation(
     `account_hint` names the receiving bank account.
     """
     text = texts(fmt.language, "pages")
-    remarks = [text["back_rest_to_payer"]] if preview.concerns_others else []
+    remarks = [text["back_rest_to_payer"]] if preview.refunds_previous_holder else []
     if preview.offset_minor:
         remarks.append(text["owed_disputed"])
     if preview.lost_discount_minor:
@@ -213,7 +213,7 @@ def describe_cancellation(
     if preview.is_undecided:
         return RefundPreview(text["refund_up_to_organizer"], notes=" ".join(remarks))
     if not preview.refunds:
-        is_only_for_others = preview.concerns_others and not preview.has_paid
+        is_only_for_others = preview.refunds_previous_holder and not preview.has_paid
         notes = [text["back_to_payer"]] if is_only_for_others else remarks
         if preview.owed_minor:
             notes = [text["refund_stays"].format(amount=fmt.money(preview.owed_minor, currency)), *notes]
@@ -239,7 +239,7 @@ def paid_phrases(statement: Statement, fmt: Formatter, *, is_cancelled: bool = F
     """
     sources = {line.payment.source for line in statement.payments}
     is_one_method = len(sources) == 1 and not statement.others_minor
-    method = _METHODS.get(sources.pop(), _BY_HAND) if is_one_method else _BY_HAND
+    method = _METHODS.get(sources.pop(), _OTHER_METHOD) if is_one_method else _OTHER_METHOD
     dated_refunds_minor = sum(refund.amount_minor for refund in statement.sent_refunds if refund.at_ms)
     clawed_back_minor = max(statement.charged_back_minor, min(statement.withdrawn_minor, statement.own_minor))
     retained_minor = max(0, statement.fee_minor - (clawed_back_minor - statement.charged_back_minor))
@@ -267,10 +267,10 @@ def _refunds_by_method(statement: Statement) -> Counter[str]:
     amounts = Counter[str]()
     for line in statement.payments:
         failed_minor = line.failed_minor if line.refund_source is MoneySource.PROVIDER else 0
-        amounts[_METHODS.get(line.refund_source, _BY_HAND)] += (
+        amounts[_METHODS.get(line.refund_source, _OTHER_METHOD)] += (
             line.owed_minor + line.sending_minor - failed_minor
         )
-        amounts[_FAILED] += failed_minor
+        amounts[_FAILED_ONLINE_METHOD] += failed_minor
     # Unary plus drops the entries that are not positive.
     return +amounts
 
@@ -281,7 +281,7 @@ def _refund_notes(refunds: Mapping[str, int], currency: str, fmt: Formatter) -> 
     if len(refunds) == 1:
         return [text[f"owed_{method}"] for method in refunds]
     return [
-        text[f"refund_part_{_BY_HAND if method == _FAILED else method}"].format(
+        text[f"refund_part_{_OTHER_METHOD if method == _FAILED_ONLINE_METHOD else method}"].format(
             amount=fmt.money(amount_minor, currency)
         )
         for method, amount_minor in refunds.items()
@@ -293,7 +293,9 @@ def _sent_refunds(statement: Statement, zone: str, fmt: Formatter) -> Iterator[s
     amounts = Counter[tuple[str, str]]()
     for refund in sorted(statement.sent_refunds, key=lambda refund: refund.at_ms):
         if refund.at_ms:
-            amounts[_METHODS.get(refund.source, _BY_HAND), fmt.day(refund.at_ms, zone)] += refund.amount_minor
+            amounts[_METHODS.get(refund.source, _OTHER_METHOD), fmt.day(refund.at_ms, zone)] += (
+                refund.amount_minor
+            )
     for (method, day), amount_minor in amounts.items():
         yield texts(fmt.language, "pages")[f"sent_{method}"].format(
             amount=fmt.money(amount_minor, statement.currency), day=day

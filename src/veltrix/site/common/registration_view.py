@@ -34,9 +34,9 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.passes import is_late, visit_returns_until_ms
+from veltrix.domain.passes import is_late_cancellation, visit_returns_until_ms
 from veltrix.domain.rules.transfers import may_transfer
-from veltrix.domain.slots.schedule import has_begun_slot, in_order_of_time
+from veltrix.domain.slots.schedule import has_begun_slot, sorted_by_slot
 from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.domain.statement import holder_statement, refunds_previous_holder
 from veltrix.encoding.encryption import Person, PersonalData
@@ -253,7 +253,7 @@ class RegistrationViewBuilder:
         """Whether the organizer can take real online payments, as opposed to test mode."""
         self.chargebacks: dict[str, int] = {}
         """What a refund would be offset against, by payment id."""
-        self.places: Mapping[int, int] = {}
+        self.addons_ahead: Mapping[int, int] = {}
         """How many are ahead of each waitlisted add-on, by ticket number."""
         self.summed_occurrences: Sequence[BookedOccurrence] = (BookedOccurrence(registration, event),)
         """The occurrences of a booking whose payments are shown as one sum."""
@@ -272,7 +272,7 @@ class RegistrationViewBuilder:
         data = self._personal_data
         return data.person if self._only_ticket is None else data.seats.get(self._only_ticket)
 
-    def circumstances(self) -> object:
+    def cache_key(self) -> object:
         """Return the builder's part of the page cache key: its public attributes and the displayed deadline.
 
         The key omits the waitlist position (see `lead`), and is not valid for multi-date bookings.
@@ -445,7 +445,7 @@ class RegistrationViewBuilder:
         """Describe the refund if these tickets are cancelled now: amount, method, fee and recipient."""
         registration, text = self._registration, self._text
         if self.holds_pass:
-            late = is_late(self._event.spec, registration, self._now_ms)
+            late = is_late_cancellation(self._event.spec, registration, self._now_ms)
             return RefundPreview(text["visit_lost" if late else "visit_back"])
         is_cancellable = self._can_change and all(ticket.active for ticket in tickets)
         if not is_cancellable or registration.payment is UNSET:
@@ -647,7 +647,7 @@ class RegistrationViewBuilder:
             and ticket.admits
             and ticket.checked_in_ms is None
             and may_transfer(event.spec, registration, ticket.number),
-            [self._addon_view(addon, ticket) for addon in in_order_of_time(event.spec, addons)]
+            [self._addon_view(addon, ticket) for addon in sorted_by_slot(event.spec, addons)]
             if ticket.active
             else [],
             self._available_addons(group[0], addons)
@@ -701,8 +701,8 @@ class RegistrationViewBuilder:
         waits = item.active and status is AddOnStatus.WAITING
         if waits:
             state = text["addon_waiting"]
-            if item.number in self.places:
-                state = text["addon_in_line"].format(place=self.places[item.number] + 1)
+            if item.number in self.addons_ahead:
+                state = text["addon_in_line"].format(place=self.addons_ahead[item.number] + 1)
             price = text["addon_price_later"].format(price=price) if item.price_minor else ""
         elif item.active and status is AddOnStatus.HELD:
             until_ms = max(item.held_until_ms or 0, self._registration.hold_deadline_ms or 0)

@@ -107,11 +107,11 @@ class SharedRenderings:
         def split() -> list[bytes]:
             return render().split(_DELIMITER.encode())
 
-        key = identity_of(inputs)
+        key = cache_key_of(inputs)
         return placeholders.fill(split() if key is None else self._parts.get(key, now_ms, split))
 
 
-def identity_of(inputs: object) -> bytes | None:
+def cache_key_of(inputs: object) -> bytes | None:
     """Serialize the inputs as a cache key, or return None if they cannot be serialized."""
     try:
         return msgspec.msgpack.encode(inputs, enc_hook=_encode_markup)

@@ -19,7 +19,7 @@ from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.slots.timetable import Slot, find_slot
 
 SLOT_FIELD: Final = re.compile(r"slot[0-9]{0,2}|s[0-9]{1,2}\.t\..{1,64}")
-WAITS: Final = "~"
+WAITLIST_SUFFIX: Final = "~"
 
 
 def entry_fields(spec: EventSpec) -> dict[str, str]:
@@ -39,7 +39,11 @@ def entry_slot(values: Mapping[str, str], type_key: str, spec: EventSpec) -> Slo
 
 def addon_slots(values: Mapping[str, str], ticket_index: int, spec: EventSpec) -> list[Slot]:
     """Return the add-on slots chosen for a ticket, the earliest first."""
-    keys = {key.removesuffix(WAITS) for name, key in values.items() if name.startswith(f"s{ticket_index}.t.")}
+    keys = {
+        key.removesuffix(WAITLIST_SUFFIX)
+        for name, key in values.items()
+        if name.startswith(f"s{ticket_index}.t.")
+    }
     slots = (slot for key in keys if (slot := find_slot(spec, key)) and spec.is_addon_row(slot.row))
     return sorted(slots, key=lambda slot: (slot.starts_ms, slot.key))
 

@@ -16,7 +16,7 @@ from veltrix.domain.slots.timetable import Slot, clashing_slot, is_on_days_of, i
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.slot_labels import slot_place, slot_time
 from veltrix.ports.queries import EventView
-from veltrix.site.common.slot_fields import WAITS, entry_fields
+from veltrix.site.common.slot_fields import WAITLIST_SUFFIX, entry_fields
 from veltrix.site.common.ticket_types import TicketTypeView
 from veltrix.texts import texts
 
@@ -125,7 +125,7 @@ class SlotPicker:
         spec, first = self._spec, options[0].slot
         detail = _joined(
             self._day_and_place(first),
-            self._length(first.row.minutes) if spec.is_addon_row(first.row) else "",
+            self._format_duration(first.row.minutes) if spec.is_addon_row(first.row) else "",
             options[0].price,
             "" if any(self._view.free_in(option.slot) for option in options) else self._text["full"],
         )
@@ -138,7 +138,7 @@ class SlotPicker:
             slot.capacity, self._spec.seats_per_registration
         )
 
-    def _length(self, minutes: int) -> str:
+    def _format_duration(self, minutes: int) -> str:
         hours, rest = divmod(minutes, 60)
         return str(
             self._text["minutes"].format(count=minutes) if rest else self._text["hours"].format(count=hours)
@@ -159,7 +159,7 @@ class SlotPicker:
         elif slot.capacity > 1 and self._is_scarce(slot, free):
             note = text["left"].format(count=free)
         is_offered = other is None and (free > 0 or self._may_wait)
-        value, label = slot.key if free else slot.key + WAITS, self._time(slot.starts_ms)
+        value, label = slot.key if free else slot.key + WAITLIST_SUFFIX, self._time(slot.starts_ms)
         return SlotOption(
             value,
             label,

@@ -89,13 +89,13 @@ class TicketTypeView(NamedTuple):
     offer: TicketTypeAvailability
     note: str
     period: str
-    leads: bool
+    has_successor: bool
     locked: bool
     addon_to: tuple[str, ...] | None
     group: str | None
     choice: PriceChoice | None
     steps: dict[str, list[str]]
-    coded: bool
+    is_code_applied: bool
     needs_approval: bool
     admits: int
 

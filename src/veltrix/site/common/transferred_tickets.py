@@ -104,7 +104,7 @@ def _involves(money: Account | Handover | None, order: str) -> bool:
     )
 
 
-def present_events(parts: Sequence[OrderPart]) -> list[Event]:
+def current_events(parts: Sequence[OrderPart]) -> list[Event]:
     """Return the distinct events that the tickets are now for, following only the rebookings within
     `parts`.
     """
@@ -135,7 +135,7 @@ def transferred_view(
     view = payment_view(statement, spec.time_zone, fmt, awaits_decision=awaits_decision)
     if view is None:
         return None
-    events = [event for event in present_events(parts) if not event.spec.sells_passes]
+    events = [event for event in current_events(parts) if not event.spec.sells_passes]
     dates = tuple(fmt.when(event.spec.starts_ms(), event.spec.time_zone) for event in events)
     view = view._replace(dates=dates)
     if not view.due:

@@ -29,7 +29,7 @@ from veltrix.web.event_streams import is_disconnected
 from veltrix.web.meters import Meters
 from veltrix.web.multipart import is_multipart
 from veltrix.web.operations import Operation
-from veltrix.web.patience import OUTAGE_CODES, WAITING_HEADER, Patience
+from veltrix.web.outage_retries import OUTAGE_CODES, WAITING_HEADER, RetryPolicy
 from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
 from veltrix.web.requests import ClientDisconnected, Handler, HttpRequest, HttpResponse, Sendable, media_type
@@ -41,7 +41,7 @@ _ORDER_PATHS: Final = ("/r/", "/i/", "/o/", "/pay/")
 """The path prefixes of forms that are safe to repeat if they have an idempotency key (`key`)."""
 
 
-class _HeldForm(Patience):
+class _HeldForm(RetryPolicy):
     """The retry policy and state of a submitted form. `body` is None if the form is too large to buffer."""
 
     def __init__(
@@ -105,7 +105,7 @@ class WaitingPages:
     async def _hold(self, handler: Handler, request: HttpRequest) -> Sendable:
         body, began_s = await _small_body(request), self._now_s()
         form = _HeldForm(request, body, partial(self._may_wait, began_s), self._random_bytes)
-        request.patience, receive, path = form, request.receive, request.scope["path"]
+        request.retry_policy, receive, path = form, request.receive, request.scope["path"]
         params = request.params
 
         async def attempt() -> Sendable:
@@ -157,7 +157,7 @@ class WaitingPages:
         wait_s = problem.retry_after_s
         if problem.code in ("overloaded", "too_many_requests"):
             wait_s += self._random_bytes.token(1)[0] % (wait_s + 2)  # jitter
-        form = request.patience if isinstance(request.patience, _HeldForm) else None
+        form = request.retry_policy if isinstance(request.retry_policy, _HeldForm) else None
         may_be_repeated = form is None or form.may_be_repeated
         if request.method != "POST":
             response = self._pages.page(request, "busy.html", sent=None, doubt="")
@@ -205,6 +205,6 @@ def _fields(request: HttpRequest, body: bytes | None) -> list[tuple[str, str]]:
 async def _upload_again(request: HttpRequest, form: _HeldForm) -> HttpResponse:
     """Respond with 307, so that the browser repeats the upload. A waiting page could not carry the file."""
     if form.body is None:
-        await request.drop_body()
+        await request.drain_upload()
     location = quote(request.scope["path"]).encode() + b"?" + request.scope["query_string"]
     return HttpResponse(307, b"", [(b"location", location)])

@@ -45,7 +45,7 @@ from veltrix.web.requests import HttpRequest, HttpResponse
 SLOTS_NOTICE: Final = "check_slots"
 """The text key of the notice that asks the visitor to check the chosen time slots."""
 _ATTENDEE_FIELD: Final = re.compile(r"s[0-9]+\.(attendee|email)")
-_ONE_DATE_ONLY: Final = dict.fromkeys(
+_SINGLE_EVENT_DEFAULTS: Final = dict.fromkeys(
     ("countdown", "reservation", "changes", "schedule", "few_dates", "is_preview", "seats_only", "waiting")
 )
 """Defaults (None) for the template variables that only the single-event checkout provides."""
@@ -66,7 +66,7 @@ class Feedback(NamedTuple):
 
 def render_checkout(
     pages: Pages, request: HttpRequest, template: str, checkout: Checkout, feedback: Feedback, *,
-    everybody: bool = False, **variables: Any,
+    is_shared: bool = False, **variables: Any,
 ) -> HttpResponse:  # fmt: skip
     """Render a checkout step. With `is_shared`, the page is cacheable and has no idempotency key."""
     fmt, values, page_view, spec = (
@@ -79,17 +79,17 @@ def render_checkout(
     errors, key = faults_by_field(problem, fmt.language), values.get("key", "")
     if feedback.code_fault:
         errors["new_code"] = problem_text(feedback.code_fault, fmt.language).title
-    has_other_methods = request.caution == NOT_SET_UP and page_view.ways_to_pay
+    has_other_methods = request.test_mode_notice == NOT_SET_UP and page_view.ways_to_pay
     response = pages.page(
         request,
         template,
-        **_ONE_DATE_ONLY | variables,
+        **_SINGLE_EVENT_DEFAULTS | variables,
         event=page_view,
         checkout=checkout,
         wishes=seat_wishes(values, spec, fmt.language),
-        key="" if everybody else key if is_strong_key(key) else pages.new_idempotency_key(),
-        caution="" if page_view.closed or has_other_methods else request.caution,
-        invoices=request.invoices,
+        key="" if is_shared else key if is_strong_key(key) else pages.new_idempotency_key(),
+        caution="" if page_view.closed or has_other_methods else request.test_mode_notice,
+        invoices=request.invoice_form_settings,
         is_posted=request.method == "POST",
         applied=checkout.applied,
         values=values,
@@ -103,7 +103,7 @@ def render_checkout(
         problem=None if problem is None else problem.body(fmt.language, request.trace_id),
     )
     response.status = feedback.status if problem is None else problem.status
-    if not everybody:  # so that the back button shows the form as it was submitted
+    if not is_shared:  # so that the back button shows the form as it was submitted
         response.private = False
         response.headers.append((b"cache-control", b"private, no-cache"))
     return response
@@ -131,13 +131,13 @@ def offered_page(
     if spec.invited_only and (page_view.full or page_view.opens or not page_view.closed):
         closed = texts(language, "pages")["invitation"]["only"]
         page_view = page_view._replace(closed=closed, full=False, opens="", opens_in_ms=0)
-    if request.few_dates == 0:
+    if request.remaining_dates == 0:
         page_view = page_view._replace(closed=texts(language, "pages")["card_no_more"])
-    if request.caution == NOT_SET_UP:
+    if request.test_mode_notice == NOT_SET_UP:
         options = [option for option in page_view.ways_to_pay if option.value != PaymentMethod.ONLINE]
         page_view = page_view._replace(ways_to_pay=options)
     if spec.payment is not None and not (page_view.ways_to_pay or page_view.closed):
-        reason = request.caution or ("transfers_ended" if spec.payment.transfer else "")
+        reason = request.test_mode_notice or ("transfers_ended" if spec.payment.transfer else "")
         if reason and not any(
             not ticket_type.price_minor or ticket_type.choice for ticket_type in page_view.on_sale
         ):

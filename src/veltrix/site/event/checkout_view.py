@@ -28,7 +28,7 @@ from veltrix.domain.money.pricing import (
     sells_at,
     ticket_types_across_steps,
 )
-from veltrix.domain.orders.groups import first_seats, missing_seats
+from veltrix.domain.orders.groups import group_start_indexes, missing_seats
 from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
@@ -61,7 +61,7 @@ from veltrix.texts import texts
 _DETAILS_FIELD: Final = re.compile(r"name|email|key|again|payment|invoice(\..+)?|q\..+|s[0-9]+\..+")
 _CHOICE_FIELDS: Final = ("s0.category", "seats", "step")
 """A URL with any of these fields preselects the first ticket type."""
-_PAST: Final = (TicketTypeAvailability.FULL, TicketTypeAvailability.OVER)
+_NO_LONGER_SOLD: Final = (TicketTypeAvailability.FULL, TicketTypeAvailability.OVER)
 
 
 class TicketRow(NamedTuple):
@@ -281,7 +281,7 @@ class Checkout:
             ticket
             for ticket in tickets
             if ticket.offer is not TicketTypeAvailability.OVER
-            and not (ticket.leads and ticket.offer in _PAST)
+            and not (ticket.has_successor and ticket.offer in _NO_LONGER_SOLD)
         ]
         counts = Counter(self._tickets)
         return [self._row(ticket, counts[ticket.key]) for ticket in current or tickets]
@@ -362,7 +362,7 @@ class Checkout:
         """
         rows = [row for row in (*self.ticket_rows, *self.addon_rows) if row.most]
         uses_left = None if self.applied is None else self.applied.left
-        is_shared = sum(row.category.coded for row in rows) > 1
+        is_shared = sum(row.category.is_code_applied for row in rows) > 1
         if uses_left is not None and uses_left < self.page.seats_most and is_shared:
             return False
         if any(len(self._discounted_titles(discount)) > 1 for discount in self._spec.quantity_discounts):
@@ -388,7 +388,7 @@ class Checkout:
     @cached_property
     def seats(self) -> list[TicketForm]:
         # For each ticket, the index of the first ticket of its group, which carries the group's price.
-        group_leaders = first_seats(self._spec, self.steps)
+        group_leaders = group_start_indexes(self._spec, self.steps)
         groups_using_code = {group_leaders[line.ticket] for line in self.quote.lines if line.uses_code}
         is_used_up = self.applied is not None and len(groups_using_code) == self.applied.left
         forms = [

@@ -32,7 +32,7 @@ class AccessCodeCheck(NamedTuple):
     """The code and its remaining uses, if it is usable."""
     fault: str = ""
     """The error code, if the access code is not usable."""
-    stops: bool = False
+    blocks_form: bool = False
     """Whether the error blocks submitting the form."""
     is_new: bool = False
     """Whether the code was entered in this request."""
@@ -45,7 +45,7 @@ class CodeChecks:
     def __init__(self, clock: Clock, event_cache: EventCache, code_lookup: AccessCodeLookup) -> None:
         self._clock = clock
         self._event_cache = event_cache
-        self._typed_codes = code_lookup
+        self._code_lookup = code_lookup
 
     async def check(self, request: HttpRequest, view: EventView, values: dict[str, str]) -> AccessCodeCheck:
         """Check the form's access code, first replacing `code` in `values` with any `new_code`.
@@ -64,11 +64,11 @@ class CodeChecks:
             return AccessCodeCheck()
         cached_event = await self._event_cache.find(view.event.id)
         try:
-            code = self._typed_codes.find(request, cached_event, text)
+            code = self._code_lookup.find(request, cached_event, text)
         except Problem as problem:
-            return AccessCodeCheck(fault=problem.code, stops=True)
+            return AccessCodeCheck(fault=problem.code, blocks_form=True)
         if code is None or (code.valid is not None and not code.valid.contains(self._clock.now_ms())):
-            return AccessCodeCheck(fault=Refusal.ACCESS_CODE_INVALID.value, stops=code is None)
+            return AccessCodeCheck(fault=Refusal.ACCESS_CODE_INVALID.value, blocks_form=code is None)
         # Do not count the uses by the visitor's own previous order.
         used = times_used(view.code_uses, code.hash) - code_uses_of(request.last_order, code.hash)
         uses_left = None if code.uses is None else code.uses - max(0, used)

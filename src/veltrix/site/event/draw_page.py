@@ -31,7 +31,7 @@ from veltrix.site.common.pages import Pages
 from veltrix.site.event.event_views import EventViews
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
-from veltrix.web.operations import BY_LINK, html_page
+from veltrix.web.operations import LINK_ERRORS, html_page
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 
@@ -108,7 +108,7 @@ class DrawPages:
             request, render, fresh_s=limits.EVENT_PAGE_FRESH_S, sources=event
         )
 
-    @html_page("GET", "/r/{link}/draw", "drawCheckPage", Audience.HOLDER, *BY_LINK)
+    @html_page("GET", "/r/{link}/draw", "drawCheckPage", Audience.HOLDER, *LINK_ERRORS)
     async def entry_page(self, request: HttpRequest) -> HttpResponse:
         access = await self._registrations.resolve_for_page(request)
         view = await self._queries.event(access.registration.event)  # the cache may lack the secret yet
@@ -174,7 +174,7 @@ def _view(
         explanation=[words["explanation"][sentence] for sentence in sentence_keys],
         steps=_steps(event, proof, weaknesses, words, fmt, has_entry=bool(entry)),
         caveats=caveats,
-        numbers=_numbers(proof, entry, words["labels"]),
+        numbers=_proof_values(proof, entry, words["labels"]),
     )
 
 
@@ -220,7 +220,7 @@ def _steps(
     ]
 
 
-def _numbers(proof: DrawProof, entry: str, labels: _Words) -> list[tuple[str, str]]:
+def _proof_values(proof: DrawProof, entry: str, labels: _Words) -> list[tuple[str, str]]:
     """Return the proof's labelled values in full, because a forger could match a shortened one."""
     numbers = {
         "entry": entry and f"{protocol.short_entry(entry)} ({entry})",

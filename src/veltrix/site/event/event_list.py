@@ -127,7 +127,7 @@ class PublicEventListPages:
         )
 
     async def _render_list(self, request: HttpRequest, organizer: str) -> RenderedPage:
-        views = await self._listed_events(organizer, single=True)
+        views = await self._listed_events(organizer, standalone_only=True)
         series = await self._series_rows(request, organizer)
         if not views and not series:
             await self._listed_events(organizer)  # raises if the organizer has no public event
@@ -203,7 +203,7 @@ class PublicEventListPages:
             try:
                 has_upcoming = bool(await self._series_rows(request, organizer)) or any(
                     view.event.spec.ends_ms() > now_ms
-                    for view in await self._listed_events(organizer, single=True)
+                    for view in await self._listed_events(organizer, standalone_only=True)
                 )
             except Problem:  # only drafts, and events that were cancelled
                 continue
@@ -219,7 +219,7 @@ class PublicEventListPages:
         organizer = request.params["organizer"]
         if organizer.startswith(EVENT):
             return await self._single_event_calendar(request, organizer)
-        views = [*await self._listed_events(organizer, single=True)]
+        views = [*await self._listed_events(organizer, standalone_only=True)]
         unlisted = (await self._websites.find(organizer)).unlisted
         for record in await self.series.store.list_all(organizer):
             if record.id not in unlisted:
@@ -264,7 +264,7 @@ class PublicEventListPages:
         return _calendar_response(calendar)
 
     def _calendar_entries(self, request: HttpRequest, view: EventView) -> Iterator[icalendar.Event]:
-        event = self._pages.translated(request, view.event.for_strangers())
+        event = self._pages.translated(request, view.event.public_view())
         spec, language = event.spec, self._pages.language(request)
         title, venue = spec.title.best(language), spec.venue.best(language) if spec.venue else None
         url = self._links.event_page(event.id)
@@ -298,14 +298,14 @@ class PublicEventListPages:
                 rows.append(SeriesListRow(record.id, path, title, len(upcoming), starts))
         return rows
 
-    async def _listed_events(self, organizer: str, *, single: bool = False) -> Sequence[EventView]:
+    async def _listed_events(self, organizer: str, *, standalone_only: bool = False) -> Sequence[EventView]:
         """Return the listed public events, the earliest first, from a short-lived cache.
 
         Raises `Problem` unknown_event if the organizer has no public event. With `standalone_only`, return
         only events outside any series, and do not raise.
         """
-        views = await (self._standalone_events if single else self._public_events).get(organizer)
-        if not views and not single:
+        views = await (self._standalone_events if standalone_only else self._public_events).get(organizer)
+        if not views and not standalone_only:
             raise Problem("unknown_event")
         unlisted = set((await self._websites.find(organizer)).unlisted)
         return [view for view in views if not (view.event.id in unlisted or view.event.spec.invited_only)]

@@ -20,7 +20,7 @@ from typing import Any, Final
 import msgspec
 from markupsafe import Markup
 
-from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent, EventCache
+from veltrix.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE, CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RequestIdentity
@@ -94,7 +94,7 @@ from veltrix.site.event.reservations import (
     without_reservation,
 )
 from veltrix.site.event.seat_selection import checkout_map, keep_reserved_seats
-from veltrix.site.event.shown_state import counted_seats, edition, shown_state
+from veltrix.site.event.shown_state import edition, free_seats_display_cap, shown_state
 from veltrix.site.event.slot_selection import SlotSelection
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key
@@ -160,14 +160,14 @@ class EventPages:
         response = await self.event(request)
         if "slug" in request.params and request.series_path:
             event = (await self._view(request, {}, recent=True)).event
-            has_choices = bool(_choices(lenient_query(request.scope)))
+            has_choices = bool(_selection_from_query(lenient_query(request.scope)))
             if await self._lists.series.replaces_event_page(event, has_choices=has_choices):
                 return self._pages.redirect(request, request.series_path)
         return response
 
     async def event(self, request: HttpRequest) -> HttpResponse:
         query = lenient_query(request.scope)
-        values = _choices(query)
+        values = _selection_from_query(query)
         step = _DETAILS if values.get("step") == _DETAILS else _TICKETS
         is_public = request.invitee is None and _PERSONAL_FIELDS.isdisjoint(values)
         if is_public and (step == _TICKETS or query.get("js") == "1"):
@@ -224,7 +224,7 @@ class EventPages:
 
     @Operation(
         "GET", "/time", "serverTime", "The time, for countdowns", documented=False,
-        open_to=Audience.EVERYBODY, always=True,
+        open_to=Audience.EVERYBODY, always_served=True,
     )  # fmt: skip
     async def time(self, request: HttpRequest) -> HttpResponse:
         """Serve the server's time, uncached. Rate limiting would cost as much as responding."""
@@ -243,7 +243,7 @@ class EventPages:
         else:
             values = await self._pages.fields(request)
         view = await self._view(request, values, recent=RERENDER_FIELD in values)
-        if request.few_dates == 0:  # the event sells passes for a series with no dates left
+        if request.remaining_dates == 0:  # the event sells passes for a series with no dates left
             return self._render(request, view, values, status=409)
         added = apply_quantities(values, view.event.spec)
         code = await self._codes.check(request, view, values)
@@ -259,7 +259,7 @@ class EventPages:
                     spec, occupancy, values, self._pages.language(request), request.last_order
                 )
             return self._render(request, view, values, code=code, step=step, seat_map=seat_map)
-        if code.stops:
+        if code.blocks_form:
             return self._render(request, view, values, status=STATUS[code.fault], code=code)
         if values.get("s0.category") == "" and any(name.startswith(QUANTITY_PREFIX) for name in values):
             return self._render(request, view, values, code=code)
@@ -296,7 +296,9 @@ class EventPages:
         slots = SlotSelection(view, values, tickets, fmt)
         if slots.entry_fault or slots.faults:
             notice = SLOTS_NOTICE
-        elif _has_other_steps(current, tickets) or (current.total_minor > shown_minor and not code.fault):
+        elif _has_changed_price_step(current, tickets) or (
+            current.total_minor > shown_minor and not code.fault
+        ):
             notice = _PRICE_NOTICE
         elif values.get("gets") == "seat" and (
             slots.waits or self._would_be_waitlisted(request, view, code, tickets)
@@ -305,7 +307,9 @@ class EventPages:
         if notice != _PRICE_NOTICE and self._would_lose_reservation(request, view, code, tickets):
             notice = "reserved_stays"
         try:
-            redirect = await self._submit_registration(request, values, view, shown_minor, asks=bool(notice))
+            redirect = await self._submit_registration(
+                request, values, view, shown_minor, has_notice=bool(notice)
+            )
         except Problem as problem:
             if is_decided(problem):
                 values["key"] = next_idempotency_key(values["key"])
@@ -313,7 +317,7 @@ class EventPages:
                 code = await self._codes.check(request, view, values)
                 latest = quote_form(view, values, tickets, code.applied, self._pages.formatter(request))
                 costs_more = problem.code == Refusal.PRICE_REFUSED and latest.total_minor > shown_minor
-                if problem.code != "key_reused" and (costs_more or _has_other_steps(latest, tickets)):
+                if problem.code != "key_reused" and (costs_more or _has_changed_price_step(latest, tickets)):
                     return self._render(request, view, values, status=409, notice=_PRICE_NOTICE, code=code)
             if problem.code == Refusal.ACCESS_CODE_USED_UP and code.applied is not None:
                 return self._render(
@@ -342,7 +346,7 @@ class EventPages:
 
         async def render() -> RenderedPage:
             apply_quantities(selection, view.event.spec)
-            response = self._render(request, view, selection, step=step, everybody=True)
+            response = self._render(request, view, selection, step=step, is_shared=True)
             return RenderedPage(response, [view.event.spec])
 
         waitlist = view.event.spec.waitlist
@@ -352,17 +356,17 @@ class EventPages:
             view.event.id,
             view.event.version,
             view.event.draw,
-            [min(pool.free, counted_seats(view.event.spec)) for pool in view.pools],
+            [min(pool.free, free_seats_display_cap(view.event.spec)) for pool in view.pools],
             view.waiting > 0,
             waitlist is not None and view.waiting >= waitlist.size,
             request.branding,
             request.mail_state,
-            request.sites,
-            request.caution,
+            request.embedding_sites,
+            request.test_mode_notice,
             request.course,
-            request.few_dates,
+            request.remaining_dates,
             request.series_path,
-            request.invoices,
+            request.invoice_form_settings,
         )
         return await self._pages.cache.respond(
             request,
@@ -402,7 +406,13 @@ class EventPages:
         return any(pool.free < needed[pool.key] for pool in view.pools)
 
     async def _submit_registration(
-        self, request: HttpRequest, values: dict[str, str], view: EventView, shown_minor: int, *, asks: bool
+        self,
+        request: HttpRequest,
+        values: dict[str, str],
+        view: EventView,
+        shown_minor: int,
+        *,
+        has_notice: bool,
     ) -> HttpResponse | None:
         """Submit the registration, and redirect to what follows.
 
@@ -417,11 +427,11 @@ class EventPages:
         cached_event = await self._event_cache.find(view.event.id)
         event = max(view.event, cached_event.event, key=lambda candidate: candidate.version)
         has_ordered = await self._reservations.browser_order(request, event.id) is not None
-        wait_s = self._settings.current.line_shown_after_s
+        wait_s = self._settings.current.queue_shown_after_s
         for _ in range(KEY_ATTEMPTS_MAX):
             envelope = await self._build_envelope(request, values, event, cached_event)
             await self._register_handler.limit_total(cached_event, envelope, shown_minor)
-            changed = asks or bool(self._changed_terms(request, values, event))
+            changed = has_notice or bool(self._changed_terms(request, values, event))
             if has_ordered and await self._reservations.is_key_spent(cached_event, values):
                 values["key"] = next_idempotency_key(values["key"])
                 continue
@@ -439,7 +449,7 @@ class EventPages:
             if await self._must_confirm(request, values, envelope, changed=changed):
                 return None
             try:
-                outcome = await request.patience.retry(
+                outcome = await request.retry_policy.retry(
                     partial(
                         self._gateway.append_and_wait, envelope, cached_event.partition, wait_s, request.trace
                     )
@@ -530,7 +540,9 @@ class EventPages:
             raise Problem("form_version_outdated")  # a checkbox that was not shown would count as no
         locale = self._pages.mail_locale(request, event)
         body = register_body_from_form(values, event.spec, self._pages.language(request), locale)
-        request_identity = RequestIdentity(REGISTER, PUBLIC, key[:256], False, Actor.REGISTRANT)
+        request_identity = RequestIdentity(
+            REGISTER_ROUTE, PUBLIC_CREDENTIAL, key[:256], False, Actor.REGISTRANT
+        )
         envelope = await self._register_handler.build_envelope(
             request_identity, cached_event, body, Source.PUBLIC, locale
         )
@@ -540,7 +552,7 @@ class EventPages:
     def _render(
         self, request: HttpRequest, view: EventView, values: dict[str, str], problem: Problem | None = None,
         status: int = 200, notice: str = "", code: AccessCodeCheck = NO_CODE, *, step: str = _DETAILS,
-        everybody: bool = False, seat_map: SeatMap | None = None,
+        is_shared: bool = False, seat_map: SeatMap | None = None,
     ) -> HttpResponse:  # fmt: skip
         """Render a checkout step, falling back to the ticket step if the selection cannot be ordered.
 
@@ -555,7 +567,7 @@ class EventPages:
         is_details = step == _DETAILS and not (page_view.closed or obstacle or code.fault or code.is_new)
         if has_form and not any(form.asks for form in checkout.seats[1:]):
             is_details = False
-        counted = None if _shows_seats_only(request) else counted_seats(view.event.spec)
+        counted = None if _shows_seats_only(request) else free_seats_display_cap(view.event.spec)
         countdown = None
         if not (notice == _PREVIEW_NOTICE or request.course or event.spec.invited_only):
             countdown = countdown_of(page_view, event.spec, fmt, has_form=has_form or is_details)
@@ -566,7 +578,7 @@ class EventPages:
             "details.html" if is_details else "event.html",
             checkout,
             Feedback(status, notice, obstacle, problem, code.fault),
-            everybody=everybody,
+            is_shared=is_shared,
             seat_map=seat_map,
             has_form=has_form or is_details,
             **self._event_context(request, event, page_view, is_preview=notice == _PREVIEW_NOTICE),
@@ -599,7 +611,7 @@ class EventPages:
             "is_preview": is_preview,
             "seats_only": _shows_seats_only(request),
             "reserves": event.spec.payment is not None and event.spec.payment.online is not None,
-            "few_dates": request.few_dates,
+            "few_dates": request.remaining_dates,
             "of_course": request.course is not None,
             "others": request.series_path,
             "schedule": describe_days(
@@ -625,7 +637,7 @@ class EventPages:
         return describe_changes(seen, terms, translated_spec, chosen, self._pages.formatter(request))
 
 
-def _has_other_steps(current: Quote, tickets: Sequence[str]) -> bool:
+def _has_changed_price_step(current: Quote, tickets: Sequence[str]) -> bool:
     """Return whether any ticket has moved to another price step, such as from early bird to regular."""
     return any(
         line.category.addon_to is None and line.category.key != tickets[line.ticket] for line in current.lines
@@ -701,7 +713,7 @@ def _new_tickets_need_input(values: dict[str, str], added: Sequence[int], spec: 
     )
 
 
-def _choices(query: dict[str, str]) -> dict[str, str]:
+def _selection_from_query(query: dict[str, str]) -> dict[str, str]:
     return {
         name: value
         for name, value in query.items()

@@ -82,7 +82,7 @@ class EventPreviewOperations:
         EVENTS,
         scope=Scope.READ,
         idempotency=Idempotency.READ_ONLY,
-        by_event=True,
+        filters_by_event=True,
         query=(_BRANDING_EVENT_PARAM,),
         problems=("unknown_event",),
         example=_EXAMPLE,
@@ -94,7 +94,7 @@ class EventPreviewOperations:
         """Render the page of the event in the request body, without storing it."""
         event_id = query.get("event", "")
         if event_id:
-            is_visible = is_id(EVENT, event_id) and key.sees(event_id)
+            is_visible = is_id(EVENT, event_id) and key.can_access_event(event_id)
             if not is_visible or (await self._event_cache.latest(event_id)).event.organizer != key.organizer:
                 raise Problem("unknown_event")
         draft = await body.read()
@@ -157,7 +157,7 @@ class EventPreviewOperations:
     async def end(self, event: Event) -> None:
         await self._link_numbers.remove(event.organizer, event.id)
 
-    @html_page("GET", "/preview/{preview}", "previewPage", Audience.COLLEAGUE, "not_found")
+    @html_page("GET", "/preview/{preview}", "previewPage", Audience.PREVIEW_LINK, "not_found")
     async def draft(self, request: HttpRequest) -> HttpResponse:
         """Show the page of a draft, or redirect to the public page once the event is no longer a draft."""
         preview = self._links.signer.read_preview(request.params["preview"])

@@ -99,15 +99,15 @@ class EventViews:
         request.use_event_languages(view.event.spec)
         await self._pages.load_branding(request, view.event.organizer, view.event.id)
         details = await self._details.offered(view.event.organizer)
-        request.invoices = None if details is None else details.buyer_form
+        request.invoice_form_settings = None if details is None else details.buyer_form
         request.course = course
         request.series_path = await self._lists.series.path_of(view.event)
-        request.few_dates = await self._lists.series.remaining_if_too_few(view.event)
+        request.remaining_dates = await self._lists.series.remaining_if_too_few(view.event)
         terms = view.event.spec.payment
         if terms is not None and terms.online is not None:
-            request.caution = await self._accounts.payment_warning(view.event.organizer)
+            request.test_mode_notice = await self._accounts.payment_warning(view.event.organizer)
         if is_framed(request):
-            request.sites = tuple(await self._lists.sites(view.event.organizer))
+            request.embedding_sites = tuple(await self._lists.sites(view.event.organizer))
         return as_invited(view, request.invitee)
 
 
@@ -116,7 +116,7 @@ def as_invited(view: EventView, invitee: Invitee | None) -> EventView:
     invitee.
     """
     if invitee is None:
-        return replace(view, event=view.event.for_strangers()) if view.event.spec.invited_only else view
+        return replace(view, event=view.event.public_view()) if view.event.spec.invited_only else view
     spec = replace(
         view.event.spec,
         invited_only=False,

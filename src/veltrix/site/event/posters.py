@@ -85,7 +85,7 @@ class PosterOperations:
         self._images = images
         # Runs the PDF and image rendering in a separate process.
         self._isolation = isolation
-        self._addresses = short_links
+        self._short_links = short_links
         self._preview_images = RecordStore(
             ports.documents, links.signer, ports.entropy, "preview", StoredPreviewImage
         )
@@ -102,7 +102,10 @@ class PosterOperations:
         query=(_FORMAT, _DATES),
         answers={
             200: BodySchema(
-                None, _MEDIA_TYPES["svg"], "The code", also=(_MEDIA_TYPES["png"], _MEDIA_TYPES["pdf"])
+                None,
+                _MEDIA_TYPES["svg"],
+                "The code",
+                other_media_types=(_MEDIA_TYPES["png"], _MEDIA_TYPES["pdf"]),
             )
         },
         problems=("unknown_event",),
@@ -115,7 +118,7 @@ class PosterOperations:
         if query.get("dates", "all") != "all":
             raise invalid_query("dates", "wrong_value", expected="all")
         event = (await load_own_event(self._event_cache, request)).event
-        url = (await self._addresses.for_event(event.id)).url or self._links.named_page(event)
+        url = (await self._short_links.for_event(event.id)).url or self._links.named_page(event)
         days: list[date] = []
         if "dates" in query and event.spec.series:
             series = (await self._series.find(event.organizer, event.spec.series.id)).value
@@ -146,7 +149,7 @@ class PosterOperations:
         view = await self._ports.queries.event(event_id) if is_id(EVENT, event_id) else None
         if view is None or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        event = view.event.for_strangers()
+        event = view.event.public_view()
         data = poster_data(
             event, await self._brandings.find(event.organizer, event.id), url_language(request.scope)
         )

@@ -45,7 +45,7 @@ class EventPreloader:
 
     async def run(self) -> None:
         # Logs failures and computes the growing delay between retries.
-        backoff = _log.trouble("events_not_preloaded", limits.PRELOAD_PAUSE_S, limits.BACKOFF_MAX_S)
+        backoff = _log.backoff("events_not_preloaded", limits.PRELOAD_PAUSE_S, limits.BACKOFF_MAX_S)
         next_full_reload_s = self._clock.monotonic_s()
         while True:
             if self._clock.monotonic_s() >= next_full_reload_s:

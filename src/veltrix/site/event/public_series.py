@@ -113,7 +113,11 @@ class PublicSeriesOperations:
         }
         page = PublicSeriesDatePage([], None)
         for position in sorted(position for position in upcoming if position > after):
-            if (view := await self._series_pages.published(upcoming[position], fresh=request.strong)) is None:
+            if (
+                view := await self._series_pages.published(
+                    upcoming[position], fresh=request.needs_strong_read
+                )
+            ) is None:
                 continue
             if len(page.items) == limit:
                 page.next_cursor = encode_cursor(_CURSOR_KIND, series_id, after)
@@ -132,13 +136,13 @@ class PublicSeriesOperations:
             raise Problem("unknown_series")
         store = self._series_pages.store
         # With `consistency=strong`, reads bypass the cache.
-        if request.strong:
+        if request.needs_strong_read:
             series: Series | None = (await store.find(organizer, series_id)).value
         else:
             series = await store.get_cached(organizer, series_id)
         if series is not None:
             for occurrence in (*public_occurrences(series, self._clock.now_ms()), *reversed(series.dates)):
-                if view := await self._series_pages.published(occurrence, fresh=request.strong):
+                if view := await self._series_pages.published(occurrence, fresh=request.needs_strong_read):
                     return series, view
         raise Problem("unknown_series")
 

@@ -13,7 +13,7 @@ from collections.abc import Callable
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.event_cache import REGISTER, EventCache
+from veltrix.commands.event_cache import REGISTER_ROUTE, EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.intake import DemandEstimator, QueueEntry
 from veltrix.commands.settings import LiveSettings
@@ -33,7 +33,7 @@ from veltrix.site.common.forms import apply_quantities, read_form, register_body
 from veltrix.site.common.pages import FORM_MEDIA_TYPES
 from veltrix.site.common.ticket_types import would_be_waitlisted
 from veltrix.web.authorization import Audience
-from veltrix.web.event_streams import EventStreamResponse, StreamClient, StreamHub, event_of
+from veltrix.web.event_streams import EventStreamResponse, StreamClient, StreamHub, encode_sse_event
 from veltrix.web.links import Links
 from veltrix.web.operations import Idempotency, Operation
 from veltrix.web.problem_responses import problem_response
@@ -100,7 +100,7 @@ class _PendingRegistrationSource:
         if self._deliverability_task is not None:
             self._deliverability_task.cancel()
 
-    async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
+    async def next_event(self, seen: str) -> tuple[bytes, str, bool] | None:
         """Return the next server-sent event as (bytes, event id, whether the stream ends).
 
         The event is the decision or the queue status. Return None if the status still has the id `seen`.
@@ -109,7 +109,11 @@ class _PendingRegistrationSource:
             return self._decision_event()
         status = self._queue_status()
         event_id = f"{status.place_in_line}-{bool(status.location)}-{bool(status.writes_to)}"
-        return None if event_id == seen else (event_of("place", _encoder.encode(status)), event_id, False)
+        return (
+            None
+            if event_id == seen
+            else (encode_sse_event("place", _encoder.encode(status)), event_id, False)
+        )
 
     def _queue_status(self) -> QueueStatus:
         queue_entry, event = self._queue_entry, self._request.params["event"]
@@ -153,7 +157,11 @@ class _PendingRegistrationSource:
             response = self._task.result()
         except PortError:
             response = problem_response(Problem("unavailable"), self._request)
-        return event_of("undecided" if response.status == 202 else "decision", response.body), "", True
+        return (
+            encode_sse_event("undecided" if response.status == 202 else "decision", response.body),
+            "",
+            True,
+        )
 
 
 class QueuedRegistrationOperations:
@@ -186,9 +194,17 @@ class QueuedRegistrationOperations:
         self._start_pending: Callable[[], object] | None = None
 
     @Operation(
-        "POST", "/line/{event}", "registerInLine", "Register from the event's page", documented=False,
-        open_to=Audience.EVERYBODY, idempotency=Idempotency.COMMAND, waits=True, queued=True, if_match=True,
-    )  # fmt: skip
+        "POST",
+        "/line/{event}",
+        "registerInLine",
+        "Register from the event's page",
+        documented=False,
+        open_to=Audience.EVERYBODY,
+        idempotency=Idempotency.COMMAND,
+        awaits_decision=True,
+        queued=True,
+        if_match=True,
+    )
     async def register(self, request: HttpRequest) -> HttpResponse | EventStreamResponse:
         """Register. Closing the page only ends the stream; the registration is still decided.
 
@@ -223,7 +239,7 @@ class QueuedRegistrationOperations:
                 if self._start_pending is begin:
                     self._start_pending = None
         task = begin()
-        await asyncio.wait({task}, timeout=self._settings.current.line_shown_after_s)
+        await asyncio.wait({task}, timeout=self._settings.current.queue_shown_after_s)
         if task.done():
             return task.result()
         queue = self._position_streams.watchers(partition_of(request.params["event"]))
@@ -286,7 +302,7 @@ class QueuedRegistrationOperations:
         if view is None or not would_be_waitlisted(view, [ticket.category for ticket in body.seats]):
             return None
         command = self._submitter.command_id(
-            self._submitter.request(request, REGISTER), await self._event_cache.find(event)
+            self._submitter.request_identity(request, REGISTER_ROUTE), await self._event_cache.find(event)
         )
         return seats_out(view) if await self._queries.decision(command) is None else None
 

@@ -154,7 +154,9 @@ class Reservations:
         changed since it was read.
         """
         check_started_ms = self._clock.now_ms()
-        if (record := await self._payments.opened(cached_event.event.organizer, order)) is not None:
+        if (
+            record := await self._payments.find_open_checkout(cached_event.event.organizer, order)
+        ) is not None:
             was_open = record.value.stage is Stage.OPEN
             payment = (await self._payments.advance(record)).value
             # `looked_ms` is when the status was last fetched. Without a fresh status, the order may be paid.

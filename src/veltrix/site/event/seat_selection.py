@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec, TicketType
-from veltrix.domain.orders.groups import first_seats
+from veltrix.domain.orders.groups import group_start_indexes
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.seats.hall import Hall, hall_of
 from veltrix.domain.seats.occupancy import Occupancy
@@ -37,7 +37,7 @@ def seat_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> Se
         )
     ):
         return None
-    fields = {name: key for name, key in values.items() if name.endswith(".spot") and key in hall.spots}
+    fields = {name: key for name, key in values.items() if name.endswith(".spot") and key in hall.seats}
     return SeatWishes(fields, reserved_seats_label(fields.values(), language))
 
 
@@ -73,7 +73,7 @@ def checkout_map(
     if not pools or not occupancy.has_room_for(pools):
         return None
     # For each ticket, the index of the first ticket of its group.
-    group_leaders = first_seats(
+    group_leaders = group_start_indexes(
         spec, (ticket_type.key for _, ticket_type, _ in _seated_tickets(spec, occupancy.hall, values))
     )
     seats = occupancy.choose(pools, [values.get(field) for field in titles], firsts=group_leaders)

@@ -464,7 +464,7 @@ class SeriesPages:
         if view.event.status is EventStatus.CANCELLED:
             note = words["several_called_off"]
         fmt, zone = self._pages.formatter(request), spec.time_zone
-        venue = spec.read_by(self._pages.preferred_languages(request)).venue
+        venue = spec.localized(self._pages.preferred_languages(request)).venue
         venue_name = place_or_online("" if venue is None else venue.best(language), spec, language)
         # The start alone would hide the later entry times.
         ends = None if all(map(spec.is_addon_row, spec.slot_rows)) else spec.ends_local

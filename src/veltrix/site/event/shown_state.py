@@ -20,7 +20,7 @@ def edition(event: Event, now_ms: int) -> str:
     return f"{event.version}-{next_sale_change_ms([event.spec], now_ms)}{'d' if awaits_draw(event) else ''}"
 
 
-def counted_seats(spec: EventSpec) -> int:
+def free_seats_display_cap(spec: EventSpec) -> int:
     """Return the number of free seats above which the event's page no longer changes."""
     return max(limits.FEW_TICKETS_LEFT + 1, spec.seats_per_registration)
 

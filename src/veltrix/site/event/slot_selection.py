@@ -14,7 +14,7 @@ from veltrix.domain.slots.timetable import Slot, clashing_slot, is_on_days_of
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.slot_labels import slot_label
 from veltrix.ports.queries import EventView
-from veltrix.site.common.slot_fields import WAITS, addon_slots, entry_fields, entry_slot
+from veltrix.site.common.slot_fields import WAITLIST_SUFFIX, addon_slots, entry_fields, entry_slot
 from veltrix.texts import texts
 
 
@@ -44,7 +44,7 @@ class SlotSelection:
         for index, type_key in enumerate(tickets if timed else ()):
             if type_key in timed:
                 self._add_entry(type_key)
-            self._add_addons(index, type_key, needs_one=type_key not in timed)
+            self._add_addons(index, type_key, needs_addon_slot=type_key not in timed)
 
     def _take(self, slot: Slot) -> bool:
         """Count one more use of the slot by this order, and return whether the slot has room for it."""
@@ -62,13 +62,13 @@ class SlotSelection:
             self.waits = self._spec.waitlist is not None and self._taken[slot.key] <= slot.capacity
             self.entry_fault = self.entry_fault if self.waits else self._text["too_few"]
 
-    def _add_addons(self, index: int, type_key: str, *, needs_one: bool) -> None:
+    def _add_addons(self, index: int, type_key: str, *, needs_addon_slot: bool) -> None:
         spec, text, ticket_type = self._spec, self._text, self._spec.ticket_type(type_key)
         slots = [
             slot for slot in addon_slots(self._values, index, spec) if is_on_days_of(spec, type_key, slot)
         ]
         # A ticket that is valid on no day admits only to its slots, so it needs at least one.
-        if needs_one and not slots and ticket_type and ticket_type.valid_days == ():
+        if needs_addon_slot and not slots and ticket_type and ticket_type.valid_days == ():
             self.faults.append(text["choose_time"])
         if len(slots) > limits.TIMED_ADDONS_PER_TICKET_MAX:
             self.faults.append(text["too_many"].format(most=limits.TIMED_ADDONS_PER_TICKET_MAX))
@@ -79,7 +79,7 @@ class SlotSelection:
                 self.faults.append(text["clash"].format(slot=label, other=slot_label(spec, other, self._fmt)))
             has_room, may_wait = is_on_sale and self._take(slot), is_on_sale and spec.waitlist is not None
             # If the slot has room for only part of the group, the summary shows who is waitlisted.
-            was_warned = slot.key + WAITS in self._values.values() or self._view.free_in(slot) > 0
+            was_warned = slot.key + WAITLIST_SUFFIX in self._values.values() or self._view.free_in(slot) > 0
             if has_room:
                 self.granted[index].append(slot.row.categories[0])
             elif not (may_wait and was_warned):

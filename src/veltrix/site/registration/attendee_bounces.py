@@ -40,9 +40,9 @@ class BouncedAttendeesSection:
 
     def __init__(self, vault: Vault, deliverability: DeliverabilityChecker) -> None:
         self._vault = vault
-        self._mail_reach = deliverability
+        self._deliverability = deliverability
 
-    async def unreached(self, _: HttpRequest, access: RegistrationAccess) -> list[BouncedAttendee]:
+    async def bounced_attendees(self, _: HttpRequest, access: RegistrationAccess) -> list[BouncedAttendee]:
         """List the attendees whose ticket mail bounced.
 
         Only tickets with their own encrypted personal data (`box`) are checked. The list is empty for a link
@@ -61,7 +61,7 @@ class BouncedAttendeesSection:
             for number, person in personal_data.seats.items()
             if number in guest_numbers
             and person is not None
-            and await self._mail_reach.delivery_problem(event.organizer, person.email)
+            and await self._deliverability.delivery_problem(event.organizer, person.email)
             is DeliveryProblem.RETURNED
         ]
 
@@ -79,7 +79,7 @@ class AttendeeBouncePages:
         self._pages = pages
         self._registration_pages = registration_pages
         self._corrections = corrections
-        self._friends = bounces
+        self._bounces = bounces
 
     @html_page("POST", "/r/{link}/friend", "friendForm", Audience.CONTACT)
     async def correct_address(self, request: HttpRequest) -> HttpResponse:
@@ -88,7 +88,9 @@ class AttendeeBouncePages:
         number, email = parse_ticket_number(values), values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
         try:
             identity = self._pages.request(access, "friend", values)
-            if number not in [attendee.number for attendee in await self._friends.unreached(request, access)]:
+            if number not in [
+                attendee.number for attendee in await self._bounces.bounced_attendees(request, access)
+            ]:
                 if await self._attendee_has_address(access, number, email):  # the form was sent twice
                     return self._pages.redirect(request, f"/r/{access.link}", _DONE_QUERY)
                 raise Problem(Refusal.UNKNOWN_SEAT.value)

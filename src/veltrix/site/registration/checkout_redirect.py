@@ -13,7 +13,7 @@ from veltrix.site.registration.pay_page import PayPages
 from veltrix.site.registration.seat_warnings import seat_warnings
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
-from veltrix.web.patience import is_brief_outage
+from veltrix.web.outage_retries import is_brief_outage
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query

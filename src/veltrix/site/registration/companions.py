@@ -42,7 +42,9 @@ class CompanionSection:
         view, fmt = await self._queries.event(event.id), self._pages.formatter(request)
         pools = () if view is None else view.pools
         page = event_view(self._pages.translated(request, event), fmt.language, fmt.now_ms, pools)
-        as_checkout = await self._gateway.has_rules(access.cached_event.partition, Fix.ONE_ADMISSION.since)
+        as_checkout = await self._gateway.has_rules(
+            access.cached_event.partition, Fix.UNIFORM_SALE_CHECKS.since
+        )
         # The party may consist of the invited guest (1) and the allowed companions.
         return [
             type_view._replace(

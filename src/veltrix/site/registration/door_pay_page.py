@@ -61,14 +61,18 @@ class DoorPayPages:
     async def wait(self, request: HttpRequest) -> HttpResponse:
         """Wait until the provider has opened the payment."""
         access = await self._resolve_access(request)
-        record = await self._payments.payable(access.cached_event.event.organizer, access.registration)
+        record = await self._payments.find_payable_checkout(
+            access.cached_event.event.organizer, access.registration
+        )
         return self._pay_pages.forward_to_provider(request, record, _page_path(request))
 
     @html_page("GET", "/pay/{payer}/paid", "doorPayBack", Audience.PAYER)
     async def return_from_provider(self, request: HttpRequest) -> HttpResponse:
         """Check the payment's status when the payer returns from the provider."""
         access = await self._resolve_access(request)
-        record = await self._payments.opened(access.cached_event.event.organizer, access.registration)
+        record = await self._payments.find_open_checkout(
+            access.cached_event.event.organizer, access.registration
+        )
         if record is not None:
             await self._payments.check_on_return(record)
         return self._pages.redirect(request, _page_path(request))
@@ -98,7 +102,7 @@ class DoorPayPages:
         due_minor = statement_of(access.cached_event.event, access.registration).due_minor
         can_pay_online, open_payment = (
             await self._online_sales.accepts_real_payments(event),
-            await self._payments.opened(event.organizer, registration),
+            await self._payments.find_open_checkout(event.organizer, registration),
         )
         # The button continues an open combined payment (`one_mail`), so show that payment's amount.
         if can_pay_online and open_payment is not None and open_payment.value.one_mail:

@@ -215,7 +215,7 @@ def _with_selected_choices(event: Event, fields: Mapping[str, str]) -> Event:
     longer offered.
     """
     selected = {*fields.values(), *(name.rpartition(".")[2] for name in fields)}
-    return replace(event, spec=replace(event.spec, form=event.spec.form.with_choices(selected)))
+    return replace(event, spec=replace(event.spec, form=event.spec.form.with_former_choices(selected)))
 
 
 def _changes_nothing(body: ChangeBody, stored_fields: dict[str, str]) -> bool:

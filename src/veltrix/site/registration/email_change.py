@@ -46,7 +46,7 @@ from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages
 from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
-from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, Operation, html_page
+from veltrix.web.operations import PUBLIC, REGISTRATION_CHANGE_ERRORS, Operation, html_page
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.rate_limits import RateLimiter
 from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
@@ -207,10 +207,10 @@ class EmailChangeOperations:
         self._proofs = proofs
         self._rate_limits = RateLimiter(
             ports.clock,
-            1 / limits.ADDRESS_ASKED_S,
-            limits.ADDRESS_ASKED_MAX,
+            1 / limits.ADDRESS_CHANGE_INTERVAL_S,
+            limits.ADDRESS_CHANGE_BURST,
             settings.current.trusted_proxies,
-            settings.current.rate_times,
+            settings.current.rate_buckets,
             "address ",
         )
 
@@ -255,7 +255,7 @@ class EmailChangeOperations:
         open_to=Audience.CONTACT,
         example={"email": "ada@example.org"},
         problems=(
-            *BY_REF_CHANGING,
+            *REGISTRATION_CHANGE_ERRORS,
             Refusal.ORGANIZER_MUST_CHANGE,
             "person_erased",
             "too_many_requests",
@@ -263,7 +263,7 @@ class EmailChangeOperations:
         ),
     )
     async def ask(self, request: HttpRequest, body: AddressBody, access: RegistrationAccess) -> None:
-        await self._send_confirmation_link(request, access, body.email, request.derive("mail", 8).hex())
+        await self._send_confirmation_link(request, access, body.email, request.derive_bytes("mail", 8).hex())
 
     @html_page("GET", "/a/{proof}", "newAddressPage", Audience.ADDRESSEE, "address_link_over")
     async def show(self, request: HttpRequest) -> HttpResponse:
@@ -312,7 +312,7 @@ class EmailChangeOperations:
         return AddressConfirmed(link, self._links.page(link))
 
     async def _send_confirmation_link(
-        self, request: HttpRequest, access: RegistrationAccess, email: str, once: str = ""
+        self, request: HttpRequest, access: RegistrationAccess, email: str, deduplication_key: str = ""
     ) -> _SentMail:
         """Validate the new address, and mail a confirmation link to it. Raises `Problem`."""
         registration, event = access.registration, access.cached_event.event
@@ -330,7 +330,7 @@ class EmailChangeOperations:
         if wait_s:
             raise Problem("too_many_requests").retry_after(wait_s)
         if request.key is None and not await self._submitter.mail_limit.admit(
-            Allowance.ADDRESSES, email, once or self._ports.entropy.token(8).hex()
+            Allowance.ADDRESSES, email, deduplication_key or self._ports.entropy.token(8).hex()
         ):
             raise Problem("too_many_mails")
         # Add an hour, because the current time is rounded down.
@@ -343,7 +343,8 @@ class EmailChangeOperations:
             language, event.spec.title.best(person.locale), url, limits.ADDRESS_LINK_H
         )
         return _SentMail(
-            email, await self._mailer.send(event.organizer, email, "", mail, once, by=person.email)
+            email,
+            await self._mailer.send(event.organizer, email, "", mail, deduplication_key, by=person.email),
         )
 
     def _link_if_confirmed(self, token: _ConfirmationToken, registration: Registration) -> str | None:
@@ -391,10 +392,10 @@ class EmailChangeOperations:
         )
         access.add_preconditions(envelope)
         # Apply the new address to the booking's other registrations too.
-        async with self._corrections.following.propagating(None, registration, command):
+        async with self._corrections.address_propagation.propagating(None, registration, command):
             outcome = await self._submitter.submit_form(request, envelope, cached_event.partition)
         if isinstance(outcome, DecidedCommand) and outcome.decision.outcome is not Outcome.ACCEPTED:
-            raise self._submitter.refused(request, outcome)
+            raise self._submitter.refusal_problem(request, outcome)
         await self._notify_old_address(
             cached_event.event, old_contact, for_all=await self._applies_to_booking(registration, token.seat)
         )
@@ -406,7 +407,7 @@ class EmailChangeOperations:
 
     async def _applies_to_booking(self, registration: Registration, ticket_number: int | None) -> bool:
         """Whether the change also applies to other occurrences of the same booking."""
-        return not ticket_number and await self._corrections.following.has_related(registration)
+        return not ticket_number and await self._corrections.address_propagation.has_related(registration)
 
     async def _notify_old_address(self, event: Event, old_contact: Person, *, for_all: bool) -> None:
         """Notify the old address, which may be a stranger's."""

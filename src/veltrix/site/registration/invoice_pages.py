@@ -104,7 +104,7 @@ class InvoicePart:
             "t": texts(language, "invoices")["page"],
             "receipt": details.receipts,
             "is_test_mode": await invoices.uses_test_money(access),
-            "is_wished": bill.is_wished,
+            "is_wished": bill.has_pending_request,
             "is_unpaid": details.receipts and bill.is_unpaid,
             "written": issued,
             "outdated": invoice if is_outdated else None,
@@ -117,7 +117,7 @@ class InvoicePart:
             "void": _fully_credited(document for document, _ in issued),
             "electronic": has_electronic,
             "wants_form": "edit" in lenient_query(request.scope) or request.method == "POST" or not issued,
-            "may_ask": await invoices.may_ask(access, bill),
+            "may_ask": await invoices.buyer_may_request(access, bill),
             "is_too_late": invoices.is_too_late(bill),
             "fields": _text_fields(details.buyer_form, invoice_texts),
             "known": InvoiceParty("", country=details.country)

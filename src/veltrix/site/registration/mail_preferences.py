@@ -33,7 +33,14 @@ from veltrix.site.common.pages import Pages
 from veltrix.site.tickets.resend_tickets import ResendTicketsOperations
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
-from veltrix.web.operations import BY_LINK, BY_REF, PUBLIC, BodySchema, Operation, html_page
+from veltrix.web.operations import (
+    LINK_ERRORS,
+    PUBLIC,
+    REGISTRATION_READ_ERRORS,
+    BodySchema,
+    Operation,
+    html_page,
+)
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, media_type, require_media_type
 from veltrix.web.url_repair import lenient_query
@@ -42,7 +49,7 @@ _FORM_MEDIA_TYPES: Final = ("application/x-www-form-urlencoded", "multipart/form
 _ONE_CLICK: Final = b"One-Click"
 _ONE_CLICK_FIELD: Final = b"List-Unsubscribe"
 STOP, RECEIVE = "stop", "receive"
-_CHOICES: Final = (*CATEGORIES, INVITATIONS)
+_OPTIONAL_CATEGORIES: Final = (*CATEGORIES, INVITATIONS)
 
 
 class Preferences(msgspec.Struct, forbid_unknown_fields=True):
@@ -58,7 +65,7 @@ _EXAMPLE: Final = {"categories": {"reminder": False}}
 
 
 def _preferences_page(method: str, path: str, name: str, open_to: Audience) -> Operation:
-    return html_page(method, path, name, open_to, *BY_LINK, "unknown_choice", "person_erased")
+    return html_page(method, path, name, open_to, *LINK_ERRORS, "unknown_choice", "person_erased")
 
 
 class MailPreferencePages:
@@ -131,7 +138,7 @@ class MailPreferencePages:
         scope=Scope.READ,
         open_to=Audience.HOLDER,
         returns="The preferences",
-        problems=(*BY_REF, "person_erased"),
+        problems=(*REGISTRATION_READ_ERRORS, "person_erased"),
     )
     async def read(self, access: RegistrationAccess) -> Preferences:
         organizer, addresses = await self._recipient_from_link(access)
@@ -152,7 +159,7 @@ class MailPreferencePages:
             BodySchema(Preferences, "application/merge-patch+json", example=_EXAMPLE),
         ),
         returns="The preferences",
-        problems=(*BY_REF, "person_erased", "organizers_only"),
+        problems=(*REGISTRATION_READ_ERRORS, "person_erased", "organizers_only"),
     )
     async def change(self, request: HttpRequest, body: Preferences) -> Preferences:
         unknown = [name for name in body.categories if name not in CATEGORIES]
@@ -168,8 +175,8 @@ class MailPreferencePages:
     def _recipient_from_token(self, request: HttpRequest) -> tuple[str, list[str]]:
         """The organizer and address hash of an unsubscribe link. Raises `Problem` unknown_choice."""
         organizer, category = request.params["organizer"], request.params["category"]
-        address = self._signer.read_choice(request.params["token"], organizer, category)
-        if address is None or category not in _CHOICES:
+        address = self._signer.read_unsubscribe_token(request.params["token"], organizer, category)
+        if address is None or category not in _OPTIONAL_CATEGORIES:
             raise Problem("unknown_choice")
         return organizer, [address]
 
@@ -193,7 +200,7 @@ class MailPreferencePages:
     ) -> HttpResponse:
         values = read_form(raw)
         category, choice = values.get("category", ""), values.get("choice", "")
-        if category not in _CHOICES or choice not in (STOP, RECEIVE):
+        if category not in _OPTIONAL_CATEGORIES or choice not in (STOP, RECEIVE):
             raise invalid_body()
         await self._set_subscription(organizer, addresses, category, subscribed=choice == RECEIVE)
         return self._pages.redirect(request, path, f"&done={choice}")

@@ -33,7 +33,7 @@ _WITHDRAW_TEXTS: Final = {
 }
 """The text key of the withdrawal action, for each status in which an order waits for tickets."""
 
-Validity = Callable[[frozenset[str]], TicketValidity]
+ValidityLookup = Callable[[frozenset[str]], TicketValidity]
 """A function that returns the validity of a ticket, given its type and add-on keys."""
 
 
@@ -66,7 +66,7 @@ class PaymentRequest(NamedTuple):
     """The secret link of the registration to which the button posts."""
 
 
-class GiveBackOption(NamedTuple):
+class CancellationOption(NamedTuple):
     """A choice in the cancellation dialog: a ticket, an add-on, the order or the whole booking."""
 
     label: str
@@ -114,7 +114,7 @@ class OrderPage(NamedTuple):
     asks_first: bool
     money: list[str]
     money_dates: int
-    give_back: list[GiveBackOption]
+    give_back: list[CancellationOption]
     give_back_title: str
     menu: list[MenuItem]
     dialogs: frozenset[str]
@@ -137,7 +137,7 @@ PERSONAL_FIELDS: Final = field_indexes(
         TicketCard: "seat name",
         TicketLine: "title detail",
         PaymentRequest: "transfer pays_by",
-        GiveBackOption: "label detail seat",
+        CancellationOption: "label detail seat",
         MenuItem: "hint post",
     }
 )
@@ -165,19 +165,19 @@ class OrderPageBuilder:
         self._access = access
         self._event = event
         self._view = view
-        self._parts = parts
+        self._sections = parts
         self._fmt = fmt
         self._text = texts(fmt.language, "pages")
         self._booking = parts["together"]
-        self._all_dates = self._booking and self._booking.active
+        self._active_occurrences = self._booking and self._booking.active
         rebooking = parts["other_dates"]
         # `instead` is the replacement of an order that was rebooked.
-        self._has_moved = view.status == "cancelled" and bool(rebooking and rebooking["instead"])
+        self._is_rebooked = view.status == "cancelled" and bool(rebooking and rebooking["instead"])
         self._tickets = [] if parts["card"] else view.seats  # a pass is not scanned at the door
-        self._active = [ticket for ticket in self._tickets if ticket.active]
+        self._active_tickets = [ticket for ticket in self._tickets if ticket.active]
 
-    def build(self, colour: str, validity: Validity) -> OrderPage:
-        request, cancellations = self._payment_request(), list(self._give_back_options())
+    def build(self, colour: str, validity: ValidityLookup) -> OrderPage:
+        request, cancellations = self._payment_request(), list(self._cancellation_options())
         must_pay_first = request is not None and bool(self._view.pay_by)
         menu = list(self._menu(cancellations))
         dialogs = {item.path for item in menu if item.dialog}
@@ -185,17 +185,19 @@ class OrderPageBuilder:
         shows_seats = self._event.spec.hall is not None and self._access.seat is None
         return OrderPage(
             self._heading(),
-            self._all_dates.ticket_count if self._all_dates else _ticket_count(self._view.seats),
+            self._active_occurrences.ticket_count
+            if self._active_occurrences
+            else _ticket_count(self._view.seats),
             self._cards(colour, validity),
-            [] if self._has_moved else list(self._lines(with_active=not must_pay_first)),
+            [] if self._is_rebooked else list(self._lines(with_active=not must_pay_first)),
             request,
             must_pay_first,
-            self._money_line(request),
-            self._money_dates(request),
+            self._payment_summary(request),
+            self._summary_date_count(request),
             cancellations,
-            self._give_back_title(),
+            self._cancellation_title(),
             menu,
-            frozenset(dialogs | {"friend"} if self._parts["unreached"] else dialogs),
+            frozenset(dialogs | {"friend"} if self._sections["unreached"] else dialogs),
             self._event.spec.ends_ms(),
             ticket_seats_label(self._event.spec, order.reserved_seats().values(), self._fmt.language)
             if shows_seats
@@ -205,21 +207,21 @@ class OrderPageBuilder:
         )
 
     def _heading(self) -> str:
-        if self._has_moved:
+        if self._is_rebooked:
             return str(self._text["status_moved"].format(count=len(self._tickets)))
-        is_pass = self._parts["card"] and self._view.status == "confirmed"
+        is_pass = self._sections["card"] and self._view.status == "confirmed"
         return str(self._text["status_pass"]) if is_pass else self._view.status_text
 
-    def _name(self, ticket: TicketView) -> str:
+    def _display_name(self, ticket: TicketView) -> str:
         """Return the attendee's name, else the buyer's for donations and the first ticket, else a numbered
         label.
         """
-        first = next((other for other in self._active if not other.is_donation), None)
+        first = next((other for other in self._active_tickets if not other.is_donation), None)
         is_buyers_ticket = ticket.is_donation or ticket is first
         name = ticket.attendee or (self._view.name if is_buyers_ticket else "")
         return name or str(self._text["seat"].format(number=ticket.place))
 
-    def _cards(self, colour: str, validity: Validity) -> list[TicketCard]:
+    def _cards(self, colour: str, validity: ValidityLookup) -> list[TicketCard]:
         tickets, cards = [ticket for ticket in self._tickets if ticket.ticket], []
         cover = event_cover(self._event, colour) if tickets else ""
         spec, registration = self._event.spec, self._access.registration
@@ -248,8 +250,8 @@ class OrderPageBuilder:
                     else ""
                 )
                 state = ticket.state if is_open or len(self._tickets) > 1 else ""
-                yield TicketLine(self._name(ticket), _joined(ticket.included, price), state)
-            attendee = self._name(ticket) if len(self._active) > 1 else ""
+                yield TicketLine(self._display_name(ticket), _joined(ticket.included, price), state)
+            attendee = self._display_name(ticket) if len(self._active_tickets) > 1 else ""
             for addon in ticket.addons:
                 if addon.state and is_open and not addon.is_timed:
                     yield TicketLine(addon.title, _joined(attendee, addon.price), addon.state)
@@ -283,23 +285,25 @@ class OrderPageBuilder:
         if (
             single_date_request
             and (single_date_request.transfer or single_date_request.online)
-            and not (booking.transfer or booking.online)
+            and not (booking.transfer or booking.pay_button_label)
         ):
             return single_date_request
         sentence = text["money_due_all_at_door" if at_door else "money_due_all"].format(amount=booking.due)
-        if booking.online or not (payment and payment.online):
-            return PaymentRequest(booking.due, sentence, booking.transfer, booking.online, booking.pays_by)
+        if booking.pay_button_label or not (payment and payment.online):
+            return PaymentRequest(
+                booking.due, sentence, booking.transfer, booking.pay_button_label, booking.payer_link
+            )
         online = text["pay_now"].format(amount=payment.due)
         return PaymentRequest(booking.due, sentence, booking.transfer, online, link)
 
-    def _money_line(self, request: PaymentRequest | None) -> list[str]:
+    def _payment_summary(self, request: PaymentRequest | None) -> list[str]:
         """Return the payment summary, without an amount due that the heading or transfer details already
         show.
         """
         view, payment = self._view, self._view.payment
         phrases, total = ([], "") if payment is None else (payment.summary, payment.total)
-        if self._all_dates:
-            phrases, total = self._all_dates.paid, self._booking.total
+        if self._active_occurrences:
+            phrases, total = self._active_occurrences.payment_summary, self._booking.total
         if request is not None:
             return phrases if request.transfer or view.pay_by else [*phrases, request.sentence]
         if view.paid_otherwise:
@@ -308,31 +312,35 @@ class OrderPageBuilder:
             return [self._text["money_total"].format(amount=total)]
         return phrases
 
-    def _money_dates(self, request: PaymentRequest | None) -> int:
+    def _summary_date_count(self, request: PaymentRequest | None) -> int:
         """Return how many dates the payment summary covers, or 0 if the page should not state it."""
-        if self._all_dates:  # a payment request already says that it covers all dates
-            return self._all_dates.date_count if self._booking.total and request is None else 0
+        if self._active_occurrences:  # a payment request already says that it covers all dates
+            return self._active_occurrences.date_count if self._booking.total and request is None else 0
         payment = self._view.payment
         return 0 if payment is None else len(payment.dates) or int(bool(self._booking and payment.summary))
 
-    def _give_back_title(self) -> str:
+    def _cancellation_title(self) -> str:
         if self._view.status in _WITHDRAW_TEXTS and self._access.seat is None:
             return str(self._text[_WITHDRAW_TEXTS[self._view.status]])
         # `whole` means that the booking's dates can only be cancelled together.
-        if self._booking and self._booking.returns and (self._booking.whole or not self._view.may_cancel):
+        if (
+            self._booking
+            and self._booking.cancellable_dates
+            and (self._booking.whole or not self._view.may_cancel)
+        ):
             return str(self._text["give_back_all_dates"])
-        if self._parts["card"] or (self._view.status == "held" and self._access.seat is None):
+        if self._sections["card"] or (self._view.status == "held" and self._access.seat is None):
             return str(self._text["cancel_order"])
         # Without active tickets, the count 2 selects the plural.
-        return str(self._text["give_back_tickets"].format(count=len(self._active) or 2))
+        return str(self._text["give_back_tickets"].format(count=len(self._active_tickets) or 2))
 
-    def _give_back_options(self) -> Iterator[GiveBackOption]:
+    def _cancellation_options(self) -> Iterator[CancellationOption]:
         text, booking = self._text, self._booking
         is_course = booking is not None and booking.whole
         if self._view.may_cancel and not is_course:
-            yield self._give_back_everything()
-        if booking and booking.returns:
-            yield self._give_back_booking()
+            yield self._cancel_order_option()
+        if booking and booking.cancellable_dates:
+            yield self._cancel_booking_option()
         for ticket in self._tickets:
             if ticket.may_cancel and not is_course:
                 consequence = (
@@ -341,19 +349,19 @@ class OrderPageBuilder:
                     else ""
                 )
                 button = text["give_back_count"].format(count=ticket.group_size)
-                yield GiveBackOption(
-                    self._name(ticket),
+                yield CancellationOption(
+                    self._display_name(ticket),
                     self._group_label(ticket) if ticket.group_size > 1 else ticket.included,
                     ticket.back,
                     consequence,
                     button,
                     ticket.number,
                 )
-            attendee = self._name(ticket) if len(self._active) > 1 else ""
+            attendee = self._display_name(ticket) if len(self._active_tickets) > 1 else ""
             for addon in ticket.addons:
                 if addon.may_cancel:
                     button = text["addon_leave" if addon.waits else "addon_cancel"].format(addon=addon.title)
-                    yield GiveBackOption(addon.title, attendee, addon.back, "", button, addon.number)
+                    yield CancellationOption(addon.title, attendee, addon.back, "", button, addon.number)
 
     def _group_label(self, first: TicketView) -> str:
         """The title of a group ticket, with the reserved seats of all its members."""
@@ -362,42 +370,46 @@ class OrderPageBuilder:
         label = ticket_seats_label(self._event.spec, filter(None, seats), self._fmt.language)
         return _joined(first.title, label)
 
-    def _give_back_everything(self) -> GiveBackOption:
-        view, text, count = self._view, self._text, _ticket_count(self._active)
+    def _cancel_order_option(self) -> CancellationOption:
+        view, text, count = self._view, self._text, _ticket_count(self._active_tickets)
         label, detail = text["all_tickets"], ""
-        if len(self._active) == 1:
-            label, detail = self._name(self._active[0]), self._active[0].included
+        if len(self._active_tickets) == 1:
+            label, detail = self._display_name(self._active_tickets[0]), self._active_tickets[0].included
         has_tickets = view.status == "confirmed" and count > 0
         consequence = text["tickets_end"].format(count=count) if has_tickets else ""
         if self._booking and self._booking.dates:
             when = self._fmt.when(self._event.spec.starts_ms(), self._event.spec.time_zone)
             consequence = f"{consequence} {text['several_stay']}"
-            return GiveBackOption(text["this_date"], when, view.back, consequence, text["cancel_date"])
-        button = text["give_back_count"].format(count=count) if has_tickets else self._give_back_title()
-        return GiveBackOption(label, detail, view.back, consequence, button)
+            return CancellationOption(text["this_date"], when, view.back, consequence, text["cancel_date"])
+        button = text["give_back_count"].format(count=count) if has_tickets else self._cancellation_title()
+        return CancellationOption(label, detail, view.back, consequence, button)
 
-    def _give_back_booking(self) -> GiveBackOption:
+    def _cancel_booking_option(self) -> CancellationOption:
         text, booking, refund = self._text, self._booking, None
-        fee = text["refund_fee"].format(amount=booking.kept) if booking.kept else ""
-        if booking.back:
-            refund = RefundPreview(text["refund_amount"].format(amount=booking.back), booking.back, fee)
+        fee = text["refund_fee"].format(amount=booking.cancellation_fee) if booking.cancellation_fee else ""
+        if booking.cancellation_refund:
+            refund = RefundPreview(
+                text["refund_amount"].format(amount=booking.cancellation_refund),
+                booking.cancellation_refund,
+                fee,
+            )
         elif fee:
             refund = RefundPreview(text["no_refund"], notes=fee)
-        count = len(booking.returns)
-        return GiveBackOption(
+        count = len(booking.cancellable_dates)
+        return CancellationOption(
             text["all_dates"],
-            _joined(*booking.returns),
+            _joined(*booking.cancellable_dates),
             refund,
             text["tickets_end"].format(count=count),
             text["give_back_dates"].format(count=count),
             path="dates/cancel",
         )
 
-    def _menu(self, cancellations: list[GiveBackOption]) -> Iterator[MenuItem]:
-        view, text, rebooking = self._view, self._text, self._parts["other_dates"]
+    def _menu(self, cancellations: list[CancellationOption]) -> Iterator[MenuItem]:
+        view, text, rebooking = self._view, self._text, self._sections["other_dates"]
         if view.may_change:
             yield MenuItem(text["change"], "change", "edit", dialog=False)
-        if self._parts["companion_tickets"]:
+        if self._sections["companion_tickets"]:
             yield MenuItem(text["companion_add"], "companion", "plus")
         if any(ticket.more for ticket in self._tickets):  # `more` lists the add-ons on offer
             yield MenuItem(text["addon_add"], "addons", "plus")
@@ -416,7 +428,7 @@ class OrderPageBuilder:
             refund = cancellations[0].refund
             hint = text["refund_up_to"].format(amount=refund.amount) if refund and refund.amount else ""
             hint = "" if self._booking and not self._booking.whole else hint
-            yield MenuItem(self._give_back_title(), "cancel", "undo", hint, danger=True)
+            yield MenuItem(self._cancellation_title(), "cancel", "undo", hint, danger=True)
 
 
 def _ticket_count(tickets: list[TicketView]) -> int:

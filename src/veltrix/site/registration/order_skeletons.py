@@ -32,12 +32,12 @@ from veltrix.site.common.registration_view import (
     TicketIdentity,
     TicketView,
 )
-from veltrix.site.common.shared_renderings import MINUTE_MS, SECOND_MS, Placeholders, identity_of
+from veltrix.site.common.shared_renderings import MINUTE_MS, SECOND_MS, Placeholders, cache_key_of
 from veltrix.site.registration.order_page import OrderPage
 from veltrix.site.registration.seat_warnings import seat_warnings
 from veltrix.site.registration.slot_page import TicketSchedule
 
-_OWN_TEXTS: Final = ("name", "email", "lead")
+_PERSONAL_TEXT_FIELDS: Final = ("name", "email", "lead")
 """The text fields of `RegistrationPageView` that differ between buyers."""
 _FREE_TEXT_KINDS: Final = frozenset(map(QuestionKind, ("text", "long_text", "email", "phone", "date")))
 """The kinds of question for which the page depends only on whether there is an answer."""
@@ -71,16 +71,16 @@ class OrderModel(NamedTuple):
     schedules: list[TicketSchedule]
 
 
-Arrange = Callable[[RegistrationPageView], OrderModel]
+ModelFactory = Callable[[RegistrationPageView], OrderModel]
 
 
 class _Skeleton(NamedTuple):
     """A cached model, with the values of its numbered placeholders and the order it was built for."""
 
     model: OrderModel
-    numbered: dict[str, object]
-    order: str
-    second: int
+    placeholder_values: dict[str, object]
+    order_id: str
+    built_at_s: int
     is_proven: bool
 
 
@@ -93,7 +93,7 @@ class OrderSkeletons:
     def __init__(self, event: Event, language: str) -> None:
         self._event = event
         self._language = language
-        self._free_texts = {
+        self._free_text_questions = {
             question.key for question in event.spec.form.questions if question.kind in _FREE_TEXT_KINDS
         }
         self._by_shape: dict[bytes | None, _Skeleton] = {}
@@ -102,7 +102,7 @@ class OrderSkeletons:
         self,
         access: RegistrationAccess,
         builder: RegistrationViewBuilder,
-        build_model: Arrange,
+        build_model: ModelFactory,
         other_inputs: object,
         placeholders: Placeholders,
         now_ms: int,
@@ -117,15 +117,15 @@ class OrderSkeletons:
         for index, ticket in enumerate(order.seats):
             placeholders.known[ticket.number] = placeholders.name(f"number{index}", ticket.number)
         cached, now_s = self._by_shape.get(shape), now_ms // SECOND_MS
-        if cached is not None and cached.is_proven and cached.second == now_s:
-            placeholders.numbered.update(cached.numbered)
+        if cached is not None and cached.is_proven and cached.built_at_s == now_s:
+            placeholders.numbered.update(cached.placeholder_values)
             self._fill_placeholders(order, builder, cached.model, placeholders)
             return cached.model
         model = _with_placeholders(order, builder.view(), build_model, placeholders)
         if shape is not None and (cached or len(self._by_shape) < limits.PAGES_CACHED):
             values = dict(placeholders.numbered)
             # Proven if another order produced the same model and placeholder values.
-            is_proven = cached is not None and cached.order != order.id and cached[:2] == (model, values)
+            is_proven = cached is not None and cached.order_id != order.id and cached[:2] == (model, values)
             self._by_shape[shape] = _Skeleton(model, values, order.id, now_s, is_proven)
         return model
 
@@ -138,12 +138,15 @@ class OrderSkeletons:
         order, person = access.registration, builder.reader
         if person is None or access.seat is not None or order.booking or order.former_holders:
             return None
-        shapes = _blank_order(order, self._event), self._blank_person(person), builder.personal_data.seats
-        return identity_of((shapes, seat_warnings(order, self._event.spec), builder.circumstances(), inputs))
+        shapes = _order_shape(order, self._event), self._person_shape(person), builder.personal_data.seats
+        return cache_key_of((shapes, seat_warnings(order, self._event.spec), builder.cache_key(), inputs))
 
-    def _blank_person(self, person: Person) -> object:
+    def _person_shape(self, person: Person) -> object:
         def mask_free_text(answers: Mapping[str, object]) -> object:
-            return {key: bool(value) if key in self._free_texts else value for key, value in answers.items()}
+            return {
+                key: bool(value) if key in self._free_text_questions else value
+                for key, value in answers.items()
+            }
 
         return (
             _person_key(person),
@@ -186,7 +189,7 @@ class OrderSkeletons:
 
 
 def _with_placeholders(
-    order: Registration, view: RegistrationPageView, build_model: Arrange, placeholders: Placeholders
+    order: Registration, view: RegistrationPageView, build_model: ModelFactory, placeholders: Placeholders
 ) -> OrderModel:
     """Build the model with placeholders.
 
@@ -199,7 +202,9 @@ def _with_placeholders(
         ticket_view._replace(**_ticket_placeholders(indexes[ticket_view.number], ticket_view, placeholders))
         for ticket_view in view.seats
     ]
-    texts: dict[str, Any] = {name: placeholders.name(name, getattr(view, name)) for name in _OWN_TEXTS}
+    texts: dict[str, Any] = {
+        name: placeholders.name(name, getattr(view, name)) for name in _PERSONAL_TEXT_FIELDS
+    }
     view, page, schedules = build_model(view._replace(seats=ticket_views, payment=payment, **texts))
     page = page._replace(spots=placeholders.name("spots", page.spots))
     return OrderModel(placeholders.insert(view), placeholders.insert(page), schedules)
@@ -219,25 +224,25 @@ def _transfer_with_placeholders(transfer: BankTransferView, placeholders: Placeh
     return transfer._replace(reference=reference, qr=placeholders.name("transfer", transfer.qr))
 
 
-def _blank_order(order: Registration, event: Event) -> object:
+def _order_shape(order: Registration, event: Event) -> object:
     """Return the order without personal fields, and with ticket numbers relative to the first."""
     first_number, account = order.seats[0].number, order.account
     return (
         _order_key(order),
-        [_blank_ticket(ticket, first_number) for ticket in order.seats],
-        _rounded(order.decided_ms, event),
-        _rounded(order.changed_ms, event),
-        None if account is UNSET else _blank_account(account, first_number, event),
+        [_ticket_shape(ticket, first_number) for ticket in order.seats],
+        _round_to_minute(order.decided_ms, event),
+        _round_to_minute(order.changed_ms, event),
+        None if account is UNSET else _account_shape(account, first_number, event),
         None if order.origin is UNSET else _origin_key(order.origin),
     )
 
 
-def _blank_ticket(ticket: Ticket, first_number: int) -> object:
+def _ticket_shape(ticket: Ticket, first_number: int) -> object:
     addon = None if ticket.addon is UNSET else (_addon_key(ticket.addon), ticket.addon.ticket - first_number)
     return _ticket_key(ticket), ticket.number - first_number, addon, bool(ticket.spot)
 
 
-def _blank_account(account: Account, first_number: int, event: Event) -> object:
+def _account_shape(account: Account, first_number: int, event: Event) -> object:
     charges = [
         (_charge_key(charge), charge.seat - first_number, charge.order == account.order)
         for charge in account.charges
@@ -257,13 +262,13 @@ def _blank_account(account: Account, first_number: int, event: Event) -> object:
             _payment_key(payment),
             payment.payer == account.order,
             payment.reference == payment.id or payment.reference,
-            _rounded(payment.at_ms, event),
+            _round_to_minute(payment.at_ms, event),
         )
         for payment in account.payments
     ]
     return _account_key(account), charges, funds, payments
 
 
-def _rounded(at_ms: int, event: Event) -> int:
+def _round_to_minute(at_ms: int, event: Event) -> int:
     """Round a time down to the minute, but preserve whether it is after the event's last change."""
     return min(at_ms, max(at_ms - at_ms % MINUTE_MS, event.changed_ms + 1))

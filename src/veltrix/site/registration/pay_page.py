@@ -57,14 +57,14 @@ class PayPages:
             return await self._registration_pages.page(request, access, problem=problem)
         return self.forward_to_provider(request, record, f"/r/{access.link}")
 
-    async def _open_payment(self, access: RegistrationAccess) -> Record[PaymentRecord] | None:
+    async def _find_open_payment(self, access: RegistrationAccess) -> Record[PaymentRecord] | None:
         """The open payment that this page's button started. It may cover only other occurrences of the
         booking."""
         organizer, payments = access.cached_event.event.organizer, self._payments
-        if record := await payments.payable(organizer, access.registration):
+        if record := await payments.find_payable_checkout(organizer, access.registration):
             return record
-        unpaid = await payments.purchases.owed_with(access.registration, all_dates=True)
-        return await payments.payable(organizer, unpaid[0])
+        unpaid = await payments.purchases.registrations_to_pay(access.registration, all_dates=True)
+        return await payments.find_payable_checkout(organizer, unpaid[0])
 
     async def begin(
         self,
@@ -91,7 +91,7 @@ class PayPages:
         await self._pages.load_branding(
             request, access.cached_event.event.organizer, access.cached_event.event.id
         )
-        record = await self._open_payment(access)
+        record = await self._find_open_payment(access)
         if record is not None:
             record = await self._payments.resume(record)
         return self.forward_to_provider(request, record, f"/r/{access.link}")
@@ -104,7 +104,9 @@ class PayPages:
         have paid.
         """
         access, now_ms = await self._registrations.resolve_for_page(request), self._clock.now_ms()
-        record = await self._payments.opened(access.cached_event.event.organizer, access.registration)
+        record = await self._payments.find_open_checkout(
+            access.cached_event.event.organizer, access.registration
+        )
         if record is not None:
             record = await self._payments.check_on_return(record)
         url_payment = await self._payment_from_url(request, access)
@@ -112,8 +114,8 @@ class PayPages:
             if record is None and url_payment.value.stage is Stage.OPEN:
                 # The registration shows no open payment any more, so the payment record is stale.
                 url_payment = await self._payments.check_on_return(url_payment)
-            return _redirect_to_shop(url_payment.value.return_url, _result(url_payment.value, now_ms))
-        result = "paid" if record is None else _result(record.value, now_ms)
+            return _redirect_to_shop(url_payment.value.return_url, _payment_result(url_payment.value, now_ms))
+        result = "paid" if record is None else _payment_result(record.value, now_ms)
         done = "paying" if result == "pending" else result
         return self._pages.redirect(request, f"/r/{access.link}", f"&done={done}")
 
@@ -127,7 +129,7 @@ class PayPages:
         record = await self._payments.records.get(access.cached_event.event.organizer, payment_id)
         if record is None or registration.id not in (record.value.registration, *record.value.dates):
             return None
-        return record if record.value.is_of_holder(registration) else None
+        return record if record.value.belongs_to_current_holder(registration) else None
 
     def forward_to_provider(
         self, request: HttpRequest, record: Record[PaymentRecord] | None, return_path: str
@@ -151,7 +153,7 @@ class PayPages:
         )
 
 
-def _result(payment: PaymentRecord, returned_ms: int) -> str:
+def _payment_result(payment: PaymentRecord, returned_ms: int) -> str:
     """Return "paid", "unpaid" or "pending".
 
     An open payment is pending if its status was last fetched (`looked_ms`) before the payer returned.

@@ -63,7 +63,7 @@ class RefundFormLoader:
         candidates = [(part.registration, False) for part in transferred if _needs_account(part)]
         is_contact = access.seat is None and access.former_holder is None
         own_occurrences = (
-            await self._booked_occurrences.cancelled_with(access.registration) if is_contact else []
+            await self._booked_occurrences.refund_group(access.registration) if is_contact else []
         )
         if any(map(transfer_lines, own_occurrences)):
             candidates.insert(0, (access.registration, True))

@@ -23,12 +23,12 @@ class RefundStatus:
 
     async def refund_failed(self, _: HttpRequest, access: RegistrationAccess) -> str:
         """Return the key of the text that explains why an online refund failed, or "" if no refund failed."""
-        for registration, event in await self._booked_occurrences.cancelled_with(access.registration):
+        for registration, event in await self._booked_occurrences.refund_group(access.registration):
             if not has_payments(event, registration):
                 continue
             owed = [line for line in holder_statement([(event, registration)]).payments if line.owed_minor]
             for payment in await self._online_payments(event.organizer, owed):
-                if payment.has_failed(registration.id):
+                if payment.has_failed_refund(registration.id):
                     is_disputed = payment.has_open_dispute or payment.withdrawn_minor
                     return "owed_disputed" if is_disputed else "owed_otherwise"
         return ""

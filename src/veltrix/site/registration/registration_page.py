@@ -31,7 +31,7 @@ from veltrix.domain.money.repricing import prorate_waiting_tickets
 from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.domain.orders.registration import SEATED, FormerHolder, Registration, RegistrationStatus, Ticket
 from veltrix.domain.rules_versions import Fix
-from veltrix.domain.slots.schedule import as_scheduled, missed_slots, party_schedule
+from veltrix.domain.slots.schedule import addons_without_slot, as_scheduled, party_schedule
 from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.slot_labels import ticket_kind_label
@@ -55,11 +55,11 @@ from veltrix.site.common.registration_view import (
     can_change,
     offers_addons,
 )
-from veltrix.site.common.shared_renderings import SECOND_MS, PeriodCache, Placeholders, identity_of
+from veltrix.site.common.shared_renderings import SECOND_MS, PeriodCache, Placeholders, cache_key_of
 from veltrix.site.common.transferred_tickets import TransferredTickets, transferred_view
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.site.registration.added_questions import AddedQuestions
-from veltrix.site.registration.order_page import PERSONAL_FIELDS, OrderPageBuilder, Validity
+from veltrix.site.registration.order_page import PERSONAL_FIELDS, OrderPageBuilder, ValidityLookup
 from veltrix.site.registration.order_skeletons import OrderModel, OrderSkeletons
 from veltrix.site.registration.refund_form import RefundForm, RefundFormLoader
 from veltrix.site.registration.refund_status import RefundStatus
@@ -77,13 +77,13 @@ from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query
 
 _TICKET_NUMBER_DIGITS: Final = 9
-_KEY_MAX_CHARS: Final = 64
+_TYPE_KEY_MAX_CHARS: Final = 64
 _STATUS_AFTER_ACTION: Final = {"withdraw": RegistrationStatus.CANCELLED, "paid": RegistrationStatus.CONFIRMED}
 """The status that a registration has after these actions."""
 _MAILING_ACTIONS: Final = ("register", "paid", "address")
 """The actions after which the page reports a bounce of the ticket mail."""
-_READERS: Final = Audience.HOLDER | Audience.FORMER_HOLDER
-_ORDER_ACTIONS: Final = ("refund_account", "invoice")
+_CURRENT_OR_FORMER_HOLDER: Final = Audience.HOLDER | Audience.FORMER_HOLDER
+_FORMER_HOLDER_ACTIONS: Final = ("refund_account", "invoice")
 """The actions that a former holder can still take."""
 _UNPAID_ACTIONS: Final = ("unpaid", "paying", "unopened")
 _HIDDEN_IF_EVENT_CANCELLED: Final = (*_UNPAID_ACTIONS, "paid", "visit", "date", "addons")
@@ -102,7 +102,7 @@ class _TranslatedEvent(NamedTuple):
     event: Event
     view: EventPageView
     facts: EventFacts
-    validity: Validity
+    validity: ValidityLookup
     skeletons: OrderSkeletons
 
 
@@ -143,7 +143,7 @@ class RegistrationViewLoader:
             orders_ahead = await queries.waiting_ahead(registration)
         may_be_prorated = event.spec.prorated and registration.status is RegistrationStatus.WAITLISTED
         if may_be_prorated and await self._gateway.has_rules(
-            access.cached_event.partition, Fix.ONE_ADMISSION.since
+            access.cached_event.partition, Fix.UNIFORM_SALE_CHECKS.since
         ):
             # Show the price for the remaining days. Prorating modifies the order, so work on a copy.
             registration = replace(registration)
@@ -159,11 +159,11 @@ class RegistrationViewLoader:
             access.seat,
             orders_ahead,
         )
-        builder.summed_occurrences = await self._booked_occurrences.cancelled_with(registration)
+        builder.summed_occurrences = await self._booked_occurrences.refund_group(registration)
         builder.holds_pass = await self._booked_occurrences.holds_pass(registration)
         builder.accepts_real_payments = await self._online_sales.accepts_real_payments(event)
         builder.chargebacks = await self._refunds.chargebacks(access)
-        builder.places = await self._waitlists.addons_ahead(registration, access.cached_event.partition)
+        builder.addons_ahead = await self._waitlists.addons_ahead(registration, access.cached_event.partition)
         if offers_addons(event, registration) and access.seat is None:
             view = await queries.event(event.id)
             builder.pools = () if view is None else view.pools
@@ -192,14 +192,14 @@ class RegistrationRenderer:
         announcements: HolderAnnouncements,
     ) -> None:
         self._settings = settings
-        self._mail_reach = deliverability
+        self._deliverability = deliverability
         self._pages = pages
-        self._viewers = view_loader
+        self._view_loader = view_loader
         self._transferred = transferred
         self._refund_forms = refund_forms
-        self._parts = parts
+        self._section_loaders = parts
         self._announcements = announcements
-        self._events = PeriodCache[_TranslatedEvent](SECOND_MS)
+        self._translated_events = PeriodCache[_TranslatedEvent](SECOND_MS)
         self._skeletons = PeriodCache[OrderSkeletons](limits.ORDER_SKELETONS_KEPT_MS)
 
     async def page(
@@ -311,14 +311,14 @@ class RegistrationRenderer:
             validity = cache(partial(ticket_validity, event.spec, fmt=fmt))
             facts = event_facts(event.spec, fmt, is_cancelled=event.status is EventStatus.CANCELLED)
             # Key the skeletons by content, because many language preferences yield the same translation.
-            translation = identity_of(event) or object(), fmt.language
+            translation = cache_key_of(event) or object(), fmt.language
             skeletons = self._skeletons.get(
                 translation, fmt.now_ms, partial(OrderSkeletons, event, fmt.language)
             )
             return _TranslatedEvent(original, event, view, facts, validity, skeletons)
 
         key = id(original), fmt.language, self._pages.preferred_languages(request)
-        return self._events.get(key, fmt.now_ms, translate)
+        return self._translated_events.get(key, fmt.now_ms, translate)
 
     async def _holder_values(
         self,
@@ -330,13 +330,17 @@ class RegistrationRenderer:
         placeholders: Placeholders | None,
     ) -> dict[str, Any]:
         event = translated.event
-        builder = await self._viewers.load_builder(access, event, fmt.language, fmt.now_ms)
+        builder = await self._view_loader.load_builder(access, event, fmt.language, fmt.now_ms)
         builder.refund_ibans = [] if refund_form is None else list(refund_form.amounts_minor)
         name, email = (reader.name, reader.email) if (reader := builder.reader) else ("", "")
         mail_problem = (
-            await self._mail_reach.delivery_problem(event.organizer, email) if email else DeliveryProblem.NONE
+            await self._deliverability.delivery_problem(event.organizer, email)
+            if email
+            else DeliveryProblem.NONE
         )
-        parts: dict[str, Any] = {key: await part(request, access) for key, part in self._parts.items()}
+        parts: dict[str, Any] = {
+            key: await part(request, access) for key, part in self._section_loaders.items()
+        }
         colour, refunds_others = request.branding.colour, refund_form and refund_form.refunds_others
 
         def arrange(view: RegistrationPageView) -> OrderModel:
@@ -360,7 +364,7 @@ class RegistrationRenderer:
             "schedules": schedules,
             "has_missed_slots": action == "register"
             and registration.status in SEATED
-            and bool(missed_slots(registration)),
+            and bool(addons_without_slot(registration)),
             "dialogs": page.dialogs,
             "done": action,
             "awaits_mail": action in _MAILING_ACTIONS and mail_problem is DeliveryProblem.NONE,
@@ -382,8 +386,8 @@ class RegistrationRenderer:
         self, request: HttpRequest, access: RegistrationAccess, former: FormerHolder
     ) -> dict[str, Any]:
         return {
-            "reader_name": await self._viewers.name_of_former_holder(access, former),
-            "invoices": await self._parts["invoices"](request, access),
+            "reader_name": await self._view_loader.name_of_former_holder(access, former),
+            "invoices": await self._section_loaders["invoices"](request, access),
             "dialogs": frozenset[str](),
         }
 
@@ -411,7 +415,7 @@ class RegistrationPages:
         self._renderer = renderer
         self._added_tickets = added_tickets
 
-    @html_page("GET", "/r/{link}", "registrationPage", _READERS)
+    @html_page("GET", "/r/{link}", "registrationPage", _CURRENT_OR_FORMER_HOLDER)
     async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the page. An unclaimed ticket redirects to its form, and on the day of the event the link
         redirects to the tickets."""
@@ -419,7 +423,11 @@ class RegistrationPages:
         registration = access.registration
         query = lenient_query(request.scope)
         if access.former_holder is not None:
-            message = self._confirmation(request, access) if query.get("done") in _ORDER_ACTIONS else ""
+            message = (
+                self._confirmation_message(request, access)
+                if query.get("done") in _FORMER_HOLDER_ACTIONS
+                else ""
+            )
             return await self._renderer.page(request, access, message)
         awaits_code = needs_mail_code(registration) or registration.status is RegistrationStatus.UNVERIFIED
         if awaits_code and "code" in query:
@@ -431,7 +439,7 @@ class RegistrationPages:
             return self._pages.redirect(request, f"/r/{access.link}/change")
         if not query.keys() & {"all", "done"} and should_show_tickets_first(access, self._clock.now_ms()):
             return self._pages.redirect(request, f"/r/{access.link}/tickets")
-        response = await self._renderer.page(request, access, self._confirmation(request, access))
+        response = await self._renderer.page(request, access, self._confirmation_message(request, access))
         if query.get("done") == "register" and access.seat is None:
             # The event's page then asks before the same address is registered again.
             response.headers.append(
@@ -445,16 +453,16 @@ class RegistrationPages:
             )
         return response
 
-    @html_page("GET", "/r/{link}/addons", "addonsPage", _READERS)
-    @html_page("GET", "/r/{link}/cancel", "cancelPage", _READERS)
-    @html_page("GET", "/r/{link}/companion", "companionPage", _READERS)
-    @html_page("GET", "/r/{link}/date", "datePage", _READERS)
-    @html_page("GET", "/r/{link}/details", "detailsPage", _READERS)
-    @html_page("GET", "/r/{link}/friend", "friendPage", _READERS)
-    @html_page("GET", "/r/{link}/invoice", "invoicePage", _READERS)
-    @html_page("GET", "/r/{link}/offer", "offerMadePage", _READERS)
-    @html_page("GET", "/r/{link}/permissions", "permissionsPage", _READERS)
-    @html_page("GET", "/r/{link}/refund-account", "refundAccountPage", _READERS)
+    @html_page("GET", "/r/{link}/addons", "addonsPage", _CURRENT_OR_FORMER_HOLDER)
+    @html_page("GET", "/r/{link}/cancel", "cancelPage", _CURRENT_OR_FORMER_HOLDER)
+    @html_page("GET", "/r/{link}/companion", "companionPage", _CURRENT_OR_FORMER_HOLDER)
+    @html_page("GET", "/r/{link}/date", "datePage", _CURRENT_OR_FORMER_HOLDER)
+    @html_page("GET", "/r/{link}/details", "detailsPage", _CURRENT_OR_FORMER_HOLDER)
+    @html_page("GET", "/r/{link}/friend", "friendPage", _CURRENT_OR_FORMER_HOLDER)
+    @html_page("GET", "/r/{link}/invoice", "invoicePage", _CURRENT_OR_FORMER_HOLDER)
+    @html_page("GET", "/r/{link}/offer", "offerMadePage", _CURRENT_OR_FORMER_HOLDER)
+    @html_page("GET", "/r/{link}/permissions", "permissionsPage", _CURRENT_OR_FORMER_HOLDER)
+    @html_page("GET", "/r/{link}/refund-account", "refundAccountPage", _CURRENT_OR_FORMER_HOLDER)
     async def show_dialog(self, request: HttpRequest) -> HttpResponse:
         access = await self._registrations.resolve_for_page(request)
         name = request.scope["path"].rstrip("/").rpartition("/")[2]
@@ -487,7 +495,7 @@ class RegistrationPages:
     @html_page("POST", "/r/{link}/addons", "addonsForm", Audience.CONTACT)
     async def add_addon(self, request: HttpRequest) -> HttpResponse:
         values, access = await self._pages.read_registration_form(request)
-        type_key = values.get("category", "")[:_KEY_MAX_CHARS]
+        type_key = values.get("category", "")[:_TYPE_KEY_MAX_CHARS]
         command = ChooseAddOn(access.registration.id, parse_ticket_number(values) or 0, type_key)
         return await self._submit(request, "addons", values, access, command)
 
@@ -495,7 +503,9 @@ class RegistrationPages:
     async def add_companion(self, request: HttpRequest) -> HttpResponse:
         values, access = await self._pages.read_registration_form(request)
         try:
-            command = await self._added_tickets.command(access, values.get("category", "")[:_KEY_MAX_CHARS])
+            command = await self._added_tickets.command(
+                access, values.get("category", "")[:_TYPE_KEY_MAX_CHARS]
+            )
         except Problem as problem:
             return await self._renderer.page(request, access, problem=problem)
         return await self._submit(request, "companion", values, access, command)
@@ -521,7 +531,7 @@ class RegistrationPages:
                 return await self._renderer.page(request, access)  # the page explains the refusal
             return await self._renderer.page(request, access, problem=problem)
 
-    def _confirmation(self, request: HttpRequest, access: RegistrationAccess) -> str:
+    def _confirmation_message(self, request: HttpRequest, access: RegistrationAccess) -> str:
         """The confirmation message after a redirect, if it is still true."""
         query, text = lenient_query(request.scope), texts(self._pages.language(request), "pages")
         registration: Registration = access.registration

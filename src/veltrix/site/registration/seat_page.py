@@ -82,7 +82,7 @@ def _chosen_seats(access: RegistrationAccess, values: dict[str, str]) -> dict[in
     hall = hall_of(access.cached_event.event.spec)
     return {
         number: requested
-        if hall and (requested := values.get(f"spot.{number}", "")) in hall.spots
+        if hall and (requested := values.get(f"spot.{number}", "")) in hall.seats
         else current
         for number, current in access.registration.reserved_seats().items()
     }

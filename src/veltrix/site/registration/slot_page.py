@@ -21,7 +21,7 @@ from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.lookup import active_addons, active_ticket
-from veltrix.domain.slots.schedule import closed_slots, has_begun_slot, missed_slots, overlapping_slots
+from veltrix.domain.slots.schedule import addons_without_slot, closed_slots, has_begun_slot, overlapping_slots
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
@@ -30,7 +30,7 @@ from veltrix.ports.queries import EventView, PoolView, Queries
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import RegistrationPageView, can_change
-from veltrix.site.common.slot_fields import WAITS
+from veltrix.site.common.slot_fields import WAITLIST_SUFFIX
 from veltrix.site.common.slot_picker import SlotGroup, SlotPicker
 from veltrix.site.common.ticket_types import (
     ON_SALE,
@@ -96,7 +96,7 @@ def order_schedule(
             state = state or text["slots"]["overlaps"].format(other=overlaps[0].title.best(fmt.language))
         return ScheduleLine(title, " · ".join(filter(None, details)), state, dialog if is_changeable else "")
 
-    tickets, missed_items = [ticket for ticket in view.seats if ticket.active], missed_slots(order)
+    tickets, missed_items = [ticket for ticket in view.seats if ticket.active], addons_without_slot(order)
     cancelled_slots = closed_slots(spec, order)
     ticket_by_entry_slot = {
         by_number[ticket.number].slot: by_number[ticket.number] for ticket in reversed(tickets)
@@ -111,7 +111,7 @@ def order_schedule(
             for ticket, state in addons
             if ticket in missed_items
             or ticket.slot in cancelled_slots
-            or (ticket.active and (ticket.slot or _alternatives(spec, ticket)))
+            or (ticket.active and (ticket.slot or _alternative_addon_keys(spec, ticket)))
         ]
         may_add = (
             may_change
@@ -125,7 +125,7 @@ def order_schedule(
     return [schedule for schedule in schedules if schedule.lines or schedule.dialog]
 
 
-def _addons(
+def _addons_on_sale(
     spec: EventSpec, ticket: Ticket, fmt: Formatter, pools: Sequence[PoolView] = ()
 ) -> list[TicketTypeView]:
     """The add-ons that are sold with this ticket now, even if they are full."""
@@ -140,10 +140,10 @@ def _addons(
 
 def _timed_addons(spec: EventSpec, ticket: Ticket, fmt: Formatter) -> list[TicketTypeView]:
     timed = spec.timed_ticket_types
-    return [addon for addon in _addons(spec, ticket, fmt) if addon.key in timed] if timed else []
+    return [addon for addon in _addons_on_sale(spec, ticket, fmt) if addon.key in timed] if timed else []
 
 
-def _alternatives(spec: EventSpec, ticket: Ticket) -> list[str]:
+def _alternative_addon_keys(spec: EventSpec, ticket: Ticket) -> list[str]:
     """Return the keys of the other add-ons in this add-on's group."""
     own_type = spec.ticket_type(ticket.category)
     return [
@@ -195,7 +195,7 @@ class SlotChoicePages:
             "add" in values,
         )
         ticket = (active_ticket(order, item.addon.ticket) if item.addon else None) or item
-        alternative_keys = [] if is_adding or item.slot else _alternatives(spec, item)
+        alternative_keys = [] if is_adding or item.slot else _alternative_addon_keys(spec, item)
         may_remove = item.addon and not item.price_minor and may_return(spec, order, fmt.now_ms)
         response = pages.page(
             request,
@@ -206,7 +206,9 @@ class SlotChoicePages:
             price=fmt.money(item.price_minor, item.currency) if item.addon and item.price_minor else "",
             groups=_slot_groups(view, order, ticket, None if is_adding else item, fmt),
             extras=[
-                addon for addon in _addons(spec, ticket, fmt, view.pools) if addon.key in alternative_keys
+                addon
+                for addon in _addons_on_sale(spec, ticket, fmt, view.pools)
+                if addon.key in alternative_keys
             ],
             party=[]
             if is_adding
@@ -272,8 +274,14 @@ def _build_command(access: RegistrationAccess, values: Mapping[str, str]) -> Mov
     ticket type.
     """
     order, spec = access.registration, access.cached_event.event.spec
-    ticket, slot = _requested_item(order, values), find_slot(spec, values.get("slot", "").removesuffix(WAITS))
-    if ticket is not None and values.get("category") in (ticket.category, *_alternatives(spec, ticket)):
+    ticket, slot = (
+        _requested_item(order, values),
+        find_slot(spec, values.get("slot", "").removesuffix(WAITLIST_SUFFIX)),
+    )
+    if ticket is not None and values.get("category") in (
+        ticket.category,
+        *_alternative_addon_keys(spec, ticket),
+    ):
         return Move(order.id, ticket.number, values["category"])
     if ticket is None or slot is None:
         raise Problem(Refusal.SLOT_NOT_OFFERED.value)

@@ -36,7 +36,7 @@ from veltrix.site.tickets.event_facts import event_facts
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key
-from veltrix.web.operations import BY_LINK, html_page
+from veltrix.web.operations import LINK_ERRORS, html_page
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error, require_media_type
 
@@ -68,7 +68,7 @@ class TicketTransferPages:
         self._registration_pages = registration_pages
         self._offers = offers
 
-    @html_page("POST", "/r/{link}/offer", "offerForm", Audience.HOLDER, *BY_LINK)
+    @html_page("POST", "/r/{link}/offer", "offerForm", Audience.HOLDER, *LINK_ERRORS)
     async def create_offer(self, request: HttpRequest) -> HttpResponse:
         """Show an offer link to share. Nothing is stored or changed, so this can be repeated."""
         values, access = await self._pages.read_registration_form(request)
@@ -105,12 +105,12 @@ class TicketTransferPages:
             waits=waitlisted,
         )
 
-    @html_page("GET", "/o/{offer}", "offerPage", Audience.RECEIVER, "offer_over", Refusal.EVENT_CANCELLED)
+    @html_page("GET", "/o/{offer}", "offerPage", Audience.OFFER_LINK, "offer_over", Refusal.EVENT_CANCELLED)
     async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the offered ticket, and the form to accept it."""
         return await self._render_offer(request, {"key": self._pages.new_idempotency_key()})
 
-    @html_page("POST", "/o/{offer}", "acceptForm", Audience.RECEIVER, "offer_over", Refusal.EVENT_CANCELLED)
+    @html_page("POST", "/o/{offer}", "acceptForm", Audience.OFFER_LINK, "offer_over", Refusal.EVENT_CANCELLED)
     async def accept(self, request: HttpRequest) -> HttpResponse:
         """Accept the ticket, and redirect to the new holder's page."""
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
@@ -123,13 +123,13 @@ class TicketTransferPages:
             _ROUTE,
             request.params["offer"].lower(),
             values["key"][:256],
-            generated_key=False,
+            is_key_generated=False,
             actor=Actor.REGISTRANT,
         )
         try:
             access, ticket = await self._offers.resolve_offer(request.params["offer"])
         except Problem:
-            earlier_path = await self._accepted_before(request.params["offer"], request_identity)
+            earlier_path = await self._path_if_already_accepted(request.params["offer"], request_identity)
             if earlier_path is None:
                 raise
             return self._pages.redirect(request, earlier_path)
@@ -164,8 +164,10 @@ class TicketTransferPages:
         updated_registration: Registration | None = None
         if isinstance(outcome, DecidedCommand):
             if outcome.decision.outcome is not Outcome.ACCEPTED:
-                raise self._submitter.refused(request, outcome)
-            updated_registration = None if outcome.own is None else outcome.own.fact.registration
+                raise self._submitter.refusal_problem(request, outcome)
+            updated_registration = (
+                None if outcome.result_fact is None else outcome.result_fact.fact.registration
+            )
         if updated_registration is None:  # not decided yet
             # The link depends on whether the ticket will move to a registration of its own.
             split = await self._registrations.transfer_splits_off(
@@ -184,7 +186,7 @@ class TicketTransferPages:
             updated_registration, ticket, split=transferred.passed_on is not UNSET
         )
 
-    async def _accepted_before(self, token: str, identity: RequestIdentity) -> str | None:
+    async def _path_if_already_accepted(self, token: str, identity: RequestIdentity) -> str | None:
         """The path of the new holder's page, if this same form already accepted the offer and was submitted
         again."""
         offer = self._signer.read_offer(token)
@@ -281,7 +283,7 @@ def _build_transfer_body(
     faults += check_limits(
         form, access.cached_event.event.spec.starts_local, registration_answers, [ticket_answers]
     )
-    faults += check_answers(form.with_files_later(), registration_answers, [ticket_answers], [type_keys])
+    faults += check_answers(form.with_deferrable_files(), registration_answers, [ticket_answers], [type_keys])
     if faults:
         raise invalid_body(*faults)
     return body

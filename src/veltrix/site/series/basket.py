@@ -49,7 +49,7 @@ from veltrix.texts import texts
 from veltrix.web.problem_codes import problem_text
 
 DATE_PREFIX: Final = "d."
-_STEP_MARK: Final = "|"
+_STEP_SEPARATOR: Final = "|"
 _ADDON_FIELD: Final = re.compile(r"s[0-9]+\.[ag]\..+")
 
 
@@ -58,7 +58,7 @@ class DateOffer(NamedTuple):
 
     view: EventView
     page: EventPageView
-    applied: AppliedCode | None
+    applied_code: AppliedCode | None
     is_chosen: bool
 
 
@@ -113,7 +113,7 @@ class Basket(Checkout):
         super().__init__(view, page_view, values, applied, fmt, is_new_code=is_new_code)
         self._offers, self.is_course = offers, is_course
         self.dates = [self._checkout_of(offer) for offer in chosen]
-        steps_by_date = [date.steps for date in self.dates if self._has_tickets(date)]
+        steps_by_date = [date.steps for date in self.dates if self._sells_chosen_tickets(date)]
         # For each ticket, the form uses the latest price step (the one with the fewest successors) that
         # applies on any date.
         self.steps = [
@@ -135,9 +135,9 @@ class Basket(Checkout):
             if not name.startswith(QUANTITY_PREFIX) and (value in addons or not _ADDON_FIELD.fullmatch(name))
         }
         values = _with_tickets(values, self.steps, offer.view.event.spec)
-        return Checkout(offer.view, offer.page, values, offer.applied, self._fmt)
+        return Checkout(offer.view, offer.page, values, offer.applied_code, self._fmt)
 
-    def _has_tickets(self, date: Checkout) -> bool:
+    def _sells_chosen_tickets(self, date: Checkout) -> bool:
         """Whether the date sells the chosen tickets, at whichever price step."""
         wanted, offered = (
             [first_step(self._spec, key, self._code) for key in steps] for steps in (self.steps, date.steps)
@@ -149,9 +149,9 @@ class Basket(Checkout):
         """The message that explains why the selection cannot be booked; empty if it can."""
         if not self.dates:
             return str(self._text["several_none"])
-        return super().obstacle or " ".join(filter(None, map(self._obstacle_of, self.dates)))
+        return super().obstacle or " ".join(filter(None, map(self._unbookable_reason, self.dates)))
 
-    def _obstacle_of(self, date: Checkout) -> str:
+    def _unbookable_reason(self, date: Checkout) -> str:
         """Return the message that explains why this date cannot be booked, or "" if it can."""
         for key, count in Counter(
             price_steps(self._spec, step, self._code)[-1].key for step in self.steps
@@ -165,7 +165,7 @@ class Basket(Checkout):
                 )
         refusals = {
             Refusal.ACCESS_CODE_REQUIRED: date.needs_code,
-            Refusal.CATEGORY_NOT_ON_SALE: not self._has_tickets(date),
+            Refusal.CATEGORY_NOT_ON_SALE: not self._sells_chosen_tickets(date),
             Refusal.FULL: date.waits,
         }
         titles = (
@@ -186,9 +186,12 @@ class Basket(Checkout):
         not risen.
         """
         for date in self.dates:
-            shown_terms, *shown_steps = self.values.get(DATE_PREFIX + date.page.id, "").split(_STEP_MARK)
+            shown_terms, *shown_steps = self.values.get(DATE_PREFIX + date.page.id, "").split(_STEP_SEPARATOR)
             # "1" only selects the date, and records no terms to compare.
-            if shown_terms not in ("1", _terms(date.view.event.spec)) or shown_steps not in ([], date.steps):
+            if shown_terms not in (
+                "1",
+                _encode_start_and_prices(date.view.event.spec),
+            ) or shown_steps not in ([], date.steps):
                 return False
         if self.is_course and len(chosen_events(self.values)) != len(self.dates):
             return False
@@ -201,15 +204,17 @@ class Basket(Checkout):
         """The hidden form fields that record what was displayed."""
         fields = super().drawn
         for date in self.dates:
-            fields[DATE_PREFIX + date.page.id] = _STEP_MARK.join((_terms(date.view.event.spec), *date.steps))
+            fields[DATE_PREFIX + date.page.id] = _STEP_SEPARATOR.join(
+                (_encode_start_and_prices(date.view.event.spec), *date.steps)
+            )
             fields[f"total.{date.page.id}"] = str(date.total_minor)
-            if missing := self._missing_on(date):
+            if missing := self._unavailable_choices(date):
                 fields[f"without.{date.page.id}"] = " ".join(missing)
         if len(self.page.ways_to_pay) == 1:  # a date alone may default to another method
             fields["payment"] = self.page.ways_to_pay[0].value
         return fields | {"same_spots": "1"} if self._spec.hall else fields
 
-    def _missing_on(self, date: Checkout) -> dict[str, str]:
+    def _unavailable_choices(self, date: Checkout) -> dict[str, str]:
         """Return the chosen add-ons and access code that do not apply to this date, as display names by
         form field.
         """
@@ -284,7 +289,9 @@ class Basket(Checkout):
         (common_total_minor, _), rows = Counter(date.total_minor for date in self.dates).most_common()[0], []
         for date in self.dates:
             waiting = (line.title for line in date.lines if line.waits)
-            missing = self._fmt.comma.join(dict.fromkeys((*waiting, *self._missing_on(date).values())))
+            missing = self._fmt.comma.join(
+                dict.fromkeys((*waiting, *self._unavailable_choices(date).values()))
+            )
             notes = (
                 ""
                 if date.total_minor == common_total_minor
@@ -323,7 +330,7 @@ def booking_body(
     dates, bodies = [], []
     for event in events:
         omitted = set(values.get(f"without.{event.id}", "").split())
-        steps = values[DATE_PREFIX + event.id].split(_STEP_MARK, limits.SEATS_PER_REGISTRATION_MAX)[1:]
+        steps = values[DATE_PREFIX + event.id].split(_STEP_SEPARATOR, limits.SEATS_PER_REGISTRATION_MAX)[1:]
         fields = _with_tickets({name: values[name] for name in values.keys() - omitted}, steps, event.spec)
         body = register_body_from_form(fields, event.spec, language, locale)
         bodies.append(body)
@@ -364,19 +371,19 @@ def _with_terms_of(page_view: EventPageView, dates: Sequence[EventPageView]) -> 
     methods = [{way.value for way in date.ways_to_pay} for date in dates if date.ways_to_pay]
     ways = next((date.ways_to_pay for date in dates if date.ways_to_pay), [])
     return page_view._replace(
-        questions=_distinct(date.questions for date in dates),
-        seat_questions=_distinct(date.seat_questions for date in dates),
+        questions=_distinct_questions(date.questions for date in dates),
+        seat_questions=_distinct_questions(date.seat_questions for date in dates),
         names=any(date.names for date in dates),
         ways_to_pay=[way for way in ways if all(way.value in offered for offered in methods)],
         returning=common_value([date.returning for date in dates]),
     )
 
 
-def _distinct(forms: Iterable[list[QuestionView]]) -> list[QuestionView]:
+def _distinct_questions(forms: Iterable[list[QuestionView]]) -> list[QuestionView]:
     return list({question.key: question for questions in forms for question in questions}.values())
 
 
-def _terms(spec: EventSpec) -> str:
+def _encode_start_and_prices(spec: EventSpec) -> str:
     """The start and the prices of a date, which the form sends back to detect changes."""
     prices = [
         f"{ticket_type.key}={ticket_type.price_minor}"

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final
 from urllib.parse import quote
 
-from veltrix.commands.event_cache import PUBLIC, EventCache
+from veltrix.commands.event_cache import PUBLIC_CREDENTIAL, EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
@@ -23,7 +23,7 @@ from veltrix.domain.events.event import EventSpec
 from veltrix.domain.money.refunds import Course
 from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.domain.outcomes import UNPAID_REFUSALS
-from veltrix.domain.slots.schedule import missed_slots
+from veltrix.domain.slots.schedule import addons_without_slot
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.queries import EventView
@@ -138,13 +138,15 @@ class BookingPages:
         key = values.get("key", "")
         if not is_strong_key(key):
             raise Problem("weak_key")
-        identity = RequestIdentity(ROUTE, PUBLIC, key[:256], generated_key=False, actor=Actor.REGISTRANT)
+        identity = RequestIdentity(
+            ROUTE, PUBLIC_CREDENTIAL, key[:256], is_key_generated=False, actor=Actor.REGISTRANT
+        )
         # A repeated form is not checked again: its own booking may have taken the last seat.
         is_repeated = await self._operations.has_booking(request.params["organizer"], identity)
         if not is_repeated and (feedback := await self._validate_form(request, values)):
             return await self._render(request, values, feedback)
         try:
-            booking = await request.patience.retry(partial(self._submit, request, values, identity))
+            booking = await request.retry_policy.retry(partial(self._submit, request, values, identity))
         except Problem as problem:
             feedback = Feedback(problem=problem)
             if problem.code in ("dates_refused", "key_reused", *UNPAID_REFUSALS):
@@ -215,7 +217,7 @@ class BookingPages:
         first_registration = await self._ports.queries.registration(booking.dates[0].registration)
         assert first_registration is not None, "a placed booking has a registration for each date"
         path = f"/r/{self._signer.link(first_registration.id, holder=1)}"
-        if awaits_online_payment(first_registration) and not missed_slots(first_registration):
+        if awaits_online_payment(first_registration) and not addons_without_slot(first_registration):
             response = self._pages.redirect(request, f"{path}/checkout", "&form=1")
         else:
             response = self._pages.redirect(request, path, "&done=register")
@@ -272,7 +274,7 @@ class BookingPages:
             if is_course:
                 page = _with_course_terms(page, view.event.spec, first_spec, fmt)
             elif not await self._operations.accepts_transfer(page.id):
-                page = _without_transfer(page, fmt)
+                page = _without_bank_transfer(page, fmt)
             is_chosen = is_course or "all" in values or DATE_PREFIX + page.id in values
             offers.append(DateOffer(view, page, check.applied, is_chosen))
         chosen_checks = [
@@ -341,7 +343,7 @@ def _with_course_terms(
     return page._replace(ways_to_pay=methods, returning=cancellation_terms)
 
 
-def _without_transfer(page: EventPageView, fmt: Formatter) -> EventPageView:
+def _without_bank_transfer(page: EventPageView, fmt: Formatter) -> EventPageView:
     methods = [way for way in page.ways_to_pay if way.value != PaymentMethod.TRANSFER]
     if methods or not page.ways_to_pay:
         return page._replace(ways_to_pay=methods)

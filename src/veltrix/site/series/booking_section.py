@@ -20,7 +20,7 @@ from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.bookings import is_incomplete
-from veltrix.domain.money.refunds import may_return_moved
+from veltrix.domain.money.refunds import has_full_refund_offer
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import holder_statement
@@ -58,7 +58,7 @@ class ActiveOccurrencesView(NamedTuple):
 
     date_count: int
     ticket_count: int
-    paid: list[str]
+    payment_summary: list[str]
 
 
 class BookingSectionView(NamedTuple):
@@ -68,13 +68,13 @@ class BookingSectionView(NamedTuple):
     """The booking's other occurrences."""
     total: str
     due: str
-    online: str
+    pay_button_label: str
     """The label of the online payment button; empty if there is no button."""
-    returns: list[str]
+    cancellable_dates: list[str]
     """The start times of the occurrences that can be cancelled together."""
-    back: str
+    cancellation_refund: str
     """The refund for cancelling all `cancellable_dates`."""
-    kept: str
+    cancellation_fee: str
     """The fee for cancelling all `cancellable_dates`."""
     whole: bool
     """Whether the booking can be cancelled only as a whole."""
@@ -83,7 +83,7 @@ class BookingSectionView(NamedTuple):
     transfer: BankTransferView | None
     others_stay: bool
     """Whether all other registrations of the booking are still valid."""
-    pays_by: str
+    payer_link: str
     """The secret link of the registration that starts the online payment."""
     expired: list[str]
     """The start times of the occurrences whose hold expired, if this order's hold did too."""
@@ -113,7 +113,7 @@ def _expired_occurrences(
     return [_ticket_start(occurrence, fmt) for occurrence in expired if len(expired) > 1]
 
 
-class BookingPart:
+class BookingSection:
     """The part of the registration's page that lists the other occurrences of its booking."""
 
     def __init__(
@@ -132,7 +132,7 @@ class BookingPart:
         self._purchases = purchases
         self._booked_occurrences = booked_occurrences
 
-    async def together(self, request: HttpRequest, access: RegistrationAccess) -> BookingSectionView | None:
+    async def build_view(self, request: HttpRequest, access: RegistrationAccess) -> BookingSectionView | None:
         """Build the booking section.
 
         Return None for a link to a single ticket, or if there are no other occurrences to show.
@@ -171,7 +171,9 @@ class BookingPart:
         cancellable_times = cancellable_times if len(cancellable_times) > 1 else []
         payer = registration if current.is_active or not active else active[0].registration
         pay_label = await self._pay_button(payer, order, language)
-        may_cancel_alone = may_return_moved(current.event.spec, registration, now_ms)  # after rescheduling
+        may_cancel_alone = has_full_refund_offer(
+            current.event.spec, registration, now_ms
+        )  # after rescheduling
         others_stay = all(other.is_active for other in others)
         return BookingSectionView(
             other_links,
@@ -254,9 +256,12 @@ class BookingPart:
         if nothing can be paid online."""
         occurrences, transferred = order.held, dict[str, int]()
         if is_incomplete(payer):
-            unpaid = await self._purchases.held(occurrences)
+            unpaid = await self._purchases.payable_holds(occurrences)
         else:
-            unpaid, transferred = await self._purchases.unpaid(payer, occurrences), order.transferred_due()
+            unpaid, transferred = (
+                await self._purchases.unpaid_confirmed(payer, occurrences),
+                order.transferred_due(),
+            )
         payable = [occurrence for occurrence in occurrences if occurrence.registration in unpaid]
         if not payable:
             return ""

@@ -23,13 +23,13 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.domain.passes import (
-    has_visit,
+    consumes_visit,
     may_withdraw,
+    pass_state,
     pass_terms_of,
-    state_of,
+    total_visits,
     valid_until_ms,
     visits_left,
-    visits_of,
     withdrawal_ends_ms,
 )
 from veltrix.domain.slots.timetable import find_slot
@@ -133,7 +133,7 @@ class PassWithdrawalMail(DirectMail):
     url: str
 
 
-class PassPart:
+class PassSections:
     """The parts of the registration's page that show a pass, or the pass that a visit was booked with."""
 
     def __init__(
@@ -156,7 +156,9 @@ class PassPart:
         self._store = store
         self._passes = passes
 
-    async def of_visit(self, request: HttpRequest, access: RegistrationAccess) -> PassLinkView | None:
+    async def pass_link_for_visit(
+        self, request: HttpRequest, access: RegistrationAccess
+    ) -> PassLinkView | None:
         """The link from a visit's page to its pass; None unless the same person holds both."""
         registration, event = access.registration, access.cached_event.event
         visit = registration.visit
@@ -167,8 +169,8 @@ class PassPart:
             return None
         words, note = texts(self._pages.language(request), "pages"), ""
         if visit_pass.status is RegistrationStatus.CONFIRMED:
-            is_restored = event.status is EventStatus.CANCELLED or not has_visit(registration)
-            if is_restored and all(use.id != visit.id for use in state_of(visit_pass).uses):
+            is_restored = event.status is EventStatus.CANCELLED or not consumes_visit(registration)
+            if is_restored and all(use.id != visit.id for use in pass_state(visit_pass).uses):
                 note = words["card_visit_again"]
             elif is_restored and self._clock.now_ms() < event.spec.ends_ms():
                 note = words["card_visit_back"]
@@ -176,7 +178,7 @@ class PassPart:
                 note = words["card_visit_spent"]
         return PassLinkView(self._signer.link(visit_pass.id, visit_pass.holder), note)
 
-    async def part(self, request: HttpRequest, access: RegistrationAccess) -> PassSectionView | None:
+    async def pass_section(self, request: HttpRequest, access: RegistrationAccess) -> PassSectionView | None:
         """The pass section; None if the registration is not a pass."""
         visit_pass, event = access.registration, access.cached_event.event
         if access.seat is not None or not pass_terms_of(event.spec, visit_pass):
@@ -188,7 +190,7 @@ class PassPart:
             and personal_data.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
         begins_ms, until_ms = (
-            self._passes.earliest_start_ms(access, asked=begin_early),
+            self._passes.earliest_start_ms(access, begins_early=begin_early),
             valid_until_ms(spec, visit_pass),
         )
         confirmed = visit_pass.status is RegistrationStatus.CONFIRMED
@@ -209,7 +211,7 @@ class PassPart:
         zone, fmt = spec.time_zone, self._pages.formatter(request)
         return PassSectionView(
             remaining,
-            visits_of(spec, visit_pass),
+            total_visits(spec, visit_pass),
             fmt.day(until_ms - 1, zone),
             now_ms < until_ms,
             [
@@ -220,8 +222,12 @@ class PassPart:
                 )
                 for offer in shown_offers
             ],
-            [await self._visit(visit, visit_pass, fmt) for visit in reversed(upcoming)],
-            [await self._visit(visit, visit_pass, fmt) for visit in visits if visit not in upcoming],
+            [await self._booked_visit_view(visit, visit_pass, fmt) for visit in reversed(upcoming)],
+            [
+                await self._booked_visit_view(visit, visit_pass, fmt)
+                for visit in visits
+                if visit not in upcoming
+            ],
             fmt.day(begins_ms, zone) if begins_ms and remaining else "",
             fmt.day(withdrawal_ends_ms(spec, visit_pass) - 1, zone)
             if may_withdraw(spec, visit_pass, now_ms)
@@ -275,7 +281,9 @@ class PassPart:
                 break
         return offers
 
-    async def _visit(self, record: Record[Visit], visit_pass: Registration, fmt: Formatter) -> BookedVisit:
+    async def _booked_visit_view(
+        self, record: Record[Visit], visit_pass: Registration, fmt: Formatter
+    ) -> BookedVisit:
         spec = (await self._event_cache.find(record.value.date)).event.spec
         registration = await self._passes.visits.holder_ticket(record.value, visit_pass)
         link = "" if registration is None else self._signer.link(registration.id, registration.holder)
@@ -387,4 +395,4 @@ class PassPages:
         )
         deduplication_key = f"{access.registration.id} withdrawn"
         if await self._mail_limit.admit(Allowance.ADDRESSES, contact.email, deduplication_key):
-            await self._mailer.send(event.organizer, contact.email, "", mail, once=deduplication_key)
+            await self._mailer.send(event.organizer, contact.email, "", mail, dedup_key=deduplication_key)

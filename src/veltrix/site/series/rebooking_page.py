@@ -33,7 +33,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 
 
-class RebookingPart:
+class RebookingSections:
     """The parts of the registration's page that offer another occurrence, or a refund."""
 
     def __init__(
@@ -54,7 +54,9 @@ class RebookingPart:
         self._rebookings = rebookings
         self._refunds = refunds
 
-    async def part(self, request: HttpRequest, access: RegistrationAccess) -> dict[str, Any] | None:
+    async def rebooking_section(
+        self, request: HttpRequest, access: RegistrationAccess
+    ) -> dict[str, Any] | None:
         """Return the template data for rebooking, or None if there is nothing to show.
 
         `dates` lists the alternative occurrences (event id, start, free seats), and `due` is the amount due
@@ -141,14 +143,14 @@ class RebookingPart:
 
     async def refund_section(self, request: HttpRequest, access: RegistrationAccess) -> str:
         """The formatted refund that can be claimed for a cancelled occurrence; empty if there is none."""
-        minor = await self.claim_minor(access)
+        minor = await self.claimable_refund_minor(access)
         return (
             self._pages.formatter(request).money(minor, access.registration.seats[0].currency)
             if minor
             else ""
         )
 
-    async def claim_minor(self, access: RegistrationAccess) -> int:
+    async def claimable_refund_minor(self, access: RegistrationAccess) -> int:
         """The refund that can be claimed for a cancelled occurrence. Zero where the organizer decides: for
         tickets that were used or already cancelled, and after a chargeback."""
         registration, event = access.registration, access.cached_event.event
@@ -173,7 +175,7 @@ class RebookingPages:
         registrations: RegistrationOperations,
         registration_pages: RegistrationRenderer,
         rebookings: Rebookings,
-        sections: RebookingPart,
+        sections: RebookingSections,
     ) -> None:
         self._signer = signer
         self._submitter = submitter
@@ -182,14 +184,14 @@ class RebookingPages:
         self._registrations = registrations
         self._registration_pages = registration_pages
         self._rebookings = rebookings
-        self._part = sections
+        self._sections = sections
 
     @html_page("POST", "/r/{link}/money-back", "moneyBackForm", Audience.CONTACT)
     async def claim_refund(self, request: HttpRequest) -> HttpResponse:
         """Refund a cancelled occurrence, as if the organizer had decided to."""
         _, access = await self._pages.read_registration_form(request)
         registration, query = access.registration, ""
-        if await self._part.claim_minor(access):
+        if await self._sections.claimable_refund_minor(access):
             command, request_name = ReturnMoney(registration.id), f"{registration.id}/{registration.version}"
             # Schedule the check that sends online refunds before the command is submitted.
             await self._submitter.announcer.announce(

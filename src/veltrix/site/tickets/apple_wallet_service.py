@@ -112,7 +112,9 @@ class AppleWalletOperations:
         if changed_s and changed_s <= _parse_http_date(request.headers.get(b"if-modified-since", b"")):
             return HttpResponse(304)
         headers = [(b"last-modified", formatdate(changed_s, usegmt=True).encode())] if changed_s else []
-        return HttpResponse(200, passes.write(content, self._updates.service(content)), headers, PKPASS)
+        return HttpResponse(
+            200, passes.write(content, self._updates.update_service(content)), headers, PKPASS
+        )
 
     @_operation("POST", "/wallet/{language}/v1/log", "log", Audience.EVERYBODY)
     async def log(self, request: HttpRequest) -> HttpResponse:
@@ -137,7 +139,7 @@ class AppleWalletOperations:
     def _authenticate(self, request: HttpRequest) -> None:
         """Raise `Problem` unless updates are enabled and the request has the wallet pass's token."""
         passes = self._settings.current.apple_passes
-        if passes is None or self._updates.pushes is None or request.params["type"] != passes.type:
+        if passes is None or self._updates.apple_client is None or request.params["type"] != passes.type:
             raise Problem("not_found")
         authorization = request.headers.get(b"authorization", b"").decode("latin-1")
         expected = _AUTH_SCHEME + self._updates.token(request.params["serial"])

@@ -71,7 +71,7 @@ class MailboxTicketsOperations:
 
     @html_page("POST", "/a/{proof}/tickets", "mailLimitForm", Audience.ADDRESSEE, "tickets_link_over")
     async def lift_from_page(self, request: HttpRequest) -> HttpResponse:
-        await self._lift(request.params["proof"])
+        await self._lift_limit(request.params["proof"])
         return self.pages.redirect(request, f"/a/{request.params['proof']}/tickets", "#limit")
 
     @Operation(
@@ -99,9 +99,9 @@ class MailboxTicketsOperations:
         problems=("tickets_link_over",),
     )
     async def lift(self, proof: str) -> None:
-        await self._lift(proof)
+        await self._lift_limit(proof)
 
-    async def _lift(self, token: str) -> None:
+    async def _lift_limit(self, token: str) -> None:
         proof = self.mails.verify(token)
         await self.withheld.lift(proof.organizer, proof.email, self.ports.clock.now_ms())
 

@@ -25,7 +25,7 @@ from veltrix.formatting.locales import regional
 from veltrix.formatting.mail_cards import event_card
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
-from veltrix.messaging.mail_state import ANYBODY
+from veltrix.messaging.mail_state import ANY_ORGANIZER
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
@@ -107,10 +107,10 @@ class MyTicketsOperations:
         self._tasks: set[asyncio.Task[None]] = set()
         self._rate_limits = RateLimiter(
             clock,
-            1 / limits.MY_TICKETS_ASKED_S,
-            limits.MY_TICKETS_ASKED_MAX,
+            1 / limits.MY_TICKETS_INTERVAL_S,
+            limits.MY_TICKETS_BURST,
             settings.current.trusted_proxies,
-            settings.current.rate_times,
+            settings.current.rate_buckets,
             "my tickets ",
         )
 
@@ -153,7 +153,7 @@ class MyTicketsOperations:
         canonical = email_spellings("/email", email)[0]
         wait_s = self._rate_limits.take(self._rate_limits.address(request.scope, request.headers))
         if wait_s or len(self._tasks) >= _PENDING_LOOKUPS_MAX:
-            raise Problem("too_many_requests").retry_after(wait_s or limits.MY_TICKETS_ASKED_S)
+            raise Problem("too_many_requests").retry_after(wait_s or limits.MY_TICKETS_INTERVAL_S)
         task = asyncio.create_task(
             self._look_up_and_send(canonical, language), name="registration/my tickets"
         )
@@ -202,9 +202,9 @@ class MyTicketsOperations:
         ]
         mail = MyTicketsMail(language, branding.name or organizer, registrations)
         # The period number is the deduplication key, so at most one mail is sent per period.
-        period = self._clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
+        period = self._clock.now_ms() // 1000 // limits.TICKET_RESEND_INTERVAL_S
         if await self._mail_limit.admit(Allowance.LINKS, email, f"{organizer} {period}"):
-            await self._mailer.send(organizer, email, "", mail, once=f"my tickets {period}")
+            await self._mailer.send(organizer, email, "", mail, dedup_key=f"my tickets {period}")
 
     async def _render(
         self,
@@ -214,7 +214,7 @@ class MyTicketsOperations:
         *,
         sent: bool = False,
     ) -> HttpResponse:
-        request.mail_state = await self._pages.mail_states.of(ANYBODY)
+        request.mail_state = await self._pages.mail_states.of(ANY_ORGANIZER)
         return self._pages.render_form(
             request, "my_tickets.html", values, problem, redraws="/tickets", sent=sent
         )

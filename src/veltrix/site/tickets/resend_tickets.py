@@ -28,7 +28,7 @@ from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import read_form
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages
 from veltrix.web.authorization import Audience
-from veltrix.web.operations import BY_REF, ORGANIZER, PUBLIC, Operation, html_page
+from veltrix.web.operations import ORGANIZER, PUBLIC, REGISTRATION_READ_ERRORS, Operation, html_page
 from veltrix.web.problems import Problem
 from veltrix.web.rate_limits import RateLimiter
 from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
@@ -84,10 +84,10 @@ class ResendTicketsOperations:
         self._pages = pages
         self._rate_limits = RateLimiter(
             clock,
-            1 / limits.TICKETS_ASKED_S,
-            limits.TICKETS_ASKED_MAX,
+            1 / limits.TICKET_REQUEST_INTERVAL_S,
+            limits.TICKET_REQUEST_BURST,
             settings.current.trusted_proxies,
-            settings.current.rate_times,
+            settings.current.rate_buckets,
             "tickets ",
         )
 
@@ -137,7 +137,7 @@ class ResendTicketsOperations:
         ORGANIZER,
         "The mail has all tickets of this person in the event.",
         scope=Scope.WRITE,
-        problems=(*BY_REF, "organizers_only"),
+        problems=(*REGISTRATION_READ_ERRORS, "organizers_only"),
     )
     async def send_for_registration(
         self, request: HttpRequest, _body: NoBody, access: RegistrationAccess
@@ -164,20 +164,20 @@ class ResendTicketsOperations:
         exceeded."""
         person = cached_event.hashes.person(email_spellings("/email", email)[0])
         client = self._rate_limits.address(request.scope, request.headers)
-        wait_s = self._rate_limits.take(client, cached_event.event.id, once=person)
+        wait_s = self._rate_limits.take(client, cached_event.event.id, dedup_key=person)
         if wait_s:
             raise Problem("too_many_requests").retry_after(wait_s)
         await self.send_to(cached_event, person, email)
 
     async def send_to(self, cached_event: CachedEvent, person: str, email: str) -> None:
-        """Resend a person's tickets, at most once per period of `TICKETS_AGAIN_S`. `person` is the keyed hash
-        of the address."""
-        event, period = cached_event.event.id, self._clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
+        """Resend a person's tickets, at most once per period of `TICKET_RESEND_INTERVAL_S`. `person` is the
+        keyed hash of the address."""
+        event, period = cached_event.event.id, self._clock.now_ms() // 1000 // limits.TICKET_RESEND_INTERVAL_S
         registrations = {
             registration.id
             for query in (Filter(event, ACTIVE, person=person), Filter(event, ACTIVE, guest=person))
             for registration in await self._queries.registrations(
-                query, after=-1, limit=limits.TICKETS_AGAIN_MAX
+                query, after=-1, limit=limits.TICKET_RESEND_ORDERS_MAX
             )
         }
         mail_count, request_id = len(registrations), f"{person} {period}"

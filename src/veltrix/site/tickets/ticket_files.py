@@ -76,9 +76,9 @@ class TicketDownloads:
         shared.
         """
         tickets = await self._tickets.load_valid_tickets(request)
-        spec, access, language = tickets.event.spec, tickets.subject, self._pages.language(request)
+        spec, access, language = tickets.event.spec, tickets.access, self._pages.language(request)
         latest = await latest_sequence(self._queries, access.cached_event)
-        uid, sequence = entry_identity(access.registration.id, access.seat, tickets.person, latest)
+        uid, sequence = entry_identity(access.registration.id, access.seat, tickets.contact, latest)
         calendar = new_calendar("PUBLISH")
         for day_uid, day, cancelled in calendar_periods(spec, uid, tickets.schedule):
             entry = build_calendar_entry(
@@ -117,8 +117,8 @@ class TicketDownloads:
         if passes is None:
             raise Problem("not_found")
         content = await self._wallet_pass_content(request)
-        pkpass = passes.write(content, self._updates.service(content))
-        return HttpResponse(200, pkpass, _attachment_headers(f"{content.seat}.pkpass"), PKPASS)
+        pkpass = passes.write(content, self._updates.update_service(content))
+        return HttpResponse(200, pkpass, _attachment_headers(f"{content.ticket_number}.pkpass"), PKPASS)
 
     @html_page("GET", "/r/{link}/google-wallet/{seat}", "googlePass", Audience.HOLDER)
     async def google_wallet_pass(self, request: HttpRequest) -> HttpResponse:
@@ -128,7 +128,7 @@ class TicketDownloads:
             raise Problem("not_found")
         content, now_s = await self._wallet_pass_content(request), self._clock.now_ms() // 1000
         try:
-            location = await self._updates.short_link(content, passes, now_s)
+            location = await self._updates.google_save_link(content, passes, now_s)
         except PortError as error:  # fall back to a self-contained link, which gets no updates
             _log.warning("wallet_not_reached", error=str(error))
             location = passes.link(content, now_s)
@@ -142,11 +142,11 @@ class TicketDownloads:
         tickets = await self._tickets.load_valid_tickets(request)
         ticket_number = request.params["seat"]
         ticket = next(
-            (candidate for candidate in tickets.seats if str(candidate.number) == ticket_number), None
+            (candidate for candidate in tickets.ticket_views if str(candidate.number) == ticket_number), None
         )
         if ticket is None:
             raise Problem("not_found")
-        registration, language = tickets.subject.registration, self._pages.text_language(request)
+        registration, language = tickets.access.registration, self._pages.text_language(request)
         return pass_content(
             self._links,
             registration,
@@ -161,7 +161,7 @@ class TicketDownloads:
     def _pdf_data(self, request: HttpRequest, tickets: ValidTickets) -> dict[str, Any]:
         language = self._pages.language(request)
         page_view = event_view(tickets.event, language, self._clock.now_ms())
-        registration, fmt = tickets.subject.registration, self._pages.formatter(request)
+        registration, fmt = tickets.access.registration, self._pages.formatter(request)
 
         def ticket_times(number: int) -> str:
             spec = scheduled_for(registration, tickets.event.spec, [number])
@@ -186,7 +186,7 @@ class TicketDownloads:
                     "code": self._links.ticket_page(tickets.event.id, ticket.ticket),
                     "text": ticket.ticket,
                 }
-                for ticket in tickets.seats
+                for ticket in tickets.ticket_views
             ],
         }
 

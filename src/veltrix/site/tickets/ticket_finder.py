@@ -24,7 +24,7 @@ from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.schemas.personal_data import decrypt_payloads
-from veltrix.site.common.transferred_tickets import OrderPart, TransferredTickets, present_events
+from veltrix.site.common.transferred_tickets import OrderPart, TransferredTickets, current_events
 from veltrix.web.links import Links
 
 _PAGE_SIZE: Final = 50
@@ -123,7 +123,7 @@ class TicketFinder:
             return []
         matches = {link: TicketMatch(view.event, registration, link) for registration, link in links}
         for buyer in buyers:
-            if order := await self._order_with_money(view.event, buyer):
+            if order := await self._match_transferred_order(view.event, buyer):
                 matches.setdefault(order.link, order)
         return list(matches.values())
 
@@ -152,7 +152,7 @@ class TicketFinder:
             if buyer and not (buyer.is_holder and buyer.registration.status in ACTIVE)
         ]
 
-    async def _order_with_money(self, event: Event, buyer: BuyerContact) -> TicketMatch | None:
+    async def _match_transferred_order(self, event: Event, buyer: BuyerContact) -> TicketMatch | None:
         """Return a match for the buyer's order if its transferred tickets have a payment, a charge or an
         invoice.
         """
@@ -171,7 +171,7 @@ class TicketFinder:
         if person is None or not person.email:  # erased
             return None
         link = buyer_link(self._link_builder.signer, buyer)
-        return TicketMatch(next(iter(present_events(parts)), event), buyer.registration, link, buyer)
+        return TicketMatch(next(iter(current_events(parts)), event), buyer.registration, link, buyer)
 
     async def _refresh_current_events(self) -> None:
         """Reload the current events of the first `PAGE_MAX_ROWS` organizers, unless the cache is fresh."""

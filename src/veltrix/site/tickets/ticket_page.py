@@ -59,30 +59,30 @@ class TicketPage:
         spec, language = tickets.event.spec, pages.language(request)
         facts, registration = (
             event_facts(as_scheduled(spec, tickets.schedule), pages.formatter(request)),
-            tickets.subject.registration,
+            tickets.access.registration,
         )
         validity_by_ticket = {
             ticket.number: scheduled_validity(spec, registration, ticket.number, pages.formatter(request))
-            for ticket in tickets.seats
+            for ticket in tickets.ticket_views
         }
         awaits_check_in = is_today(tickets.event, self._clock.now_ms()) and not all(
-            ticket.checked_in for ticket in tickets.seats
+            ticket.checked_in for ticket in tickets.ticket_views
         )
         return pages.page(
             request,
             "tickets.html",
             it=tickets.view,
-            seats=tickets.seats,
+            seats=tickets.ticket_views,
             event=event_view(tickets.event, language, self._clock.now_ms()),
             facts=facts,
             announcements=await self._announcements.load(
-                tickets.subject, tickets.view.name, pages.formatter(request)
+                tickets.access, tickets.view.name, pages.formatter(request)
             ),
             join_url=join_url_for(tickets.event, registration),
             days=validity_by_ticket,
             day=next(iter(validity_by_ticket.values())) if len({*validity_by_ticket.values()}) == 1 else None,
-            link=tickets.subject.link,
-            single=tickets.subject.seat,
+            link=tickets.access.link,
+            single=tickets.access.seat,
             zone=spec.time_zone,
             ends_ms=extended_to_last_slot(spec).ends_ms(),
             is_live=awaits_check_in or tickets.view.is_pending,
@@ -98,9 +98,11 @@ class TicketPage:
         if tickets is None:
             return self._pages.redirect(request, f"/r/{request.params['link']}", FULL_PAGE_QUERY)
         wallets = wallets_for_device(request.headers, self._settings.current.wallets)
-        path = f"/r/{tickets.subject.link}"
-        if len(tickets.seats) == len(wallets) == 1:
-            return self._pages.redirect(request, f"{path}/{wallets[0]}-wallet/{tickets.seats[0].number}")
+        path = f"/r/{tickets.access.link}"
+        if len(tickets.ticket_views) == len(wallets) == 1:
+            return self._pages.redirect(
+                request, f"{path}/{wallets[0]}-wallet/{tickets.ticket_views[0].number}"
+            )
         return self._pages.redirect(request, f"{path}/tickets")
 
     async def _find_tickets(self, request: HttpRequest) -> ValidTickets | None:

@@ -26,18 +26,18 @@ class ValidTickets(NamedTuple):
     `contact` is None after erasure.
     """
 
-    subject: RegistrationAccess
+    access: RegistrationAccess
     """The registration that the link grants access to."""
     event: Event
     view: RegistrationPageView
-    seats: list[TicketView]
+    ticket_views: list[TicketView]
     """The tickets that have a ticket code (`TicketView.ticket`)."""
-    person: Person | None
+    contact: Person | None
 
     @property
     def schedule(self) -> list[ScheduleEntry]:
         return party_schedule(
-            self.event.spec, self.subject.registration, [ticket.number for ticket in self.seats]
+            self.event.spec, self.access.registration, [ticket.number for ticket in self.ticket_views]
         )
 
 

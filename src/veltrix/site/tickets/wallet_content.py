@@ -39,7 +39,7 @@ def pass_content(
     starts_ms = spec.starts_ms() if day is None else day.starts_ms(spec.time_zone)
     return WalletPassContent(
         registration=registration.id,
-        seat=ticket.number,
+        ticket_number=ticket.number,
         holder=next(
             candidate.holder for candidate in registration.seats if candidate.number == ticket.number
         ),
@@ -51,8 +51,8 @@ def pass_content(
         ends_at=format_iso_local(spec.ends_ms(), spec.time_zone),
         name=sanitize_multiline(ticket.attendee or view.name),
         category=sanitize_multiline(f"{ticket.spot} · {ticket.title}" if ticket.spot else ticket.title),
-        code=links.ticket_page(event.id, ticket.ticket) if ticket.ticket else "",
-        ticket=ticket.ticket,
+        qr_url=links.ticket_page(event.id, ticket.ticket) if ticket.ticket else "",
+        ticket_code=ticket.ticket,
         colour=branding.colour,
         language=language,
         day_ends_at="" if day is None else format_iso_local(day.ends_ms(spec.time_zone), spec.time_zone),

@@ -1,11 +1,11 @@
 """Handles data export and erasure requests for the phones on which a person has installed wallet passes.
 
-A `Presence` holds the person's registrations in one event.
+A `SubjectEventData` holds the person's registrations in one event.
 """
 
 from __future__ import annotations
 
-from veltrix.organizers.privacy.data_subject import DataSubject, Presence
+from veltrix.organizers.privacy.data_subject import DataSubject, SubjectEventData
 from veltrix.organizers.privacy.export_schemas import KeptWalletDevice, PersonExport
 from veltrix.organizers.privacy.stores import PersonalDataStore
 from veltrix.site.tickets.wallet_updates import WalletPassSerial, WalletUpdates
@@ -25,13 +25,13 @@ class WalletData(PersonalDataStore):
         """Remove the person's phones from their own and their guests' wallet passes."""
         for presence in subject.presences:
             devices = {phone.device for phone in await self._devices(presence)}
-            for registration in (*presence.registrations, *presence.guest_in):
+            for registration in (*presence.registrations, *presence.guest_registrations):
                 await self._wallets.forget_phones(registration.id, devices)
 
-    async def _devices(self, presence: Presence) -> list[KeptWalletDevice]:
+    async def _devices(self, presence: SubjectEventData) -> list[KeptWalletDevice]:
         serials = _wallet_pass_serials(presence)
         return [
-            KeptWalletDevice(serial.registration, serial.seat, device, push_token)
+            KeptWalletDevice(serial.registration, serial.ticket_number, device, push_token)
             for registration in sorted({own_serial.registration for own_serial in serials})
             for serial, phones in (await self._wallets.phones_of(registration)).items()
             if serial in serials
@@ -39,13 +39,13 @@ class WalletData(PersonalDataStore):
         ]
 
 
-def _wallet_pass_serials(presence: Presence) -> set[WalletPassSerial]:
+def _wallet_pass_serials(presence: SubjectEventData) -> set[WalletPassSerial]:
     """Return the wallet pass serials of the tickets that the person holds or held.
 
     A ticket with its own encrypted personal data (`box`) belongs to that guest, not to the order's contact.
     """
     # Earlier versions of the registrations count too, because serials change with the holder.
-    versions = presence.versions()
+    versions = presence.registration_snapshots()
     as_contact = {
         WalletPassSerial(version.id, ticket.number, ticket.holder)
         for version in versions
@@ -54,7 +54,7 @@ def _wallet_pass_serials(presence: Presence) -> set[WalletPassSerial]:
     }
     return as_contact | {
         WalletPassSerial(registration.id, ticket.number, ticket.holder)
-        for registration in (*versions, *presence.guest_in)
+        for registration in (*versions, *presence.guest_registrations)
         for ticket in registration.seats
         if ticket.person == presence.person
     }

@@ -59,7 +59,7 @@ class WalletPassSerial(NamedTuple):
     """The parts of a wallet pass's serial number."""
 
     registration: str
-    seat: int
+    ticket_number: int
     holder: int
     """The holder version, which rises with each transfer of the ticket."""
 
@@ -109,7 +109,7 @@ class WalletUpdates:
         self._brandings = brandings
         settings = live_settings.current
         # The clients for Apple's push service and Google's object API; None where updates are disabled.
-        self.pushes, self.objects = settings.pass_pushes, settings.pass_objects
+        self.apple_client, self.google_client = settings.pass_pushes, settings.pass_objects
         self.passes = RecordStore(
             ports.documents, links.signer, ports.entropy, "wallet-pass", WalletPassRecord
         )
@@ -119,14 +119,18 @@ class WalletUpdates:
         self._changed_events: set[str] = set()
         self._changed_registrations: set[str] = set()
         self._work = DueWork(
-            WorkKind.WALLET_PASS, self.passes, self._update, retries, at_once=limits.WALLET_UPDATES_AT_ONCE
+            WorkKind.WALLET_PASS,
+            self.passes,
+            self._update,
+            retries,
+            concurrency=limits.WALLET_UPDATES_AT_ONCE,
         )
         self._uploaded_hashes: dict[str, str] = {}
         """Hashes of the event objects that this process has uploaded to Google, by their Google ids."""
 
-    def service(self, content: WalletPassContent) -> WalletUpdateService | None:
+    def update_service(self, content: WalletPassContent) -> WalletUpdateService | None:
         """The update URL and token to embed in an Apple wallet pass; None if updates are disabled."""
-        if self.pushes is None:
+        if self.apple_client is None:
             return None
         url = f"{self._live_settings.current.base_url}/wallet/{content.language}"
         return WalletUpdateService(url, self.token(content.serial))
@@ -140,7 +144,9 @@ class WalletUpdates:
         """The current content of a wallet pass. It is void if the ticket is invalid or was transferred; None
         if there is no such registration or ticket."""
         registration = await self._ports.queries.registration(serial.registration)
-        if registration is None or serial.seat not in [candidate.number for candidate in registration.seats]:
+        if registration is None or serial.ticket_number not in [
+            candidate.number for candidate in registration.seats
+        ]:
             return None
         event = (await self._event_cache.latest(registration.event)).event
         (personal_data,) = await decrypt_registrations(self._ports.vault, [registration])
@@ -148,7 +154,9 @@ class WalletUpdates:
         view = RegistrationViewBuilder(
             registration, event, personal_data, self._links.signer, self._links, language, now_ms
         ).view()
-        ticket = next((candidate for candidate in view.seats if candidate.number == serial.seat), None)
+        ticket = next(
+            (candidate for candidate in view.seats if candidate.number == serial.ticket_number), None
+        )
         if ticket is None:
             return None
         branding = await self._brandings.find(event.organizer, event.id)
@@ -156,7 +164,7 @@ class WalletUpdates:
             self._links, registration, event, view, ticket, branding, language, self._ports.clock.now_ms()
         )
         if content.holder != serial.holder:
-            content = content._replace(holder=serial.holder, name="", code="", ticket="")
+            content = content._replace(holder=serial.holder, name="", qr_url="", ticket_code="")
         return content
 
     async def add_phone(self, content: WalletPassContent, device: str, push_token: str) -> bool:
@@ -222,10 +230,10 @@ class WalletUpdates:
             if (phone := await self.phones.get(_NO_ORGANIZER, device)) and not phone.value.passes:
                 await self.phones.remove(_NO_ORGANIZER, device)
 
-    async def short_link(self, content: WalletPassContent, links: WalletPassLinks, now_s: int) -> str:
+    async def google_save_link(self, content: WalletPassContent, links: WalletPassLinks, now_s: int) -> str:
         """The URL that adds a ticket to Google Wallet. If updates are enabled, the ticket is uploaded to
         Google first. Raises `PortError`."""
-        if self.objects is None:
+        if self.google_client is None:
             return links.link(content, now_s)
         await self._upload_to_google(content, links)
 
@@ -239,7 +247,7 @@ class WalletUpdates:
         """Note the event or registration named in a fact (the record of a committed change), and wake the
         update loop.
         """
-        if self.pushes is None and self.objects is None:
+        if self.apple_client is None and self.google_client is None:
             return
         fact = numbered.fact
         if fact.event_after is not None:
@@ -256,12 +264,12 @@ class WalletUpdates:
 
     async def run(self) -> None:
         """Update wallet passes that are due, until cancelled."""
-        if self.pushes is not None or self.objects is not None:
+        if self.apple_client is not None or self.google_client is not None:
             await self._work.run(self._mark_changed_due)
 
     async def close(self) -> None:
         """Close the connections to Apple and Google."""
-        for client in (self.pushes, self.objects):
+        for client in (self.apple_client, self.google_client):
             if client is not None:
                 await client.close()
 
@@ -311,11 +319,11 @@ class WalletUpdates:
 
     async def _notify_phones(self, wallet_pass: WalletPassRecord) -> None:
         """Send push notifications to the pending devices. Raises `Unavailable` if some are left."""
-        if self.pushes is None:
+        if self.apple_client is None:
             return
         for device in [*wallet_pass.untold]:
             try:
-                device_exists = device not in wallet_pass.phones or await self.pushes.tell(
+                device_exists = device not in wallet_pass.phones or await self.apple_client.push(
                     wallet_pass.phones[device]
                 )
             except Rejected as error:
@@ -327,12 +335,12 @@ class WalletUpdates:
 
     async def _upload_to_google(self, content: WalletPassContent, links: WalletPassLinks) -> None:
         """Upload a ticket to Google, and its event unless this process has already uploaded that version."""
-        assert self.objects is not None, "Google passes are recorded only if updates are enabled"
+        assert self.google_client is not None, "Google passes are recorded only if updates are enabled"
         # The first object (index 0) is the event, and the second is the ticket.
         for index, (kind, google_object) in enumerate(links.objects(content).items()):
             content_hash = hashlib.sha256(msgspec.json.encode(google_object)).hexdigest()
             if index or self._uploaded_hashes.get(google_object["id"]) != content_hash:
-                await self.objects.put(kind, google_object)
+                await self.google_client.put(kind, google_object)
             if not index:
                 self._uploaded_hashes[google_object["id"]] = content_hash
                 if len(self._uploaded_hashes) > limits.EVENTS_CACHED:

@@ -42,9 +42,9 @@ class RecordingEtcdClient:
     def watch(self, _: Any) -> CancelledWatch:
         return CancelledWatch(self._reason)
 
-    def report_broken_watch(self, _: CancelledWatch, *, login: bool) -> None:
+    def report_broken_watch(self, _: CancelledWatch, *, renew_login: bool) -> None:
         if not self.reported.is_set():
-            self.login_is_stale = login
+            self.login_is_stale = renew_login
             self.reported.set()
 
 

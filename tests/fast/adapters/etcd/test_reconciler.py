@@ -14,7 +14,7 @@ from typing import Any, cast
 
 from tests.support.platform import until
 from veltrix.adapters.etcd import rpc_pb2 as rpc
-from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, Txn
+from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, TxnResult
 from veltrix.adapters.etcd.reconciler import Claim, Reconciler
 from veltrix.adapters.etcd.transport import LeaseGone
 from veltrix.domain.decider import NEWEST_RULES
@@ -36,7 +36,7 @@ class FakeEtcd:
         conditions: Sequence[rpc.Compare],
         then: Sequence[rpc.RequestOp],
         otherwise: Sequence[rpc.RequestOp] = (),
-    ) -> Txn:
+    ) -> TxnResult:
         created = {key: entry.create_revision for key, entry in self.keys.items()}
         succeeded = all(
             created.get(condition.key.decode(), 0) == condition.create_revision for condition in conditions
@@ -50,7 +50,7 @@ class FakeEtcd:
                 self.keys[key] = Entry(key, put.value, created.get(key, revision), revision, put.lease)
             elif operation.WhichOneof("request") == "request_range":
                 reads.append(self.keys.get(operation.request_range.key.decode()))
-        return Txn(succeeded, self.revision, tuple(reads))
+        return TxnResult(succeeded, self.revision, tuple(reads))
 
     def run_parallel(self, call: Callable[..., Any], arguments: Sequence[tuple[Any, ...]]) -> list[Any]:
         return [call(*args) for args in arguments]
@@ -67,7 +67,7 @@ async def test_no_claim_is_granted_after_etcd_reset_until_keys_are_listed_again(
         cast("EtcdClient", store), "processing", "me", loop, lambda: listing_requests.append(True)
     )
     reconciler.cache.apply_listing(Listing((), LAST_SEEN_REVISION, cluster_id=1))
-    reconciler.listed = True
+    reconciler.has_listing = True
     reconciler.lease_begun(7)
     reconciler.start()
     claim = Claim(("slot/1",), loop.create_future())
@@ -80,13 +80,13 @@ async def test_no_claim_is_granted_after_etcd_reset_until_keys_are_listed_again(
         assert listing_requests == [True]
         with reconciler.lock:
             reconciler.cache.apply_listing(Listing(tuple(store.keys.values()), store.revision, cluster_id=2))
-            reconciler.listed = True
+            reconciler.has_listing = True
             reconciler.wake()
         grant = await asyncio.wait_for(claim.future, 10)
         assert grant.term.revision < LAST_SEEN_REVISION
     finally:
         reconciler.stop()
-        reconciler.finish()
+        reconciler.join_thread()
 
 
 class LeaseLosingEtcd(FakeEtcd):
@@ -99,7 +99,7 @@ class LeaseLosingEtcd(FakeEtcd):
         conditions: Sequence[rpc.Compare],
         then: Sequence[rpc.RequestOp],
         otherwise: Sequence[rpc.RequestOp] = (),
-    ) -> Txn:
+    ) -> TxnResult:
         if self.reconciler is None and any(operation.request_put.lease for operation in then):
             raise LeaseGone("requested lease not found")
         result = super().txn(conditions, then, otherwise)
@@ -116,7 +116,7 @@ async def test_planned_keys_are_not_written_after_lease_expires():
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     store.reconciler = reconciler
     reconciler.cache.apply_listing(Listing((), revision=1, cluster_id=1))
-    reconciler.listed = True
+    reconciler.has_listing = True
     claim = Claim(("slot/1",), loop.create_future())
     reconciler.claim(claim)
     reconciler.lease_begun(7)
@@ -128,7 +128,7 @@ async def test_planned_keys_are_not_written_after_lease_expires():
         assert not claim.future.done()
     finally:
         reconciler.stop()
-        reconciler.finish()
+        reconciler.join_thread()
 
 
 async def test_known_rules_version_is_the_lowest_among_all_members():
@@ -156,8 +156,8 @@ async def test_members_exchange_clock_offsets_across_groups():
     ]
     reconciler.cache.apply_listing(Listing(tuple(entries), revision=4, cluster_id=1))
     assert reconciler.tell_clock(-60) == [86400]
-    assert json.loads(reconciler._membership(set()))["clock"] == -60
+    assert json.loads(reconciler._encode_membership(set()))["clock"] == -60
     reconciler.tell_clock(-61)
-    assert json.loads(reconciler._membership(set()))["clock"] == -60, (
+    assert json.loads(reconciler._encode_membership(set()))["clock"] == -60, (
         "a change of one second must not be published"
     )

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.engines import free_port
 from veltrix.adapters.kafka import KafkaSettings, threads
-from veltrix.adapters.kafka.settings import consumer
+from veltrix.adapters.kafka.settings import consumer_config
 from veltrix.adapters.kafka.threads import PolledConsumer
 from veltrix.ports.client_statistics import ClientFigures
 
@@ -21,7 +21,7 @@ async def test_a_consumer_without_partitions_is_polled(monkeypatch: pytest.Monke
     monkeypatch.setattr(threads, "INTERVAL_MS", 100)
     statistics: asyncio.Queue[ClientFigures] = asyncio.Queue()
     idle: PolledConsumer[None] = PolledConsumer(
-        consumer(KafkaSettings((f"127.0.0.1:{free_port()}",))),
+        consumer_config(KafkaSettings((f"127.0.0.1:{free_port()}",))),
         lambda messages: None,
         lambda burst: None,
         lambda error: None,

@@ -75,8 +75,8 @@ async def test_partition_of_cancelled_read_is_unassigned_as_idle(reader: Reader)
     def record_assignment_count(consumer: Consumer) -> None:
         assigned.append(len(consumer.assignment()))
 
-    await reader._client.do(record_assignment_count)
+    await reader._client.run_in_thread(record_assignment_count)
     reader.forget_idle()
     await asyncio.gather(*reader._tasks)
-    await reader._client.do(record_assignment_count)
+    await reader._client.run_in_thread(record_assignment_count)
     assert assigned == [1, 0]

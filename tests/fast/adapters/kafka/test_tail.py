@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.wire.examples import FACTS
 from veltrix.adapters.kafka import KafkaSettings, published_facts
-from veltrix.adapters.kafka.published_facts import Tail
+from veltrix.adapters.kafka.published_facts import LastFactFinder
 from veltrix.domain.facts import FactKind
 from veltrix.encoding.wire import encode_fact
 from veltrix.ports.errors import Unavailable
@@ -19,7 +19,7 @@ from veltrix.ports.errors import Unavailable
 FACT = FACTS[FactKind.PERSON_ERASED]
 
 
-class _Client:
+class _FakeConsumer:
     """A fake consumer whose partitions end with a fact at offset 9.
 
     Polls return nothing while `silent` is set.
@@ -55,7 +55,7 @@ class _Client:
         type(self).open_count -= 1
 
 
-class _BlockingClient(_Client):
+class _BlockingConsumer(_FakeConsumer):
     """A fake consumer whose `poll` blocks until `released` is set."""
 
     polled = threading.Event()
@@ -67,7 +67,7 @@ class _BlockingClient(_Client):
         return super().poll(timeout)
 
 
-async def _wait_until_idle(tail: Tail) -> None:
+async def _wait_until_idle(tail: LastFactFinder) -> None:
     await asyncio.wrap_future(tail._thread.submit(lambda: None))
 
 
@@ -79,12 +79,12 @@ async def _bounds(name: str, partition: int) -> tuple[int, int]:
 async def test_concurrent_queries_use_one_client_at_a_time_and_close_it(
     monkeypatch: pytest.MonkeyPatch, silent: bool
 ) -> None:
-    monkeypatch.setattr(_Client, "peak_count", 0)
-    monkeypatch.setattr(_Client, "open_count", 0)
-    monkeypatch.setattr(_Client, "silent", silent)
-    monkeypatch.setattr(published_facts, "Consumer", _Client)
+    monkeypatch.setattr(_FakeConsumer, "peak_count", 0)
+    monkeypatch.setattr(_FakeConsumer, "open_count", 0)
+    monkeypatch.setattr(_FakeConsumer, "silent", silent)
+    monkeypatch.setattr(published_facts, "Consumer", _FakeConsumer)
     admin: Any = SimpleNamespace(bounds=_bounds)
-    tail = Tail(KafkaSettings(("127.0.0.1:1",)), admin)
+    tail = LastFactFinder(KafkaSettings(("127.0.0.1:1",)), admin)
     threads = threading.active_count()
     results = await asyncio.gather(*(tail.last_seq(n % 12) for n in range(36)), return_exceptions=True)
     if silent:
@@ -92,22 +92,22 @@ async def test_concurrent_queries_use_one_client_at_a_time_and_close_it(
     else:
         assert results == [FACT.seq] * 36
     await _wait_until_idle(tail)
-    assert (_Client.peak_count, _Client.open_count) == (1, 0)
+    assert (_FakeConsumer.peak_count, _FakeConsumer.open_count) == (1, 0)
     assert threading.active_count() <= threads + 1
     tail.close()
 
 
 async def test_client_is_closed_when_queued_queries_are_cancelled(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(published_facts, "Consumer", _BlockingClient)
+    monkeypatch.setattr(published_facts, "Consumer", _BlockingConsumer)
     admin: Any = SimpleNamespace(bounds=_bounds)
-    tail = Tail(KafkaSettings(("127.0.0.1:1",)), admin)
+    tail = LastFactFinder(KafkaSettings(("127.0.0.1:1",)), admin)
     first, *others = [asyncio.create_task(tail.last_seq(partition)) for partition in range(4)]
-    assert await asyncio.to_thread(_BlockingClient.polled.wait, 60)
+    assert await asyncio.to_thread(_BlockingConsumer.polled.wait, 60)
     for query in others:
         query.cancel()
     await asyncio.gather(*others, return_exceptions=True)
-    _BlockingClient.released.set()
+    _BlockingConsumer.released.set()
     assert await first == FACT.seq
     await _wait_until_idle(tail)
-    assert (_BlockingClient.peak_count, _BlockingClient.open_count) == (1, 0)
+    assert (_BlockingConsumer.peak_count, _BlockingConsumer.open_count) == (1, 0)
     tail.close()

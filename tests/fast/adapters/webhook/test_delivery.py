@@ -93,7 +93,7 @@ async def test_ping_is_signed_delivered_and_recorded(sqlite_stores):
         assert fact["type"] == "veltrix.endpoint.ping.v1"
         assert fact["data"]["endpoint"] == endpoint.id
         assert receiver.ids == [ping.notice.id]
-        assert receiver.forged == 0
+        assert receiver.invalid_signatures == 0
         (row,) = await harness.attempts(ping)
         assert (row.code, row.outcome) == (204, "accepted")
 

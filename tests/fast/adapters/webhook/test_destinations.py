@@ -46,7 +46,7 @@ async def destinations():
     ],
 )  # fmt: skip
 async def test_public_unresolved_or_allowlisted_url_is_accepted(destinations, url):
-    assert await destinations.judge(url) is None
+    assert await destinations.validate_url(url) is None
 
 
 @pytest.mark.parametrize(
@@ -63,10 +63,10 @@ async def test_public_unresolved_or_allowlisted_url_is_accepted(destinations, ur
     ],
 )  # fmt: skip
 async def test_non_public_host_is_refused_and_named(destinations, url, address):
-    finding = await destinations.judge(url)
+    finding = await destinations.validate_url(url)
     assert finding is not None
-    assert finding.unfit is UrlRejectionReason.NOT_PUBLIC
-    assert address in finding.shown
+    assert finding.reason is UrlRejectionReason.NOT_PUBLIC
+    assert address in finding.detail
 
 
 @pytest.mark.parametrize(
@@ -93,6 +93,6 @@ async def test_non_public_host_is_refused_and_named(destinations, url, address):
     ],
 )
 async def test_unusable_url_is_refused_with_specific_reason(destinations, url, unfit):
-    finding = await destinations.judge(url)
+    finding = await destinations.validate_url(url)
     assert finding is not None
-    assert finding.unfit is unfit
+    assert finding.reason is unfit

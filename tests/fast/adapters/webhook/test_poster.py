@@ -26,9 +26,9 @@ from veltrix.adapters.webhook import HostResolver, WebhookDestinations, WebhookP
 from veltrix.domain import limits
 from veltrix.messaging.webhook_endpoints import new_secret, verification_key
 from veltrix.outbound.addresses import AddressPolicy
-from veltrix.outbound.exchange import ClientResponse, Exchange
+from veltrix.outbound.exchange import ClientResponse, HttpConnection
 from veltrix.outbound.guard import Guard
-from veltrix.ports.notification.channel import Post, Sent
+from veltrix.ports.notification.channel import SendOutcome, WebhookPost
 from veltrix.ports.notification.settings import Scheme
 
 LOOPBACK = ("127.0.0.0/8", "::1/128")
@@ -37,9 +37,11 @@ TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 _numbers = itertools.count(1)
 
 
-def make_post(url: str, **changes) -> Post:
+def make_post(url: str, **changes) -> WebhookPost:
     """Return a webhook request with a new notice id."""
-    post = Post(f"ntc_{next(_numbers):032x}", "ep_" + "0" * 32, url, BODY, (SECRET,), int(time.time()), TRACE)
+    post = WebhookPost(
+        f"ntc_{next(_numbers):032x}", "ep_" + "0" * 32, url, BODY, (SECRET,), int(time.time()), TRACE
+    )
     return replace(post, **changes)
 
 
@@ -63,10 +65,10 @@ async def test_post_follows_standard_webhooks_format(poster):
     async with running_receiver() as receiver:
         post = make_post(receiver.url)
         attempt = await poster.post(post)
-    assert (attempt.sent, attempt.code, attempt.gone) == (Sent.ACCEPTED, 204, False)
+    assert (attempt.sent, attempt.code, attempt.gone) == (SendOutcome.ACCEPTED, 204, False)
     assert attempt.latency_s is not None
     headers, body = receiver.requests[0]
-    assert receiver.forged == 0
+    assert receiver.invalid_signatures == 0
     assert body == BODY
     assert headers["webhook-id"] == post.notice
     assert headers["content-type"] == "application/cloudevents+json"
@@ -79,7 +81,7 @@ async def test_v2a_post_verifies_with_public_key_of_endpoint(poster):
     secret = new_secret(Scheme.V2A, SeededRandomBytes())
     async with running_receiver() as receiver:
         post = make_post(receiver.url, secrets=(SECRET, secret))
-        assert (await poster.post(post)).sent is Sent.ACCEPTED
+        assert (await poster.post(post)).sent is SendOutcome.ACCEPTED
     headers, body = receiver.requests[0]
     library = WebhookAsymmetric(post.endpoint, [verification_key(secret)])
     assert library.verify(body, dict(headers)) == json.loads(BODY)
@@ -93,17 +95,26 @@ async def test_retry_keeps_webhook_id_and_has_new_timestamp(poster):
     (first, _), (second, _) = receiver.requests
     assert first["webhook-id"] == second["webhook-id"]
     assert int(second["webhook-timestamp"]) - int(first["webhook-timestamp"]) == 7
-    assert receiver.forged == 0
+    assert receiver.invalid_signatures == 0
 
 
 @pytest.mark.parametrize(
     ("status", "sent"),
     [
-        (200, Sent.ACCEPTED), (202, Sent.ACCEPTED), (299, Sent.ACCEPTED), (304, Sent.NOT_SENT),
-        (400, Sent.NOT_SENT), (401, Sent.NOT_SENT), (404, Sent.NOT_SENT), (409, Sent.NOT_SENT),
-        (410, Sent.REFUSED), (429, Sent.NOT_SENT), (500, Sent.NOT_SENT), (503, Sent.NOT_SENT),
+        (200, SendOutcome.ACCEPTED),
+        (202, SendOutcome.ACCEPTED),
+        (299, SendOutcome.ACCEPTED),
+        (304, SendOutcome.NOT_SENT),
+        (400, SendOutcome.NOT_SENT),
+        (401, SendOutcome.NOT_SENT),
+        (404, SendOutcome.NOT_SENT),
+        (409, SendOutcome.NOT_SENT),
+        (410, SendOutcome.REFUSED),
+        (429, SendOutcome.NOT_SENT),
+        (500, SendOutcome.NOT_SENT),
+        (503, SendOutcome.NOT_SENT),
     ],
-)  # fmt: skip
+)
 async def test_2xx_is_accepted_410_is_final_and_other_statuses_are_retryable(poster, status, sent):
     async with running_receiver(acts.respond_with(status, "because")) as receiver:
         attempt = await poster.post(make_post(receiver.url))
@@ -119,7 +130,7 @@ async def test_a_redirect_is_not_followed(poster):
         running_receiver(acts.respond_with(307, location=elsewhere.url)) as receiver,
     ):
         attempt = await poster.post(make_post(receiver.url))
-    assert (attempt.sent, attempt.code) == (Sent.NOT_SENT, 307)
+    assert (attempt.sent, attempt.code) == (SendOutcome.NOT_SENT, 307)
     assert elsewhere.requests == []
 
 
@@ -136,7 +147,7 @@ async def test_retry_after_is_parsed_as_seconds_or_date(poster, status):
 async def test_response_timeout_has_unknown_outcome(short_timeout_poster):
     async with running_receiver(acts.hang) as receiver:
         attempt = await short_timeout_poster.post(make_post(receiver.url))
-    assert (attempt.sent, attempt.code) == (Sent.UNKNOWN, None)
+    assert (attempt.sent, attempt.code) == (SendOutcome.UNKNOWN, None)
     assert len(receiver.ids) == 1
 
 
@@ -144,14 +155,14 @@ async def test_response_timeout_has_unknown_outcome(short_timeout_poster):
 async def test_connection_lost_after_request_body_has_unknown_outcome(short_timeout_poster, behaviour):
     async with running_receiver(behaviour) as receiver:
         attempt = await short_timeout_poster.post(make_post(receiver.url))
-    assert attempt.sent is Sent.UNKNOWN
+    assert attempt.sent is SendOutcome.UNKNOWN
     assert len(receiver.ids) == 1
 
 
 async def test_immediately_closed_connection_is_not_accepted(poster):
     async with aborting_server() as url:
         attempt = await poster.post(make_post(url))
-    assert attempt.sent in (Sent.UNKNOWN, Sent.NOT_SENT)
+    assert attempt.sent in (SendOutcome.UNKNOWN, SendOutcome.NOT_SENT)
 
 
 async def test_non_http_response_has_unknown_outcome(poster):
@@ -165,7 +176,7 @@ async def test_non_http_response_has_unknown_outcome(poster):
     server = await asyncio.start_server(respond, "127.0.0.1", 0)
     async with server:
         attempt = await poster.post(make_post(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/"))
-    assert attempt.sent is Sent.UNKNOWN
+    assert attempt.sent is SendOutcome.UNKNOWN
 
 
 async def test_endless_headers_are_cut_off(poster):
@@ -188,7 +199,7 @@ async def test_endless_headers_are_cut_off(poster):
     server = await asyncio.start_server(respond, "127.0.0.1", 0)
     async with server:
         attempt = await poster.post(make_post(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/"))
-    assert attempt.sent is Sent.UNKNOWN
+    assert attempt.sent is SendOutcome.UNKNOWN
     assert sent_bytes < 50_000_000
 
 
@@ -196,7 +207,7 @@ async def test_huge_success_response_is_accepted_without_reading_it_all(poster):
     async with running_receiver() as receiver:
         receiver.behaviour = receiver.endless
         attempt = await poster.post(make_post(receiver.url))
-        assert (attempt.sent, attempt.code) == (Sent.ACCEPTED, 200)
+        assert (attempt.sent, attempt.code) == (SendOutcome.ACCEPTED, 200)
         assert attempt.excerpt == "x" * limits.WEBHOOK_EXCERPT_BYTES
     assert receiver.streamed_bytes < 64 * 1024**2
 
@@ -204,16 +215,16 @@ async def test_huge_success_response_is_accepted_without_reading_it_all(poster):
 async def test_large_error_response_is_truncated_to_excerpt(poster):
     async with running_receiver(acts.respond_with(500, "no" * 5_000_000)) as receiver:
         attempt = await poster.post(make_post(receiver.url))
-        assert attempt.sent is Sent.NOT_SENT
+        assert attempt.sent is SendOutcome.NOT_SENT
         assert attempt.excerpt == "no" * (limits.WEBHOOK_EXCERPT_BYTES // 2)
-        assert (await poster.post(make_post(receiver.url))).sent is Sent.NOT_SENT
+        assert (await poster.post(make_post(receiver.url))).sent is SendOutcome.NOT_SENT
 
 
 @pytest.mark.parametrize("behaviour", [acts.drip(status_line=False), acts.truncated_response])
 async def test_slow_or_broken_response_body_does_not_change_outcome(poster, behaviour):
     async with running_receiver(behaviour) as receiver:
         attempt = await poster.post(make_post(receiver.url))
-    assert (attempt.sent, attempt.code) == (Sent.ACCEPTED, 200)
+    assert (attempt.sent, attempt.code) == (SendOutcome.ACCEPTED, 200)
     assert attempt.excerpt
 
 
@@ -221,24 +232,24 @@ async def test_connections_are_reused_and_limited_per_host(poster, monkeypatch):
     monkeypatch.setattr(limits, "OUTBOUND_CONNECTIONS_PER_HOST", 4)
     async with running_receiver() as receiver:
         for _ in range(5):
-            assert (await poster.post(make_post(receiver.url))).sent is Sent.ACCEPTED
+            assert (await poster.post(make_post(receiver.url))).sent is SendOutcome.ACCEPTED
         assert len(receiver.peers) == 1
         remaining_posts = iter(range(400))
 
-        async def post_remaining() -> set[Sent]:
+        async def post_remaining() -> set[SendOutcome]:
             return {(await poster.post(make_post(receiver.url))).sent for _ in remaining_posts}
 
         outcomes = await asyncio.gather(*(post_remaining() for _ in range(40)))
-    assert all(outcome == {Sent.ACCEPTED} for outcome in outcomes)
+    assert all(outcome == {SendOutcome.ACCEPTED} for outcome in outcomes)
     assert len(receiver.peers) <= 5
-    assert receiver.forged == 0
+    assert receiver.invalid_signatures == 0
 
 
 async def test_name_resolution_counts_towards_timeout(monkeypatch):
     remaining_timeouts_s = []
-    send = Exchange.send
+    send = HttpConnection.send
 
-    async def recording_send(exchange: Exchange, request: bytes, timeout_s: float) -> ClientResponse:
+    async def recording_send(exchange: HttpConnection, request: bytes, timeout_s: float) -> ClientResponse:
         remaining_timeouts_s.append(timeout_s)
         return await send(exchange, request, timeout_s)
 
@@ -246,11 +257,11 @@ async def test_name_resolution_counts_towards_timeout(monkeypatch):
         await asyncio.sleep(0.2)
         return await asyncio.get_running_loop().getaddrinfo("127.0.0.1", port, type=socket.SOCK_STREAM)
 
-    monkeypatch.setattr(Exchange, "send", recording_send)
+    monkeypatch.setattr(HttpConnection, "send", recording_send)
     poster = WebhookPoster(LOOPBACK, names=HostResolver(slow_resolve))
     async with running_receiver() as receiver:
         url = receiver.url.replace("127.0.0.1", "slow.example.org")
-        assert (await poster.post(make_post(url))).sent is Sent.ACCEPTED
+        assert (await poster.post(make_post(url))).sent is SendOutcome.ACCEPTED
     await poster.close()
     assert remaining_timeouts_s[0] <= limits.OUTBOUND_TIMEOUT_S - 0.15
 
@@ -261,7 +272,7 @@ async def test_post_is_not_sent_when_no_connection_is_free_in_time(monkeypatch):
     poster = WebhookPoster(LOOPBACK, timeout_s=1.0)
     async with running_receiver(acts.hang) as receiver:
         attempts = await asyncio.gather(*(poster.post(make_post(receiver.url)) for _ in range(2)))
-    assert [attempt.sent for attempt in attempts] == [Sent.UNKNOWN, Sent.NOT_SENT]
+    assert [attempt.sent for attempt in attempts] == [SendOutcome.UNKNOWN, SendOutcome.NOT_SENT]
     assert "busy" in attempts[1].detail
     assert len(receiver.ids) == 1
     await poster.close()
@@ -273,7 +284,7 @@ async def test_post_to_closed_port_is_not_sent(poster):
         free.bind(("127.0.0.1", 0))
         port = free.getsockname()[1]
     refused = await poster.post(make_post(f"http://127.0.0.1:{port}/"))
-    assert refused.sent is Sent.NOT_SENT
+    assert refused.sent is SendOutcome.NOT_SENT
     assert "no connection" in refused.detail
 
 
@@ -284,27 +295,27 @@ async def test_post_to_unresolvable_host_is_not_sent():
 
     poster = WebhookPoster(LOOPBACK, names=HostResolver(failing_resolve))
     attempt = await poster.post(make_post("https://nowhere.example/"))
-    assert (attempt.sent, attempt.detail) == (Sent.NOT_SENT, "the name does not resolve")
+    assert (attempt.sent, attempt.detail) == (SendOutcome.NOT_SENT, "the name does not resolve")
     await poster.close()
 
 
 async def test_post_is_not_sent_when_tls_handshake_fails(poster):
     async with running_receiver() as receiver:
         attempt = await poster.post(make_post(receiver.url.replace("http:", "https:")))
-    assert attempt.sent is Sent.NOT_SENT
+    assert attempt.sent is SendOutcome.NOT_SENT
     assert receiver.requests == []
 
 
 async def test_post_requires_trusted_certificate_for_the_host(poster, tls_receiver):
     url, authority, arrived = tls_receiver
     attempt = await poster.post(make_post(url))
-    assert attempt.sent is Sent.NOT_SENT
+    assert attempt.sent is SendOutcome.NOT_SENT
     assert "certificate" in attempt.detail
     assert arrived == []
     trusting = WebhookPoster(LOOPBACK, tls_context=ssl.create_default_context(cafile=authority))
-    assert (await trusting.post(make_post(url))).sent is Sent.ACCEPTED
+    assert (await trusting.post(make_post(url))).sent is SendOutcome.ACCEPTED
     wrong_name = await trusting.post(make_post(url.replace("127.0.0.1", "localhost")))
-    assert wrong_name.sent is Sent.NOT_SENT
+    assert wrong_name.sent is SendOutcome.NOT_SENT
     assert len(arrived) == 1
     await trusting.close()
 
@@ -326,7 +337,7 @@ async def test_post_is_not_sent_without_valid_secret(poster):
     async with running_receiver() as receiver:
         for secrets in ((), ("whsec_***",)):
             attempt = await poster.post(make_post(receiver.url, secrets=secrets))
-            assert attempt.sent is Sent.NOT_SENT
+            assert attempt.sent is SendOutcome.NOT_SENT
             assert attempt.own_fault
     assert receiver.requests == []
 
@@ -335,13 +346,13 @@ async def test_post_is_not_sent_without_valid_secret(poster):
     "url", ["ftp://127.0.0.1/", "https://", "http://[::1", "https://127.0.0.1 b/", "mailto:x"]
 )
 async def test_invalid_url_is_reported_as_not_sent(poster, url):
-    assert (await poster.post(make_post(url))).sent is Sent.NOT_SENT
+    assert (await poster.post(make_post(url))).sent is SendOutcome.NOT_SENT
 
 
 async def test_trace_with_control_characters_is_omitted_from_headers(poster):
     async with running_receiver() as receiver:
         attempt = await poster.post(make_post(receiver.url, trace="00-abc\r\nX-Evil: 1"))
-    assert attempt.sent is Sent.ACCEPTED
+    assert attempt.sent is SendOutcome.ACCEPTED
     assert "traceparent" not in receiver.requests[0][0]
     assert "x-evil" not in receiver.requests[0][0]
 
@@ -351,10 +362,10 @@ class ScriptedResolver:
 
     def __init__(self, *answers: str) -> None:
         self.answers = list(answers)
-        self.asked = 0
+        self.call_count = 0
 
     async def resolve(self, host, port):
-        self.asked += 1
+        self.call_count += 1
         address = self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
         kind = socket.AF_INET6 if ":" in address else socket.AF_INET
         return [(kind, socket.SOCK_STREAM, 6, "", (address, port))]
@@ -365,20 +376,20 @@ async def test_host_resolving_to_loopback_is_refused_on_connect(address):
     """test_addresses.py checks the addresses of other machines, without connecting."""
     poster = WebhookPoster(names=HostResolver(ScriptedResolver(address).resolve))
     attempt = await poster.post(make_post("https://rebinding.example/"))
-    assert attempt.sent is Sent.NOT_SENT
+    assert attempt.sent is SendOutcome.NOT_SENT
     assert attempt.detail.startswith("not allowed: ")
     await poster.close()
 
 
 async def test_a_name_that_rebinds_between_check_and_connection_is_refused():
     saved = HostResolver(ScriptedResolver("93.184.216.34").resolve)  # validated, never connected to
-    assert await WebhookDestinations(names=saved).judge("https://rebinding.example/hooks") is None
+    assert await WebhookDestinations(names=saved).validate_url("https://rebinding.example/hooks") is None
     async with running_receiver() as receiver:
         port = receiver.url.split(":")[2].split("/")[0]
         poster = WebhookPoster(names=HostResolver(ScriptedResolver("127.0.0.1").resolve))
         attempt = await poster.post(make_post(f"https://rebinding.example:{port}/hooks"))
         await poster.close()
-    assert attempt.sent is Sent.NOT_SENT
+    assert attempt.sent is SendOutcome.NOT_SENT
     assert attempt.detail == "not allowed: 127.0.0.1 is loopback"
     assert receiver.peers == set()
 
@@ -393,7 +404,7 @@ async def test_every_spelling_of_loopback_is_refused(host):
         poster = WebhookPoster()
         for scheme in ("http", "https"):
             attempt = await poster.post(make_post(f"{scheme}://{host}:{port}/"))
-            assert attempt.sent is Sent.NOT_SENT, (scheme, host)
+            assert attempt.sent is SendOutcome.NOT_SENT, (scheme, host)
         await poster.close()
     assert receiver.requests == []
 

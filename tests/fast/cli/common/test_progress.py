@@ -21,8 +21,8 @@ def terminal(monkeypatch):
 
 def test_terminal_shows_progress_bar(terminal):
     with Progress("Replaying") as bar:
-        bar.reached(10, 40)
-        bar.reached(40, 40)
+        bar.update(10, 40)
+        bar.update(40, 40)
     assert "Replaying" in terminal.getvalue()
     assert "40/40" in terminal.getvalue()
 
@@ -31,19 +31,19 @@ def test_redraws_are_throttled_except_for_the_last(terminal, monkeypatch):
     now_s = [100.0]
     monkeypatch.setattr("time.monotonic", lambda: now_s[0])
     with Progress("Replaying") as bar:
-        bar.reached(1, 1000)
+        bar.update(1, 1000)
         before = len(terminal.getvalue())
         for done in range(2, 1000):
-            bar.reached(done, 1000)
+            bar.update(done, 1000)
         assert len(terminal.getvalue()) == before
-        bar.reached(1000, 1000)
+        bar.update(1000, 1000)
         assert "1000/1000" in terminal.getvalue()
 
 
 def test_no_bar_is_drawn_without_terminal(capsys):
     for quiet in (True, False):
         with Progress("Replaying", quiet=quiet) as bar:
-            bar.reached(1, 2)
+            bar.update(1, 2)
     assert capsys.readouterr() == ("", "")
 
 

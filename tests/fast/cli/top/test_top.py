@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from veltrix.cli.top.scraping import Page, fetch, parse_metrics
+from veltrix.cli.top.scraping import Scrape, fetch, parse_metrics
 from veltrix.cli.top.view import View, quantile
 from veltrix.observability import catalogue
 from veltrix.observability.catalogue import FINE_S
@@ -22,18 +22,18 @@ from veltrix.ports.client_statistics import BrokerFigures, ClientFigures
 
 
 def make_metrics(service):
-    return Metrics("1", service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS)
+    return Metrics("1", service, catalogue.GROUPS_BY_SERVICE[service] | catalogue.CLUSTER_GROUPS)
 
 
 def scrape(metrics, at_s, url="http://h:1", started=1.0):
     """Return the metrics page as if it had been fetched at `at_s`."""
     samples = parse_metrics(metrics.page()[0].decode())
     samples["process_start_time_seconds"] = {(): started}
-    return Page(url, at_s, samples, metrics.hot.top(10))
+    return Scrape(url, at_s, samples, metrics.hot.top(10))
 
 
 def failed_scrape(at_s, url="http://h:1"):
-    return Page(url, at_s, error="Connection refused")
+    return Scrape(url, at_s, error="Connection refused")
 
 
 def test_rates_and_latencies_cover_the_interval_between_scrapes():

@@ -8,7 +8,7 @@ from veltrix.adapters.kafka import (
     KafkaSettings,
 )
 from veltrix.adapters.kafka.read_window import Window
-from veltrix.adapters.kafka.settings import client, consumer
+from veltrix.adapters.kafka.settings import client_config, consumer_config
 from veltrix.ports.log import LogRecord
 
 
@@ -31,7 +31,7 @@ def test_window_ignores_duplicates_and_stops_at_gaps():
 def test_credentials_reach_librdkafka_only_when_security_mode_needs_them(tmp_path: Path):
     plain = KafkaSettings(("one:9092", "two:9092"), username="me", password="hidden", ca_file=tmp_path / "ca")
     assert "hidden" not in repr(plain)
-    config = client(plain)
+    config = client_config(plain)
     assert config["bootstrap.servers"] == "one:9092,two:9092"
     assert config["security.protocol"] == "PLAINTEXT"
     assert not any(name.startswith(("sasl.", "ssl.")) for name in config)
@@ -53,6 +53,6 @@ def test_credentials_reach_librdkafka_only_when_security_mode_needs_them(tmp_pat
         "ssl.certificate.location": str(tmp_path / "certificate"),
         "ssl.key.location": str(tmp_path / "key"),
     }
-    actual = client(secured)
+    actual = client_config(secured)
     assert {name: actual.get(name) for name in expected} == expected
-    assert consumer(secured)["auto.offset.reset"] == "error"
+    assert consumer_config(secured)["auto.offset.reset"] == "error"

@@ -6,7 +6,7 @@ import asyncpg
 import pytest
 
 from veltrix.adapters.postgres import Postgres, PostgresSettings
-from veltrix.adapters.postgres.errors import is_lost, port_error
+from veltrix.adapters.postgres.errors import is_connection_lost, port_error
 from veltrix.ports.errors import Fenced, Mismatch, OutcomeUnknown, PortError, Rejected, Unavailable
 
 
@@ -65,7 +65,7 @@ def test_sqlstate_maps_to_port_error(state: str, writing: type[PortError], readi
     [ConnectionResetError(), TimeoutError(), asyncpg.InterfaceError("x"), asyncpg.InternalClientError("x")],
 )
 def test_lost_connection_makes_write_unknown_and_read_unavailable(error: Exception):
-    assert is_lost(error)
+    assert is_connection_lost(error)
     assert type(port_error(error, writing=True)) is OutcomeUnknown
     assert type(port_error(error, writing=False)) is Unavailable
     assert port_error(KeyError("a defect"), writing=True) is None

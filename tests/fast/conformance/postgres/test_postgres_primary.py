@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from veltrix.adapters.postgres import Postgres, PostgresSettings, connections
-from veltrix.adapters.postgres.connections import Address, Age, NotPrimary, find_primary
+from veltrix.adapters.postgres.connections import Address, NotPrimary, Recency, find_primary
 from veltrix.ports.errors import Unavailable
 
 SETTINGS = PostgresSettings(("silent:1", "standby:1"))
@@ -31,7 +31,7 @@ class FakeHosts:
         self.dropped = 0
         self.promoted_after = promoted_after
         monkeypatch.setattr(connections, "open_link", self.open_link)
-        monkeypatch.setattr(connections, "require_primary", self.see_leading)
+        monkeypatch.setattr(connections, "require_primary", self.require_primary)
 
     async def open_link(self, settings: PostgresSettings, session: str, address: Address) -> Any:
         self.connected.append(address[0])
@@ -41,10 +41,10 @@ class FakeHosts:
         connection = SimpleNamespace(is_closed=lambda: False, is_in_transaction=lambda: False)
         await asyncio.sleep(0.02)
         return SimpleNamespace(
-            age=Age(system=1, timeline=2), drop=self.drop, connection=connection, address=address
+            age=Recency(system=1, timeline=2), drop=self.drop, connection=connection, address=address
         )
 
-    async def see_leading(self, link: Any, oldest: Age) -> None:
+    async def require_primary(self, link: Any, oldest: Recency) -> None:
         self.checks += 1
         if self.checks < self.promoted_after:
             raise NotPrimary("standby:1 is not the primary")
@@ -59,7 +59,7 @@ async def test_promoted_standby_is_found_without_waiting_for_silent_host(
     """The standby is polled over one connection, to spare the servers during the election."""
     hosts = FakeHosts(monkeypatch, promoted_after=3)
     primary = await find_primary(SETTINGS, "probe", BOTH_HOSTS)
-    assert primary.age.timeline == 2
+    assert primary.recency.timeline == 2
     assert sorted(hosts.connected) == ["silent", "standby"]
     assert (hosts.checks, hosts.dropped) == (3, 0)
 

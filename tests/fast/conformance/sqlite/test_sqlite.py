@@ -23,7 +23,7 @@ import pytest
 
 from tests.support import paths
 from tests.support.conformance.adapters import Closable
-from tests.support.conformance.batches import gateway, rows
+from tests.support.conformance.batches import ledger_rows, new_partition_owner
 from tests.support.conformance.notice_examples import notice
 from tests.support.domain.partition import event_spec
 from veltrix.adapters.sqlite import (
@@ -51,7 +51,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import CreateEvent
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.log import Record
-from veltrix.ports.notification.notices import NoticeStatus, Planned
+from veltrix.ports.notification.notices import NoticeStatus, PlannedNotices
 
 STORES: list[Any] = [SqliteLog, SqliteLedger, SqliteNotices, SqliteVault, AccessFile, SqliteCoordinator]
 for_each_store = pytest.mark.parametrize("store", STORES, ids=lambda store: store.__name__)
@@ -271,7 +271,7 @@ async def test_a_failed_commit_fails_its_whole_group(log: SqliteLog, code: int, 
 async def test_unstorable_value_is_rejected_without_stopping_writer_thread(
     log: SqliteLog, ledger: SqliteLedger
 ):
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     appends = [log.append(0, Record(b"%d" % n, "\ud800" if n == 1 else "")) for n in range(3)]
     results = await asyncio.gather(*appends, return_exceptions=True)
     assert [isinstance(result, Rejected) for result in results] == [False, True, False]
@@ -292,7 +292,7 @@ async def test_inserts_of_any_size_use_few_distinct_statements(ledger: SqliteLed
     for count in range(1, 1_300, 37):
         connection.execute("BEGIN IMMEDIATE")
         rows = [(number, b"x") for number in range(count)]
-        statement, values = writer.rows_statement("INSERT INTO facts", rows)
+        statement, values = writer.bulk_insert("INSERT INTO facts", rows)
         statements.add(statement)
         assert connection.execute(statement, values).rowcount == count
         assert connection.execute("SELECT count(*) FROM facts").fetchone() == (count,)
@@ -302,28 +302,28 @@ async def test_inserts_of_any_size_use_few_distinct_statements(ledger: SqliteLed
 
 async def test_a_very_large_batch_is_one_transaction(ledger: SqliteLedger, monkeypatch: pytest.MonkeyPatch):
     """A batch of more rows than one statement may hold is committed whole, or not at all."""
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     event = await driver.create()
     monkeypatch.setattr(writer, "ROWS_MAX", 4)
     changes = await driver.prepare(
         *(driver.register(event, None, *["std"] * seats) for seats in (1, 3, 2, 1, 2))
     )
-    before = await rows(ledger)
+    before = await ledger_rows(ledger)
     forged = replace(changes.registrations[0], arrival=99)
     with pytest.raises(Rejected, match="arrival"):
         await ledger.commit(replace(changes, registrations=[*changes.registrations, forged]))
-    assert await rows(ledger) == before
+    assert await ledger_rows(ledger) == before
     for code, expected in ((sqlite3.SQLITE_FULL, Unavailable), (sqlite3.SQLITE_IOERR_FSYNC, OutcomeUnknown)):
         with failing_commits(ledger, code), pytest.raises(expected):
             await ledger.commit(changes)
-        assert await rows(ledger) == before
+        assert await ledger_rows(ledger) == before
     await ledger.commit(changes)
-    assert len(await rows(ledger, "seats")) == 9
-    assert len(await rows(ledger, "registrations")) == 5
+    assert len(await ledger_rows(ledger, "seats")) == 9
+    assert len(await ledger_rows(ledger, "registrations")) == 5
 
 
 async def test_full_disk_raises_unavailable_until_space_is_free(log: SqliteLog, ledger: SqliteLedger):
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     for store in (log, ledger):
         connection = store._writer.connection  # type: ignore[union-attr]  # it is open for writing
         connection.execute(f"PRAGMA max_page_count = {connection.execute('PRAGMA page_count').fetchone()[0]}")
@@ -344,19 +344,19 @@ async def test_full_disk_raises_unavailable_until_space_is_free(log: SqliteLog, 
 async def test_batch_can_be_committed_again_after_failed_commit(
     ledger: SqliteLedger, code: int, expected: type[PortError]
 ):
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     changes = await driver.prepare(driver.envelope(CreateEvent(event_spec(), "key_hash")))
     with failing_commits(ledger, code), pytest.raises(expected):
         await ledger.commit(changes)
-    assert await rows(ledger, "decisions", "events") == []
+    assert await ledger_rows(ledger, "decisions", "events") == []
     await ledger.commit(changes)
-    assert [table for table, _ in await rows(ledger, "decisions", "events")] == ["events", "decisions"]
+    assert [table for table, _ in await ledger_rows(ledger, "decisions", "events")] == ["events", "decisions"]
 
 
 async def test_cancellation_waits_for_running_commit_to_complete(
     ledger: SqliteLedger, monkeypatch: pytest.MonkeyPatch
 ):
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     event = await driver.create()
     changes = await driver.prepare(*(driver.register(event) for _ in range(5)))
     gate = CommitGate(monkeypatch)
@@ -378,7 +378,7 @@ async def test_cancellation_waits_for_running_commit_to_complete(
 
 async def test_reads_do_not_wait_for_a_commit(ledger: SqliteLedger, monkeypatch: pytest.MonkeyPatch):
     """While a COMMIT lasts, reads answer with what was committed before."""
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     event = await driver.create()
     changes = await driver.prepare(driver.register(event))
     gate = CommitGate(monkeypatch)
@@ -394,9 +394,9 @@ async def test_reads_do_not_wait_for_a_commit(ledger: SqliteLedger, monkeypatch:
 
 
 async def _needs(command: str) -> Any:
-    from veltrix.domain.state import Needs
+    from veltrix.domain.state import RequiredKeys
 
-    return Needs(commands={command})
+    return RequiredKeys(commands={command})
 
 
 async def test_old_records_come_from_the_file(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
@@ -419,7 +419,7 @@ async def test_the_wal_does_not_grow_without_end(
 ):
     """Checkpoints between commits reset the WAL, and resume doing so after a long read."""
     monkeypatch.setattr(writer, "CHECKPOINT_ROWS", 200)
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     wal = tmp_path / "ledger.db-wal"
 
     async def wal_size_after(batches: int) -> int:
@@ -440,14 +440,14 @@ async def test_the_wal_does_not_grow_without_end(
 async def test_read_only_stores_follow_commits_and_refuse_writes(
     tmp_path: Path, log: SqliteLog, ledger: SqliteLedger
 ):
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     await driver.create()
     await log.append(0, Record(b"one"))
     reader = await SqliteLog.open(tmp_path / "log.db", read_only=True)
     copy = await SqliteLedger.open(tmp_path / "ledger.db", read_only=True)
     try:
         assert reader.identity == log.identity
-        assert await rows(copy) == await rows(ledger)
+        assert await ledger_rows(copy) == await ledger_rows(ledger)
         assert [
             record.value for record in await reader.read(partition=0, offset=0, max_records=10, wait_s=1)
         ] == [b"one"]
@@ -458,7 +458,7 @@ async def test_read_only_stores_follow_commits_and_refuse_writes(
             record.value for record in await reader.read(partition=0, offset=1, max_records=10, wait_s=1)
         ] == [b"two"]
         assert await reader.read(partition=0, offset=2, max_records=10, wait_s=0.01) == []
-        assert await rows(copy) == await rows(ledger)
+        assert await ledger_rows(copy) == await ledger_rows(ledger)
         with pytest.raises(Mismatch):
             await reader.read(partition=0, offset=3, max_records=10, wait_s=0)
         with pytest.raises(Unavailable):
@@ -524,7 +524,7 @@ def content_of(path: Path) -> dict[str, list[Any]]:
 def test_queries_repeat_the_conditions_of_partial_indexes():
     """SQLite uses a partial index only if the query repeats its condition, so code and schema must match."""
     ledger, notices = (" ".join(layout(name).script.split()) for name in ("ledger", "notices"))
-    assert schema.UNUSED in ledger
+    assert schema.HAS_UNUSED_KEY in ledger
     for condition in (notice_schema.TARGET, notice_schema.WAITING, notice_schema.OPEN):
         assert condition in notices
 
@@ -535,7 +535,7 @@ def test_waiting_and_held_addons_are_found_by_their_indexes():
     connection.executescript(layout("ledger").script)
     for query, values, index in (
         (queries._WAITING_ADDONS, ("evt",), "seats_waiting"),
-        (queries._PAGE_WAITING, ("evt", -1, 500), "seats_waiting"),
+        (queries._WAITING_ADDON_PAGE, ("evt", -1, 500), "seats_waiting"),
         (load._WAITING_FOR_ADDONS, ("evt", "", 500), "seats_waiting"),
         (sqlite_ledger._DUE, (0, 1, 1, 10, True, True), "registrations_addon_held"),
     ):
@@ -558,7 +558,9 @@ def test_cost_of_fact_page_does_not_grow_with_table_size():
                 (seq, "acme" if seq > size * 0.8 else organizer),
             )
         connection.set_progress_handler(lambda: steps.append(1), 1)
-        assert len(connection.execute(queries._FACTS_OF, ("acme", 0, size // 2, 50)).fetchall()) == 50
+        assert (
+            len(connection.execute(queries._FACTS_OF_ORGANIZER, ("acme", 0, size // 2, 50)).fetchall()) == 50
+        )
         connection.close()
         return len(steps)
 
@@ -568,9 +570,9 @@ def test_cost_of_fact_page_does_not_grow_with_table_size():
 async def test_older_ledger_is_readable_and_upgraded_when_opened_for_writing(tmp_path: Path):
     path = tmp_path / "ledger.db"
     ledger = await SqliteLedger.open(path)
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     await driver.create(event_spec())
-    before = await rows(ledger)
+    before = await ledger_rows(ledger)
     await ledger.close()
     new = layout_of(path)
     with sqlite3.connect(path) as older:
@@ -579,14 +581,14 @@ async def test_older_ledger_is_readable_and_upgraded_when_opened_for_writing(tmp
         older.execute("DROP TABLE published")
     older.close()
     reading = await SqliteLedger.open(path, read_only=True)
-    assert await rows(reading) == before
+    assert await ledger_rows(reading) == before
     times = await reading.times(partition=0, offset=0, seq=1)
     assert times[0] is not None
     assert times[1] is None
     await reading.close()
     for _ in range(2):
         ledger = await SqliteLedger.open(path)
-        assert await rows(ledger) == before
+        assert await ledger_rows(ledger) == before
         assert await ledger.times(partition=0, offset=0, seq=1) == times
         await ledger.close()
         assert layout_of(path) == new
@@ -614,15 +616,15 @@ async def test_an_erasure_finds_every_notice_of_a_person(tmp_path: Path, monkeyp
         partition=0,
         after_seq=0,
         upto_seq=80,
-        planned=Planned([notice(seq, ("anna", "berta")[seq % 2]) for seq in range(1, 81)]),
+        planned=PlannedNotices([notice(seq, ("anna", "berta")[seq % 2]) for seq in range(1, 81)]),
     )
-    erased = Planned(erased=[("evt", "anna")])
+    erased = PlannedNotices(erased=[("evt", "anna")])
     first = [notice(seq).id for seq in range(2, 81, 2)]
     assert await store.record(partition=0, after_seq=80, upto_seq=80, planned=erased) == first
     connection = store._writer.connection
     assert connection.execute("SELECT count(*), max(place) FROM recipients").fetchone() == (80, 80)
     later = [notice(81), notice(82, "berta"), notice(83)]
-    await store.record(partition=0, after_seq=80, upto_seq=83, planned=Planned(later))
+    await store.record(partition=0, after_seq=80, upto_seq=83, planned=PlannedNotices(later))
     assert await store.record(partition=0, after_seq=83, upto_seq=83, planned=erased) == [
         *first,
         later[0].id,
@@ -641,7 +643,7 @@ async def test_read_only_open_of_missing_file_fails_and_creates_nothing(tmp_path
 
 
 async def test_database_constraint_rejects_oversold_pool(ledger: SqliteLedger):
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     await driver.create()
     with pytest.raises(Rejected):
         async with ledger._writer.transaction() as connection:  # type: ignore[union-attr]  # it is open for writing

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.support.conformance.batches import gateway
+from tests.support.conformance.batches import new_partition_owner
 from tests.support.domain.partition import event_spec
 from tests.support.manual_clock import ManualClock
 from veltrix.adapters.sqlite import SqliteLedger
@@ -28,7 +28,7 @@ class SkewedClock(ManualClock):
 async def test_forward_clock_jump_does_not_shorten_hold(tmp_path: Path):
     clock = SkewedClock()
     ledger = await SqliteLedger.open(tmp_path / "ledger.db", clock=clock)
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     event = await driver.create(event_spec(holds=Holds(60)))
     held = await driver.create_registration(event)
     clock.skew_ms = DAY_MS
@@ -50,7 +50,7 @@ async def test_backward_clock_jump_does_not_extend_hold_after_restart(tmp_path: 
     clock.skew_ms = DAY_MS
     ledger = await SqliteLedger.open(tmp_path / "ledger.db", clock=clock)
     clock.skew_ms = 0
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     event = await driver.create(event_spec(holds=Holds(60)))
     held = await driver.create_registration(event)
     await ledger.close()

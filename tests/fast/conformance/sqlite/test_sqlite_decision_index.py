@@ -17,11 +17,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.conformance.batches import LOG, CommandGateway, build_changes, gateway
+from tests.support.conformance.batches import LOG, PartitionOwner, build_changes, new_partition_owner
 from tests.support.conformance.ledger_examples import decision
 from tests.support.domain.partition import event_spec
 from veltrix.adapters.sqlite import SqliteLedger, decision_index, key_filters
-from veltrix.adapters.sqlite.compression import unpacked
+from veltrix.adapters.sqlite.compression import decompress_json
 from veltrix.adapters.sqlite.key_filters import KeyFilter
 from veltrix.adapters.sqlite.schema import BLOCK_SHIFT, KIND
 from veltrix.domain import limits
@@ -41,10 +41,10 @@ async def wait_until_keys_loaded(ledger: SqliteLedger) -> None:
     reading = ledger._key_filters._load_task
     assert reading is not None
     await reading
-    assert ledger._key_filters._complete
+    assert ledger._key_filters._loaded
 
 
-async def switch_to_new_log(ledger: SqliteLedger, driver: CommandGateway) -> CommandGateway:
+async def switch_to_new_log(ledger: SqliteLedger, driver: PartitionOwner) -> PartitionOwner:
     """Rebind the partition to a new log, whose much higher offsets fall into another index block."""
     before = driver.state.next_offset
     head = await ledger.rebind(
@@ -76,7 +76,7 @@ def test_filter_memory_is_bounded_without_false_negatives(monkeypatch: pytest.Mo
     texts = [f"cmd_{number}" for number in range(20_000)]
     for text in texts:
         key_filter.add(text)
-    assert sum(4 * len(words) for words, _ in key_filter._parts) <= 6 * 1_000 * 2
+    assert sum(4 * len(words) for words, _ in key_filter._segments) <= 6 * 1_000 * 2
     assert all(text in key_filter for text in texts)
 
 
@@ -84,7 +84,7 @@ def test_filter_memory_is_bounded_without_false_negatives(monkeypatch: pytest.Mo
 async def test_commands_and_people_are_found_in_old_block(
     ledger: SqliteLedger, tmp_path: Path, reopened: bool
 ):
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     event = await driver.create(event_spec(one_per_email=True))
     command = driver.register(event, "anna")
     first = (await driver.decide(command)).registrations[0]
@@ -109,7 +109,7 @@ async def test_commands_and_people_are_found_in_old_block(
 
 
 async def test_an_earlier_registration_is_found_in_an_old_block(ledger: SqliteLedger):
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     event = await driver.create(event_spec())
     first = await driver.create_registration(event, "anna")
     driver = await switch_to_new_log(ledger, driver)
@@ -123,10 +123,10 @@ async def test_an_earlier_registration_is_found_in_an_old_block(ledger: SqliteLe
 @pytest.mark.parametrize("complete", [False, True])
 async def test_second_decision_of_command_is_rejected_across_blocks(ledger: SqliteLedger, complete: bool):
     """The index is unique only within a block, so the commit must check the other blocks."""
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     command = driver.envelope(driver.register("evt_none").body)
     await driver.decide(command)
-    other_partition = await gateway(ledger, partition=1)
+    other_partition = await new_partition_owner(ledger, partition=1)
     if complete:
         await wait_until_keys_loaded(ledger)
     else:
@@ -157,7 +157,7 @@ CREATE INDEX decisions_by_named ON decisions (id >> 14, person)
 def downgrade_schema(path: Path, version: int) -> None:
     with closing(sqlite3.connect(path, isolation_level=None)) as connection:
         if version == 1:
-            connection.create_function("plain", 1, unpacked)
+            connection.create_function("plain", 1, decompress_json)
             connection.execute("UPDATE facts SET data = plain(data)")
             connection.execute("UPDATE registrations SET snapshot = plain(snapshot)")
         connection.execute("DROP TABLE decisions_by_command")
@@ -171,7 +171,7 @@ async def test_an_older_ledger_is_upgraded(tmp_path: Path, caplog: pytest.LogCap
     """Rows stay readable and decisions are still found. Opening the ledger read-only does not upgrade it."""
     path = tmp_path / "ledger.db"
     ledger = await SqliteLedger.open(path)
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     event = await driver.create(event_spec())
     command = driver.register(event, "anna")
     first = (await driver.decide(command)).registrations[0]
@@ -206,8 +206,8 @@ async def test_decisions_are_found_before_and_after_being_indexed(
     ledger: SqliteLedger, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: int
 ):
     """This holds for the writer, for a read-only connection, and after reopening."""
-    monkeypatch.setattr(decision_index, "STEP", 8)
-    driver = await gateway(ledger)
+    monkeypatch.setattr(decision_index, "INDEX_BATCH_SIZE", 8)
+    driver = await new_partition_owner(ledger)
     event = await driver.create(event_spec(10_000, one_per_email=True))
     commands = [driver.register(event, f"p{number}") for number in range(40)]
     reader = await SqliteLedger.open(tmp_path / "ledger.db", read_only=True)
@@ -241,31 +241,31 @@ async def test_decisions_are_found_before_and_after_being_indexed(
 async def test_key_loading_misses_no_decision_that_is_indexed_meanwhile(
     ledger: SqliteLedger, monkeypatch: pytest.MonkeyPatch
 ):
-    monkeypatch.setattr(decision_index, "STEP", 8)
+    monkeypatch.setattr(decision_index, "INDEX_BATCH_SIZE", 8)
     monkeypatch.setattr(key_filters, "_PAGE_ROWS", 1)
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     event = await driver.create(event_spec(10_000))
     commands = [driver.register(event, f"p{number}") for number in range(30)]
     await driver.decide(*commands[:20])
     await ledger._key_filters.reload(ledger._snapshots)
     await asyncio.sleep(0)  # loading has started and paused between two pages
-    assert not ledger._key_filters._complete
+    assert not ledger._key_filters._loaded
     await driver.decide(*commands[20:])
     await wait_until_keys_loaded(ledger)
     ids = [command.id for command in commands]
-    assert list(ledger._key_filters.commands_among(ids)) == ids
+    assert list(ledger._key_filters.possibly_decided(ids)) == ids
     assert all(ledger._key_filters.may_hold_registration(f"p{number}") for number in range(30))
 
 
 async def test_key_loading_misses_no_decision_made_during_another_takeover(ledger: SqliteLedger):
-    first, second = await gateway(ledger), await gateway(ledger, partition=1)
+    first, second = await new_partition_owner(ledger), await new_partition_owner(ledger, partition=1)
     event = await second.create(event_spec(10_000))
     commands = [second.register(event, f"p{number}") for number in range(20)]
     for command in commands:
         await asyncio.gather(first.take_over(), second.decide(command))
     await wait_until_keys_loaded(ledger)
     ids = [command.id for command in commands]
-    assert list(ledger._key_filters.commands_among(ids)) == ids
+    assert list(ledger._key_filters.possibly_decided(ids)) == ids
 
 
 def schema_version(path: Path) -> int:
@@ -275,7 +275,7 @@ def schema_version(path: Path) -> int:
 
 
 async def test_commands_are_decided_during_key_loading_and_close_leaves_no_task(ledger: SqliteLedger):
-    driver = await gateway(ledger)
+    driver = await new_partition_owner(ledger)
     event = await driver.create(event_spec(1_000))
     for _ in range(5):
         await driver.decide(*(driver.register(event) for _ in range(20)))
@@ -283,8 +283,8 @@ async def test_commands_are_decided_during_key_loading_and_close_leaves_no_task(
     early = driver.register(event, "early")
     await driver.decide(early)
     await wait_until_keys_loaded(ledger)
-    assert not ledger._key_filters.commands_among([driver.envelope(early.body).id])
-    assert ledger._key_filters.commands_among([early.id]) == [early.id]
+    assert not ledger._key_filters.possibly_decided([driver.envelope(early.body).id])
+    assert ledger._key_filters.possibly_decided([early.id]) == [early.id]
     await ledger._key_filters.reload(ledger._snapshots)
     await ledger.close()
     assert asyncio.all_tasks() == {asyncio.current_task()}

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 
 from veltrix.adapters.sqlite import AccessFile, SqliteLedger
-from veltrix.adapters.sqlite.faults import check_files, unusable
+from veltrix.adapters.sqlite.faults import check_files, file_error
 from veltrix.ports.errors import Mismatch
 
 
 def test_memory_error_is_explained(tmp_path: Path):
     """Python raises an error without a text."""
     assert "there is not enough memory; stop other programs" in str(
-        unusable(tmp_path / "a.db", MemoryError())
+        file_error(tmp_path / "a.db", MemoryError())
     )
 
 
@@ -27,7 +27,7 @@ def test_open_file_limit_is_named_as_cause(tmp_path: Path):
     with (tmp_path / "a.db").open("rb") as last:
         resource.setrlimit(resource.RLIMIT_NOFILE, (last.fileno() + 3, hard))
         try:
-            error = unusable(tmp_path / "a.db", sqlite3.OperationalError("unable to open database file"))
+            error = file_error(tmp_path / "a.db", sqlite3.OperationalError("unable to open database file"))
         finally:
             resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
     assert "too many files are open; raise the limit (ulimit -n)" in str(error)
@@ -46,4 +46,4 @@ async def test_file_check_finds_corrupt_pages_outside_the_ledger(tmp_path: Path)
 def test_corrupt_ledger_error_suggests_rebuilding_from_log(tmp_path: Path):
     error = sqlite3.DatabaseError("malformed")
     error.sqlite_errorcode = sqlite3.SQLITE_CORRUPT
-    assert f"veltrix restore --data {tmp_path}" in str(unusable(tmp_path / "ledger.db", error))
+    assert f"veltrix restore --data {tmp_path}" in str(file_error(tmp_path / "ledger.db", error))

@@ -62,7 +62,7 @@ async def test_account_signs_in_only_after_being_linked():
         assert thief.page.status_code == 400, "the callback URL must work only in the original browser"
         other = sign_ins.new_member("other", Role.VIEWER, Profile("Ada", "ada@example.org"))
         await sign_ins.members.save(other)
-        await guest.open(f"/console/sign-in/{await sign_ins.link(other.id)}")
+        await guest.open(f"/console/sign-in/{await sign_ins.create_link(other.id)}")
         await guest.send({"with": "openid"})
         await complete_provider_sign_in(guest)
         assert guest.page.url.path == "/console", "the sign-in link must link the account and sign in"

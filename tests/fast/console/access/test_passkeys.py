@@ -10,7 +10,7 @@ import inspect
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.console.passkeys import send
+from tests.support.console.passkeys import submit_credential
 from veltrix.domain import limits
 from veltrix.ports.members import Role
 
@@ -20,7 +20,7 @@ from veltrix.ports.members import Role
 )
 async def test_malformed_credential_is_refused_with_error_page(credential):
     async with running_console() as (platform, _, sign_in):
-        page = await send(platform, credential)
+        page = await submit_credential(platform, credential)
         assert page.status_code == 400
         assert "The passkey was not accepted" in page.text
         ada = await sign_in()

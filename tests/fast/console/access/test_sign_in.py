@@ -16,7 +16,7 @@ from veltrix.ports.members import Role
 async def test_setup_link_creates_first_owner_and_organization_only_once():
     async with running_console() as (platform, sign_ins, _):
         browser, late = Browser(platform.client()), Browser(platform.client())
-        first, second = await sign_ins.link(""), await sign_ins.link("")
+        first, second = await sign_ins.create_link(""), await sign_ins.create_link("")
         await browser.open(f"/console/sign-in/{first}")
         assert "aria-invalid" in await browser.send({"organizer": "", "name": "Ada", "email": "not one"})
         await browser.send({"organizer": "Müller & Söhne", "name": "Ada", "email": "ada@example.org"})
@@ -36,7 +36,7 @@ async def test_first_owner_can_adopt_an_existing_organizer():
         await platform.open_event(title="The old event")
         platform.organizer = platform.client(await platform.new_key("write", organizer="zoo"))
         browser = Browser(platform.client())
-        page = await browser.open(f"/console/sign-in/{await sign_ins.link('')}")
+        page = await browser.open(f"/console/sign-in/{await sign_ins.create_link('')}")
         assert re.findall(r'name="existing" value="([^"]*)" ?(checked)?', page) == [
             ("acme", "checked"),
             ("zoo", ""),
@@ -49,7 +49,7 @@ async def test_opening_a_link_signs_nobody_in():
     async with running_console() as (platform, sign_ins, sign_in):
         await sign_in()
         (member,) = await sign_ins.members.members("acme")
-        token = await sign_ins.link(member.id)
+        token = await sign_ins.create_link(member.id)
         first, second = Browser(platform.client()), Browser(platform.client())
         for visitor in (first, second):
             await visitor.open(f"/console/sign-in/{token}")
@@ -65,7 +65,7 @@ async def test_cross_site_sign_in_is_refused():
         await sign_in()
         (member,) = await sign_ins.members.members("acme")
         victim = Browser(platform.client(**{"sec-fetch-site": "cross-site"}))
-        for path in (f"/{await sign_ins.link(member.id)}", "/passkey", ""):
+        for path in (f"/{await sign_ins.create_link(member.id)}", "/passkey", ""):
             await victim.open(f"/console/sign-in{path}")
             await victim.send({"email": "owner@example.org", "credential": "{}"}, f"/console/sign-in{path}")
             assert victim.page.status_code == 403
@@ -88,7 +88,7 @@ async def test_member_without_name_is_shown_by_email():
         member = sign_ins.new_member("acme", Role.OWNER, Profile("", "owner@example.org"))
         await sign_ins.members.save(member)
         owner = Browser(platform.client())
-        await owner.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
+        await owner.open(f"/console/sign-in/{await sign_ins.create_link(member.id)}")
         await owner.send({})
         await owner.open("/console/account")
         assert '<p class="quiet">owner@example.org · Owner' in owner.page.text
@@ -106,7 +106,7 @@ async def test_requested_page_opens_after_sign_in():
             other = Browser(platform.client())
             await other.open(requested)
             assert other.page.url.path == "/console/sign-in"
-            await other.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
+            await other.open(f"/console/sign-in/{await sign_ins.create_link(member.id)}")
             await other.send({})
             assert other.page.url.raw_path.decode() == (opened or requested)
 
@@ -125,7 +125,7 @@ async def test_same_site_form_input_survives_sign_out():
         assert preserved.status_code == 403
         assert "Party &amp; &lt;more&gt;" in preserved.text
         (member,) = await sign_ins.members.members("acme")
-        await ada.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
+        await ada.open(f"/console/sign-in/{await sign_ins.create_link(member.id)}")
         await ada.send({})
         created = await ada.client.post("/console/events/new", data=form, headers=same_origin)
         assert created.headers["location"].startswith("/console/events/evt_")

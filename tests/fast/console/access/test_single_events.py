@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.sessions import Profile
 from veltrix.ports.access import Scope
@@ -18,7 +18,7 @@ NEED_EVENT_FILTER = ("replayNotices", "releaseNotices")
 BODY_BY_OPERATION = {
     "replayNotices": {"statuses": ["dead"]},
     "releaseNotices": {"statuses": ["unknown"]},
-    "register": person("Grace"),
+    "register": order_body("Grace"),
 }
 
 
@@ -88,5 +88,5 @@ async def test_restricted_member_cannot_reach_other_events():
                 assert codes[1] != "unknown_registration", operation.name
             else:
                 assert (codes[0] == "single_events_only") == (
-                    not operation.by_event or operation.name in NEED_EVENT_FILTER
+                    not operation.filters_by_event or operation.name in NEED_EVENT_FILTER
                 ), operation.name

@@ -94,7 +94,7 @@ async def test_a_mail_goes_only_to_the_mailbox_that_asked():
     async with running_console() as (platform, sign_ins, _):
         for organizer, email in (("acme", "strasse@example.org"), ("evil", "straße@example.org")):
             await sign_ins.members.save(sign_ins.new_member(organizer, Role.OWNER, Profile(organizer, email)))
-        (first, second) = await sign_ins.members.by_address(sign_ins.address("strasse@example.org"))
+        (first, second) = await sign_ins.members.by_address(sign_ins.address_hash("strasse@example.org"))
         guest = Browser(platform.client())
         await request_sign_in_link(platform, guest, "straße@example.org")
         ((recipient, mail),) = mails(platform)
@@ -212,7 +212,7 @@ async def test_sessions_are_listed_and_ended_singly_or_all_but_current():
         others = []
         for agent in ("Mozilla/5.0 (iPhone) Version/18.0 Safari/604.1", "curl/8", "Firefox/140.0 (Windows)"):
             others.append(Browser(platform.client(**{"user-agent": agent})))
-            await others[-1].open(f"/console/sign-in/{await sign_ins.link(member.id)}")
+            await others[-1].open(f"/console/sign-in/{await sign_ins.create_link(member.id)}")
             await others[-1].send({})
         text = await ada.open("/console/account")
         for shown in ("Safari on iPhone", "Unknown browser", "Firefox on Windows", "This browser"):

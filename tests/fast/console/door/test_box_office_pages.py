@@ -12,7 +12,7 @@ from tests.support.console.browsing import Browser, running_console
 from tests.support.console.door import sign_in_phone
 from tests.support.console.door_payments import TWENTY_SEATS, payment_of
 from tests.support.seats import THEATRE, party
-from tests.support.series.series import create_weekly_series, dates, wait_for_series
+from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 
 
 async def open_box_office(platform, **settings):
@@ -81,7 +81,7 @@ async def open_box_office_for_series(platform):
     await cashier.open(link[link.index("/door/") :])
     await cashier.send({"name": "Tom"})
     await cashier.open(f"/door/{first}/box-office")
-    return series, [date["event"] for date in await dates(platform, series)], cashier
+    return series, [date["event"] for date in await fetch_dates(platform, series)], cashier
 
 
 @pytest.mark.usefixtures("nothing_is_cached")

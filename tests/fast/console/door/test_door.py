@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.console.browsing import Browser, running_console
 from tests.support.console.door import sign_in_phone
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.domain.credentials import ticket_url
 from veltrix.ports.members import Role
 
@@ -254,7 +254,7 @@ async def test_check_in_device_from_previous_release_keeps_working():
     async with running_console() as (platform, _, sign_in):
         event, member = await platform.open_event(), await sign_in(Role.DOOR)
         access = platform.service.features.door_access
-        entry = await platform.service.base.event_cache.find(event)
+        entry = await platform.service.foundation.event_cache.find(event)
         secret = await access.create_device(entry, "The door", "", platform.clock.now_ms() + 3_600_000, [])
         member.client.cookies.set(f"veltrix_door_{event[-12:]}", secret, path="/")
         assert (await member.client.get(f"/door/{event}/tickets")).status_code == 200
@@ -271,7 +271,7 @@ async def test_helpers_find_people_by_their_address():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         registration = (await platform.register(event)).json()["registration"]
-        await platform.register(event, person("Eve"))
+        await platform.register(event, order_body("Eve"))
         phone, _ = await sign_in_phone(platform, sign_in, event)
 
         async def search(text):
@@ -282,7 +282,7 @@ async def test_helpers_find_people_by_their_address():
         assert await search("ada@EXAMPLE") == [registration["id"]]
         assert len(await search("example.org")) == 2
         seats = [{"category": "std"}, {"category": "std", "attendee": {"name": "Léa Martin"}}]
-        party = (await platform.register(event, person("Jonas") | {"seats": seats})).json()
+        party = (await platform.register(event, order_body("Jonas") | {"seats": seats})).json()
         number = party["registration"]["seats"][0]["number"]
         link = f"/v1/registrations/{party['link']}"
         assert (await platform.public.post(f"{link}/cancel", json={"seat": number})).is_success

@@ -15,9 +15,9 @@ from PIL import Image
 from tests.support.console.browsing import Browser, running_console
 from tests.support.console.door import sign_in_phone
 from tests.support.console.door_payments import TWENTY_SEATS, payment_of
-from tests.support.platform import new_idempotency_key, person
+from tests.support.platform import new_idempotency_key, order_body
 from tests.support.site.conference import ACCOUNT
-from tests.support.site.order_page import sums
+from tests.support.site.order_page import amounts_by_kind
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 NOW = "2026-01-01T10:00:00Z"
@@ -60,7 +60,7 @@ async def test_organizer_undoes_cash_recorded_for_wrong_person():
     """The buyer then owes the money again. A helper cannot undo cash after a later bank transfer."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"transfer": ACCOUNT}, **TWENTY_SEATS)
-        order = (await platform.register(event, person("Mia"))).json()
+        order = (await platform.register(event, order_body("Mia"))).json()
         registration = order["registration"]["id"]
         phone, _ = await sign_in_phone(platform, sign_in, event)
 
@@ -82,7 +82,7 @@ async def test_organizer_undoes_cash_recorded_for_wrong_person():
         assert "Undo payment" not in text
         assert await payment_of(platform, registration) == ("confirmed", 0, 2500)
         page = (await platform.public.get(f"/r/{order['link']}?lang=en")).text
-        assert sums(page) == {"To pay": "€25.00"}
+        assert amounts_by_kind(page) == {"To pay": "€25.00"}
         assert await record_cash(2) == "paid"
         transfer = {"amount_minor": 2500, "source": "transfer"}
         await platform.organizer.post(f"/v1/registrations/{registration}/payments", json=transfer)
@@ -119,7 +119,7 @@ async def test_a_guest_pays_by_phone_at_the_door():
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         event = await platform.open_event(payment={"online": {}, "at_door": True}, **TWENTY_SEATS)
-        order = (await platform.register(event, person("Adalind", payment="at_door"))).json()
+        order = (await platform.register(event, order_body("Adalind", payment="at_door"))).json()
         registration = order["registration"]["id"]
         phone, _ = await sign_in_phone(platform, sign_in, event)
         picture = await phone.get(f"/door/{event}/payers/{registration}")
@@ -149,7 +149,7 @@ async def test_online_payment_is_not_offered_for_real_ticket_in_test_mode():
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(payment={"online": {}, "at_door": True}, **TWENTY_SEATS)
-        link = (await platform.register(event, person(payment="at_door"))).json()["link"]
+        link = (await platform.register(event, order_body(payment="at_door"))).json()["link"]
         phone, _ = await sign_in_phone(platform, sign_in, event)
         settings = (await phone.get(f"/door/{event}/settings")).json()
         assert (settings["cash"], settings["online"]) == (True, False)

@@ -14,7 +14,7 @@ from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.messaging.accounts import mail_account_harness
 from tests.support.payments.shop import eventually
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.console.common.event_days import split_into_days
 from veltrix.console.event import days as day_pages
 from veltrix.domain.events.event import Day
@@ -50,7 +50,7 @@ async def test_a_course_is_one_event_with_one_price():
             assert expected in page
         for listed in (await ada.open("/console"), (await platform.public.get("/e/acme")).text):
             assert "8 Thursdays from 16 January 2031" in normalize_text(listed)
-        link = (await platform.register(event, person(category="ticket"))).json()["link"]
+        link = (await platform.register(event, order_body(category="ticket"))).json()["link"]
         assert "Thu 16 Jan 2031, 18:00" in normalize_text(
             (await platform.public.get(f"/r/{link}/tickets")).text
         )
@@ -80,7 +80,7 @@ async def test_a_day_is_moved_and_another_cancelled_with_a_refund():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         event = await create_course(platform, ada)
-        created = (await platform.register(event, person(category="ticket"))).json()
+        created = (await platform.register(event, order_body(category="ticket"))).json()
         path = f"/v1/registrations/{created['registration']['id']}"
         assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 18000})).is_success
         assert "1 person gets an e-mail" in await ada.open(f"/console/events/{event}/days/day-2/move")
@@ -109,7 +109,7 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
             **span, time_zone="UTC", days=times | {"rule": "FREQ=WEEKLY;COUNT=3"}
         )
         created = (await platform.register(event)).json()
-        await platform.register(event, person("Bo"))
+        await platform.register(event, order_body("Bo"))
         ada, order = await sign_in(), f"/r/{created['link']}"
         dialog = await ada.open(f"/console/events/{event}/door?show=ticket")
         await ada.send(form_of(dialog) | {"ticket": created["registration"]["seats"][0]["ticket"]})
@@ -228,7 +228,7 @@ async def test_payments_page_separates_decided_and_undecided_refunds():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         event = await create_course(platform, ada)
-        created = (await platform.register(event, person(category="ticket"))).json()
+        created = (await platform.register(event, order_body(category="ticket"))).json()
         path = f"/v1/registrations/{created['registration']['id']}"
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 18000})
         await platform.organizer.post(f"/v1/events/{event}/days/day-3/cancel", json={"refund": True})
@@ -261,7 +261,7 @@ async def test_cancelling_day_or_event_warns_if_sending_limit_delays_mail(tmp_pa
         event = await create_course(harness.platform, ada)
         path, warning = f"/console/events/{event}", "The last e-mail leaves on"
         for name in ("Bo", "Cy"):
-            await harness.platform.register(event, person(name, category="ticket"))
+            await harness.platform.register(event, order_body(name, category="ticket"))
         assert warning not in await ada.open(f"{path}/days/day-3/cancel")
         await harness.save(sending_limits={"per_day": 1})
         assert warning in await ada.open(f"{path}/days/day-3/cancel")

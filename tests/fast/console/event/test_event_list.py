@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import person
+from tests.support.platform import order_body
 from tests.support.series.series import create_weekly_series
 from veltrix.console.common.sale_status import occupancy_of, sale_of
 from veltrix.domain import limits
@@ -58,7 +58,7 @@ async def test_event_list_shows_seats_sold_and_money_received():
             ],
             payment={"at_door": True},
         )
-        response = await platform.register(event, person("Ada"))
+        response = await platform.register(event, order_body("Ada"))
         text = await (ada := await sign_in()).open("/console")
         assert "<b>1</b> of 3" in text and "€0" in text
         await ada.open(f"/console/events/{event}/people/{response.json()['registration']['id']}")

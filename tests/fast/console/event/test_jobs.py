@@ -12,7 +12,7 @@ from python_calamine import CalamineWorkbook
 
 from tests.support.console.browsing import running_console
 from tests.support.console.jobs import figures, wait_for_job_page
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.ports.members import Role
 
 PEOPLE_CSV = "Wer,Kontakt,Karte\nŁukasz Żółć,lukasz@example.org,std\nNo Mail,nothing,std\n".encode()
@@ -61,7 +61,7 @@ async def test_bulk_action_applies_to_filtered_orders_and_viewers_only_download(
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for name in ("Ada", "Adam", "Bob"):
-            await platform.register(event, person(name))
+            await platform.register(event, order_body(name))
         ada = await sign_in()
         people = f"/console/events/{event}/people?q=ada"
         await ada.open(people)

@@ -11,7 +11,7 @@ import re
 
 from tests.support.console.browsing import running_console
 from tests.support.messaging.accounts import until
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.ports.members import Role
 
 MESSAGE_FIELDS = {"subject.en": "News: {{ title }}", "text.en": "Hello {{ name }}", "guests": "1"}
@@ -21,8 +21,8 @@ async def test_message_is_previewed_scheduled_drafted_and_deleted():
     """The message is scheduled two days before the event, which starts on 1 May 2031 at 08:00 UTC."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        await platform.register(event, person("Ada"))
-        await platform.register(event, person("Bob"))
+        await platform.register(event, order_body("Ada"))
+        await platform.register(event, order_body("Bob"))
         member, pages = await sign_in(Role.MANAGER), f"/console/events/{event}/messages"
         await member.open(f"{pages}/new?status=confirmed&q=ada")
         fields = MESSAGE_FIELDS | {"status": "confirmed", "q": "ada", "when": "before_start"}
@@ -70,7 +70,7 @@ async def test_message_to_earlier_attendees_counts_only_those_who_consented():
         text = await ada.send({}, f"{page}/news")
         assert "The question was added" in text and "Add the question" not in text
         for name, agrees in (("Ada", True), ("Bob", False), ("Eve", True)):
-            await platform.register(earlier, person(name, answers={"news": agrees}))
+            await platform.register(earlier, order_body(name, answers={"news": agrees}))
         assert f'name="earlier.{earlier}"' in await ada.open(f"/console/events/{event}/messages/new")
         content = {"subject.en": "Come to {{ title }}", "text.en": "Hello {{ name }}"}
         audience = {"audience": "earlier", f"earlier.{earlier}": "1", "when": "now"}
@@ -83,7 +83,7 @@ async def test_message_to_earlier_attendees_counts_only_those_who_consented():
 async def test_a_message_that_is_sent_now_cannot_be_changed_any_more():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         member, pages = await sign_in(Role.MANAGER), f"/console/events/{event}/messages"
         await member.open(f"{pages}/new")
         page = await member.send(MESSAGE_FIELDS | {"when": "now", "action": "sure"})
@@ -96,8 +96,8 @@ async def test_a_message_to_selected_people_reaches_only_them():
     """The selection comes from the URL and has no visible field, but must survive submitting the form."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        await platform.register(event, person("Ada"))
-        bob = (await platform.register(event, person("Bob"))).json()["registration"]["id"]
+        await platform.register(event, order_body("Ada"))
+        bob = (await platform.register(event, order_body("Bob"))).json()["registration"]["id"]
         member = await sign_in()
         assert "<b>Bob</b>" in await member.open(f"/console/events/{event}/messages/new?registrations={bob}")
         await member.send(MESSAGE_FIELDS | {"when": "now", "action": "sure"})
@@ -109,7 +109,7 @@ async def test_a_message_is_shown_formatted_and_can_be_sent_again():
     """Markdown is rendered and typed HTML is escaped, both in the preview and after sending."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         member, fields = (
             await sign_in(),
             MESSAGE_FIELDS | {"text.en": "**Bring** <u>it</u>, {{ name }}", "when": "now"},

@@ -9,7 +9,7 @@ import asyncio
 import re
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import EVENT, person
+from tests.support.platform import EVENT, order_body
 from veltrix.console.common.api import MemberApi
 from veltrix.console.event import overview
 from veltrix.console.event.sales_chart import HOUR_MS, Curve, chart_of
@@ -33,7 +33,7 @@ async def test_the_overview_shows_what_was_sold_and_who_has_not_paid():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PAID_EVENT)
         for name in ("Ada", "Bo"):
-            await platform.register(event, person(name))
+            await platform.register(event, order_body(name))
         ada = await sign_in()
         text = page_text(await ada.open(f"/console/events/{event}"))
         for expected in ("Tickets 2 of 3 · 2 since yesterday", "Still owed €20 2 orders"):
@@ -54,7 +54,7 @@ async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
 
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PAID_EVENT)
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         ada = await sign_in()
         monkeypatch.setattr(MemberApi, "read", slow_read)
         monkeypatch.setattr(overview, "_SUMMARY_TIMEOUT_S", 0.01)
@@ -69,7 +69,7 @@ async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
 async def test_overview_flags_owed_refund_missing_account_and_planned_sale():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PAID_EVENT)
-        registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
+        registration_id = (await platform.register(event, order_body("Ada"))).json()["registration"]["id"]
         paid = {"amount_minor": 1000}
         assert (
             await platform.organizer.post(f"/v1/registrations/{registration_id}/payments", json=paid)
@@ -96,7 +96,7 @@ async def test_comparison_event_defaults_to_same_title_and_choice_is_remembered(
         for title, year in (("Gala", 2029), ("Party 2030", 2030), ("Party 2031", 2031)):
             times = {"starts_at": f"{year}-06-01T10:00", "ends_at": f"{year}-06-01T18:00"}
             events[title] = await platform.open_event(title=title, **times)
-            await platform.register(events[title], person("Ada"))
+            await platform.register(events[title], order_body("Ada"))
         ada, page = await sign_in(), f"/console/events/{events['Party 2031']}"
         assert "Party 2030: 0 at this point" in await ada.open(page)
         assert "Gala: 0 at this point" in await ada.open(f"{page}?beside={events['Gala']}")
@@ -109,7 +109,7 @@ async def test_the_live_view_has_the_numbers_of_the_api():
     """Only the organizer can read the queue length (`in_line`)."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PAID_EVENT)
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         text = page_text(await (await sign_in()).open(f"/console/events/{event}/live"))
         assert "Tickets 1 of 3 Tickets per second – In line 0 Waitlist 0" in text
         assert (await platform.organizer.get(f"/v1/events/{event}/seats")).json()["in_line"] == 0
@@ -171,7 +171,7 @@ async def test_cancelled_event_can_be_deleted_only_without_registrations():
         for registration_count in (0, 1):
             event = await platform.open_event(slug=f"event-{registration_count}")
             if registration_count:
-                await platform.register(event, person("Bo"))
+                await platform.register(event, order_body("Bo"))
             assert "Delete event" not in await ada.open(f"/console/events/{event}")
             await platform.organizer.post(f"/v1/events/{event}/cancel")
             assert ("Delete event" in await ada.open(f"/console/events/{event}")) is (not registration_count)
@@ -227,8 +227,8 @@ async def test_refused_payment_webhooks_are_flagged_only_to_their_organizer():
 async def test_waitlist_figure_counts_people_rather_than_orders():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PAID_EVENT, waitlist={"size": 9})
-        await platform.register(event, person("Ada", seats=3))
-        await platform.register(event, person("Bo", seats=2))
+        await platform.register(event, order_body("Ada", seats=3))
+        await platform.register(event, order_body("Bo", seats=2))
         assert "Waitlist 2 in 1 order" in page_text(await (await sign_in()).open(f"/console/events/{event}"))
 
 
@@ -241,7 +241,7 @@ async def test_early_bird_sales_count_under_their_regular_ticket_type():
     }
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PAID_EVENT | {"categories": [early, regular]})
-        await platform.register(event, person(category="early"))
+        await platform.register(event, order_body(category="early"))
         text = page_text(await (await sign_in()).open(f"/console/events/{event}"))
         assert "Regular €10 1 of 3" in text and "Early bird" not in text
 

@@ -11,11 +11,11 @@ from dataclasses import replace
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.console.calibrator import HeldCalibrator
+from tests.support.console.calibrator import BlockingCalibrator
 from tests.support.messaging.accounts import mail_account_harness
 from tests.support.planning import CALIBRATION, SETUP
-from tests.support.platform import person
-from veltrix.console.event.plan_view import PlanWords
+from tests.support.platform import order_body
+from veltrix.console.event.plan_view import PredictionPresenter
 from veltrix.formatting.formatter import Formatter
 from veltrix.planning.inputs import DrawState, Recovery, Situation, Tls
 from veltrix.planning.prediction import predict
@@ -49,7 +49,10 @@ def test_page_explains_when_idle_processes_already_exceed_the_memory():
     plan = PlanOut(
         people=9, seats=9, draw=DrawState.POSSIBLE, measurement=MeasurementStatus.DONE, prediction=prediction
     )
-    assert "even without visitors" in PlanWords(Formatter("en", now_ms=0)).view(prediction, plan).detail
+    assert (
+        "even without visitors"
+        in PredictionPresenter(Formatter("en", now_ms=0)).view(prediction, plan).detail
+    )
 
 
 async def test_page_shows_verdict_chart_and_suggestions_for_the_operator():
@@ -94,7 +97,7 @@ async def test_only_own_events_are_offered_and_invalid_input_is_shown_with_error
             platform.client(await platform.new_key("write", organizer="b")),
         )
         foreign_event = await platform.open_event()
-        await platform.register(foreign_event, person("Bo"))
+        await platform.register(foreign_event, order_body("Bo"))
         platform.organizer, ada, path = organizer, await sign_in(), f"/console/events/{event}/plan"
         text = await ada.open(path)
         assert f'value="{earlier}"' in text and foreign_event not in text
@@ -103,12 +106,12 @@ async def test_only_own_events_are_offered_and_invalid_input_is_shown_with_error
         for people in "many", "0", "1.5", "10000001":
             text = await ada.open(f"{path}?people={people}")
             assert "from 1 to 10,000,000" in text and f'value="{people}"' in text
-        await platform.register(earlier, person("Ada"))
+        await platform.register(earlier, order_body("Ada"))
         assert "Yes, everyone" in await ada.open(f"{path}?arrival={earlier}")
 
 
 async def test_members_who_may_write_start_the_measurement():
-    calibrator = HeldCalibrator()
+    calibrator = BlockingCalibrator()
     async with running_console(calibrator=calibrator) as (platform, _, sign_in):
         path = f"/console/events/{await platform.open_event()}/plan"
         ada, viewer = await sign_in(), await sign_in(role=Role.VIEWER)
@@ -140,7 +143,7 @@ async def test_page_names_cli_command_when_it_cannot_measure():
 )
 def test_ranges_are_rounded_outwards(low, high, expected):
     """A displayed range must not promise more than the model does."""
-    assert PlanWords(Formatter("en", now_ms=0)).span(Estimate(low, low, high)) == expected
+    assert PredictionPresenter(Formatter("en", now_ms=0)).span(Estimate(low, low, high)) == expected
 
 
 def test_every_change_resource_and_trouble_kind_has_a_text():

@@ -10,7 +10,7 @@ from html import unescape
 from pypdfium2 import PdfDocument
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import person
+from tests.support.platform import order_body
 from tests.support.printing import text_of
 from veltrix.ports.members import Role
 
@@ -24,7 +24,7 @@ async def test_the_design_is_saved_and_printed():
         form = {"questions": [{"key": "firm", "label": "Company"}]}
         event = await platform.open_event(pools=[{"key": "main", "capacity": 3}], form=form)
         for name in ("Ada", "Bob"):
-            await platform.register(event, person(name, answers={"firm": "Löwen GmbH"}))
+            await platform.register(event, order_body(name, answers={"firm": "Löwen GmbH"}))
         ada = await sign_in()
         page = f"/console/events/{event}/print"
         assert page in await ada.open(f"/console/events/{event}/files")
@@ -47,7 +47,7 @@ async def test_the_design_is_saved_and_printed():
 async def test_certificate_and_list_designs_are_saved_for_all_events_and_printed():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         ada = await sign_in()
         page = f"/console/events/{event}/print"
         for kind, fields in (("certificates", {"heading": "Thanks"}), ("lists", {"signature": "1"})):
@@ -66,7 +66,7 @@ async def test_one_badge_is_printed_from_a_persons_page():
     """The link leads to a form that prints only this registration."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(pools=[{"key": "main", "capacity": 3}])
-        orders = [(await platform.register(event, person(name))).json() for name in ("Ada", "Bob")]
+        orders = [(await platform.register(event, order_body(name))).json() for name in ("Ada", "Bob")]
         ada = await sign_in()
         registration_id = orders[1]["registration"]["id"]
         text = await ada.open(f"/console/events/{event}/people/{registration_id}")

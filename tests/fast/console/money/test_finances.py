@@ -13,7 +13,7 @@ from tests.support.console.browsing import running_console
 from tests.support.console.money import figures
 from tests.support.payments.questions import StatementImporter, statement
 from tests.support.payments.refund_files import RefundFileClient
-from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from veltrix.ports.members import Role
 from veltrix.texts import CONSOLE_LANGUAGES, texts
 
@@ -24,7 +24,7 @@ async def create_two_unpaid_orders(platform):
     """Create orders of 25 euros for Ada (event Spring) and Bob (event Autumn)."""
     return [
         await order_by_transfer(
-            platform, await platform.open_event(**TERMS, slug=title.lower(), title=title), name
+            platform, await platform.open_event(**TRANSFER_PAYMENT, slug=title.lower(), title=title), name
         )
         for name, title in (("Ada", "Spring"), ("Bob", "Autumn"))
     ]
@@ -157,7 +157,10 @@ async def test_an_event_shows_the_same_open_refunds_as_finances():
     undecided amount only if it differs from the total.
     """
     async with running_console() as (platform, _, sign_in):
-        refund_client, owner = RefundFileClient(platform, await platform.open_event(**TERMS)), await sign_in()
+        refund_client, owner = (
+            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
+            await sign_in(),
+        )
         for name, paid_minor, total, mentions_undecided in (
             ("Ada", 2500, "€25", False),
             ("Bob", 3300, "€58", True),

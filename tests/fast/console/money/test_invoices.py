@@ -15,12 +15,12 @@ from tests.support.invoices.business import (
     BANK,
     SELLER,
     TAXED_EVENT,
-    books,
+    export_accounting,
     post_payment,
     register_buyer,
     request_invoice,
 )
-from tests.support.platform import EVENT, local_today, new_idempotency_key, person
+from tests.support.platform import EVENT, local_today, new_idempotency_key, order_body
 from veltrix.ports.members import Role
 
 BOOKS_PAGE = "/console/finances/books"
@@ -31,7 +31,7 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**TAXED_EVENT)
-        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
+        registration_id = (await platform.register(event, order_body())).json()["registration"]["id"]
         owner = await sign_in()
         await owner.open("/console/invoices")
         text = await owner.send({"name": "Harbour Society", "city": "Hamburg", "action": "save"})
@@ -106,7 +106,7 @@ async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
         event = await platform.open_event(**(TAXED_EVENT | terms))
         ids = []
         for name in ("Ada", "Bo"):
-            order = (await platform.register(event, person(name, 2) | {"invoice": {}})).json()
+            order = (await platform.register(event, order_body(name, 2) | {"invoice": {}})).json()
             ids.append(order["registration"]["id"])
         added = await platform.organizer.post(
             f"/v1/registrations/{ids[1]}/seats",
@@ -115,7 +115,7 @@ async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
         )
         assert added.status_code == 200, added.text
         await post_payment(platform, ids[1], 35700)
-        await books(platform, f"{local_today():%Y-%m}")
+        await export_accounting(platform, f"{local_today():%Y-%m}")
         treasurer = await sign_in()
         rows = [row for row in (await treasurer.open(BOOKS_PAGE)).split("<tr>") if "PARTY-" in row]
         assert [(ids[0] in row, "€238.00" in row, "address missing" in row) for row in rows] == [
@@ -181,7 +181,7 @@ async def test_receipt_mode_uses_receipt_wording_and_warns_about_vat():
             for page in pages:
                 assert ("Receipts show the VAT that you enter" in await owner.open(page)) == receipts
             assert ("receipts show it" in await owner.open("/console/invoices")) == receipts
-        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
+        registration_id = (await platform.register(event, order_body())).json()["registration"]["id"]
         await post_payment(platform, registration_id, 11900)
         path = f"/console/events/{event}/people/{registration_id}"
         texts = [await owner.open(path), await owner.open(f"{path}/invoices"), await owner.send({})]
@@ -195,7 +195,7 @@ async def test_viewer_sees_invoice_details_but_no_forms():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**TAXED_EVENT)
-        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
+        registration_id = (await platform.register(event, order_body())).json()["registration"]["id"]
         bob = await sign_in(Role.VIEWER)
         assert "Set up invoices" not in await bob.open("/console/invoices")
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
@@ -210,7 +210,7 @@ async def test_person_page_shows_refund_account_when_money_is_owed():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**(TAXED_EVENT | {"payment": {"transfer": BANK}}))
-        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
+        registration_id = (await platform.register(event, order_body())).json()["registration"]["id"]
         await post_payment(platform, registration_id, 12000)
         treasurer = await sign_in()
         path = f"/console/events/{event}/people/{registration_id}"

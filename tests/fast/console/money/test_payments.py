@@ -21,7 +21,7 @@ from python_calamine import CalamineWorkbook
 
 from tests.support.console.browsing import running_console
 from tests.support.console.money import figures
-from tests.support.invoices.business import BANK, books
+from tests.support.invoices.business import BANK, export_accounting
 from tests.support.payments.questions import EventPaymentsClient
 from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.refunds import (
@@ -39,13 +39,13 @@ from tests.support.payments.shop import (
     send_payment_webhook,
     start_online_payment,
 )
-from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import POLL_S, local_today, new_idempotency_key, person
-from tests.support.series.bookings import book, booking
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
+from tests.support.platform import POLL_S, local_today, new_idempotency_key, order_body
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.changes import series_mails
-from tests.support.series.date_changes import registration as registration_of
+from tests.support.series.date_changes import fetch_registration as registration_of
 from tests.support.series.series import create_weekly_series
-from tests.support.site.order_page import read, sums
+from tests.support.site.order_page import amounts_by_kind, fetch_page_text
 from veltrix.console.common.failed_refunds import describe_refund_failure
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.limits import NEWEST_RULES
@@ -62,11 +62,11 @@ async def refund_dialog(browser) -> str:
 
 async def test_unmatched_payments_are_accepted_split_or_dismissed():
     async with running_console() as (platform, _, sign_in):
-        payments = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        payments = EventPaymentsClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada, bo, cleo = [
             await order_by_transfer(platform, payments.event, name) for name in ("Ada", "Bo", "Cleo")
         ]
-        await payments.send(f"{ada['payment']['reference']};24,00", "Donation;13,00")
+        await payments.import_statement(f"{ada['payment']['reference']};24,00", "Donation;13,00")
         owner, path = await sign_in(), f"/console/events/{payments.event}/payments"
         text = await owner.open(path)
         assert "Ask for €1" in text
@@ -88,7 +88,7 @@ async def test_unmatched_payments_are_accepted_split_or_dismissed():
         await owner.send(amounts | {f"amount.{bo['id']}": "3", "action": "divide"})
         assert [(await payments.balance(buyer))[1] for buyer in (bo, cleo)] == [300, 1000]
 
-        await payments.send("Rent;700,00")
+        await payments.import_statement("Rent;700,00")
         await owner.open(path)
         text = await owner.send({"action": "dismiss"})
         assert "open question" not in text
@@ -99,7 +99,7 @@ async def test_manual_payment_records_date_and_method_and_can_be_undone():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"transfer": BANK})
-        order = (await platform.register(event, person("Ada"))).json()
+        order = (await platform.register(event, order_body("Ada"))).json()
         ada, path = await sign_in(), f"/console/events/{event}/people/{order['registration']['id']}"
         await ada.open(path)
         today = local_today()
@@ -109,7 +109,7 @@ async def test_manual_payment_records_date_and_method_and_can_be_undone():
         day = today.replace(day=1) - timedelta(days=1)
         text = await ada.send(paid | {"day": f"{day}"}, path)
         assert f"by bank transfer, {day.day}\N{NO-BREAK SPACE}{day:%b}" in text
-        with zipfile.ZipFile(io.BytesIO(await books(platform, f"{day:%Y-%m}"))) as archive:
+        with zipfile.ZipFile(io.BytesIO(await export_accounting(platform, f"{day:%Y-%m}"))) as archive:
             book = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{day:%Y-%m}.xlsx")))
         _, [moved_on, _, payer, _, method, *_] = book.get_sheet_by_index(1).to_python()
         assert (moved_on, payer, method) == (day, "Ada", "by bank transfer")
@@ -118,7 +118,7 @@ async def test_manual_payment_records_date_and_method_and_can_be_undone():
         assert ada.confirmation.startswith("Undo the payment of €25 by Ada?")
         assert "Undo payment" not in text
         page = (await platform.public.get(f"/r/{order['link']}?lang=en")).text
-        assert sums(page) == {"To pay": "€25.00"}
+        assert amounts_by_kind(page) == {"To pay": "€25.00"}
         second_undo = {"amount_minor": -2500, "mistaken": True}
         refused = await platform.organizer.post(
             f"/v1/registrations/{order['registration']['id']}/payments", json=second_undo
@@ -128,10 +128,10 @@ async def test_manual_payment_records_date_and_method_and_can_be_undone():
 
 async def test_payment_confirmed_as_duplicate_is_not_recorded_again():
     async with running_console() as (platform, _, sign_in):
-        payments = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        payments = EventPaymentsClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada = await order_by_transfer(platform, payments.event, "Ada")
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
-        await payments.send(f"{ada['payment']['reference']};25,00")
+        await payments.import_statement(f"{ada['payment']['reference']};25,00")
         owner = await sign_in()
         text = await owner.open(f"/console/events/{payments.event}/payments")
         (action,) = re.findall(r'name="action" value="(\w+)">Yes', text)
@@ -142,8 +142,8 @@ async def test_payment_confirmed_as_duplicate_is_not_recorded_again():
 
 async def test_viewer_sees_unmatched_payments_without_actions():
     async with running_console() as (platform, _, sign_in):
-        payments = EventPaymentsClient(platform, await platform.open_event(**TERMS))
-        await payments.send("Donation;13,00")
+        payments = EventPaymentsClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        await payments.import_statement("Donation;13,00")
         bob = await sign_in(Role.VIEWER)
         text = await bob.open(f"/console/events/{payments.event}/payments")
         assert "Donation" in text
@@ -153,7 +153,7 @@ async def test_viewer_sees_unmatched_payments_without_actions():
 async def test_statement_preview_shows_sums_and_records_nothing():
     """When uploaded to another event, the preview links to the matching event."""
     async with running_console() as (platform, _, sign_in):
-        payments = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        payments = EventPaymentsClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada = await order_by_transfer(platform, payments.event, "Ada")
         owner, path = await sign_in(), f"/console/events/{payments.event}/payments/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await owner.open(path)))
@@ -171,7 +171,7 @@ async def test_statement_preview_shows_sums_and_records_nothing():
             path, data=fields | {"action": "check", "kind": "payments"}, files={"file": ("a.csv", bank)}
         )
         assert "No new payments" in repeated.text and "Record payments" not in repeated.text
-        other = await platform.open_event(**TERMS, slug="spring")
+        other = await platform.open_event(**TRANSFER_PAYMENT, slug="spring")
         await create_weekly_series(platform, event=payments.event)
         response = await owner.client.post(
             f"/console/events/{other}/files",
@@ -190,7 +190,7 @@ async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         event = await platform.open_event(payment={"online": {}})
-        order = (await platform.register(event, person("Ada"))).json()
+        order = (await platform.register(event, order_body("Ada"))).json()
         registration, link = order["registration"]["id"], order["link"]
         response = await platform.public.post(
             f"/v1/registrations/{link}/online-payments",
@@ -245,7 +245,7 @@ async def test_jointly_paid_date_is_not_mistaken_for_transferred_ticket():
         events = [await platform.open_event(slug=slug, payment={"online": {}}) for slug in ("one", "two")]
         links = [
             booked_date["link"]
-            for booked_date in (await book(platform, booking(events, payment="online"))).json()["dates"]
+            for booked_date in (await book(platform, booking_body(events, payment="online"))).json()["dates"]
         ]
         provider.pay((await start_online_payment(platform, links[0]))["id"])
         await platform.public.get(f"/r/{links[0]}/paid")
@@ -265,7 +265,7 @@ async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         event = await platform.open_event(payment={"online": {}})
-        order = (await platform.register(event, person("Ada"))).json()
+        order = (await platform.register(event, order_body("Ada"))).json()
         response = await platform.public.post(
             f"/v1/registrations/{order['link']}/online-payments",
             json={},
@@ -324,9 +324,9 @@ async def test_charged_back_payment_is_not_refunded_until_dispute_is_won():
         async def refunds():
             return (await platform.organizer.get(f"{path}/online-payments")).json()["items"][0]["refunds"]
 
-        assert "You get €12.50 back" in await read(platform, f"/r/{link}/cancel")
+        assert "You get €12.50 back" in await fetch_page_text(platform, f"/r/{link}/cancel")
         await set_chargeback(2500)
-        text = await read(platform, f"/r/{link}/cancel")
+        text = await fetch_page_text(platform, f"/r/{link}/cancel")
         assert "isn’t refunded a second time" in text and "You get €" not in text
         body = {"payment": payment, "amount_minor": 1250}
         assert (await platform.organizer.post(f"{path}/refunds", json=body)).is_client_error
@@ -337,7 +337,7 @@ async def test_charged_back_payment_is_not_refunded_until_dispute_is_won():
             return balance.get("charged_back_minor") == 1250
 
         await eventually(is_offset)
-        assert "€25 charged back" in await read(platform, f"/r/{link}")
+        assert "€25 charged back" in await fetch_page_text(platform, f"/r/{link}")
         assert (await refunds(), page.refunded_minor) == ([], 0)
         text = await (await sign_in()).open(f"/console/events/{event}/people/{registration}")
         assert "refund nothing" in text and "Send the money, then" not in text
@@ -420,7 +420,7 @@ def test_refund_failure_codes_are_translated_into_plain_text(detail, expected):
 async def test_payment_after_cancellation_is_undecided_until_refund_is_granted():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**TRANSFER_PAYMENT)
         ada = await order_by_transfer(platform, event, "Ada")
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/cancel")
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
@@ -460,7 +460,7 @@ async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rul
         holder_page = (await platform.public.get(f"/r/{platform.signer.link(registration, 2)}?lang=en")).text
         assert "Order cancelled" in holder_page
         assert "your card" not in holder_page
-        assert sums(holder_page) == {}
+        assert amounts_by_kind(holder_page) == {}
         owner, payments_path = await sign_in(), f"/console/events/{event}/payments"
         page, payer_note = (
             f"/console/events/{event}/people/{registration}",
@@ -494,7 +494,7 @@ async def test_amount_due_after_partial_refund_can_be_waived():
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         event = await platform.open_event(payment={"online": {}})
-        order = (await platform.register(event, person("Ada"))).json()
+        order = (await platform.register(event, order_body("Ada"))).json()
         registration, link = order["registration"]["id"], order["link"]
         response = await platform.public.post(
             f"/v1/registrations/{link}/online-payments",
@@ -517,8 +517,11 @@ async def test_amount_due_after_partial_refund_can_be_waived():
 
 async def test_refunds_are_paid_with_bank_transfer_file():
     async with running_console() as (platform, _, sign_in):
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo")
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada, bo = (
+            await refund_client.create_paid_order("Ada", IBAN),
+            await refund_client.create_paid_order("Bo"),
+        )
         await refund_client.refund(ada, bo)
         owner, page = await sign_in(), f"/console/events/{refund_client.event}/payments/refunds"
         assert page in await owner.open(f"/console/events/{refund_client.event}/payments")
@@ -537,7 +540,7 @@ async def test_refunds_are_paid_with_bank_transfer_file():
         assert owner.confirmation.startswith(
             "Has the bank received the file for €25? 1 person gets an e-mail."
         )
-        assert (await refund_client.due(ada), await refund_client.due(bo)) == (0, -2500)
+        assert (await refund_client.amount_due(ada), await refund_client.amount_due(bo)) == (0, -2500)
         bob = await sign_in(Role.VIEWER)
         assert 'name="action"' not in await bob.open(page)
 
@@ -545,7 +548,7 @@ async def test_refunds_are_paid_with_bank_transfer_file():
 async def test_the_sums_and_the_list_of_payments_agree():
     """Revenue is money received minus refunds, on the payments page and on the overview."""
     async with running_console() as (platform, _, sign_in):
-        payments = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        payments = EventPaymentsClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada = await order_by_transfer(platform, payments.event, "Ada")
         for amount_minor in (5100, -2550):
             body = {"amount_minor": amount_minor}
@@ -569,7 +572,7 @@ async def test_the_sums_and_the_list_of_payments_agree():
 
 async def test_refund_due_is_shown_once_for_several_payments():
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**TRANSFER_PAYMENT)
         ada = await order_by_transfer(platform, event, "Ada")
         for _ in range(2):
             await platform.organizer.post(
@@ -583,7 +586,7 @@ async def test_cash_refund_does_not_link_to_bank_transfer_file():
     async with running_console() as (platform, _, sign_in):
         event, owner = await platform.open_event(payment={"at_door": True}), await sign_in()
         assert "No payments to show." in await owner.open(f"/console/events/{event}/payments")
-        ada = (await platform.register(event, person())).json()["registration"]
+        ada = (await platform.register(event, order_body())).json()["registration"]
         path = f"/v1/registrations/{ada['id']}"
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 5000, "source": "at_door"})
         text = await owner.open(f"/console/events/{event}/payments")
@@ -605,7 +608,7 @@ async def test_organizer_grants_undecided_refund_and_it_is_paid_online():
         await platform.public.get(f"/r/{link}/paid")
         assert (await platform.public.post(f"/v1/registrations/{link}/cancel", json={})).is_success
         page = (await platform.public.get(f"/r/{link}")).text
-        assert sums(page) == {"Paid": "€25.00", "Not decided yet": "€25.00"}
+        assert amounts_by_kind(page) == {"Paid": "€25.00", "Not decided yet": "€25.00"}
 
         owner = await sign_in()
         text = await owner.open(f"/console/events/{event}/people/{buyer}")
@@ -691,15 +694,15 @@ async def test_buyer_of_cancelled_event_sees_refund_as_undecided_until_granted()
 
 async def test_partial_refund_for_cancelled_event_warns_that_rest_is_kept():
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**TERMS)
-        ada = (await platform.register(event, person("Ada") | {"payment": "transfer"})).json()
+        event = await platform.open_event(**TRANSFER_PAYMENT)
+        ada = (await platform.register(event, order_body("Ada") | {"payment": "transfer"})).json()
         registration, owner = ada["registration"]["id"], await sign_in()
         person_path = f"/console/events/{event}/people/{registration}"
         await platform.organizer.post(
             f"/v1/registrations/{registration}/payments", json={"amount_minor": 1000}
         )
         await platform.organizer.post(f"/v1/events/{event}/cancel")
-        assert "Total €10 " in await read(platform, f"/r/{ada['link']}/details")
+        assert "Total €10 " in await fetch_page_text(platform, f"/r/{ada['link']}/details")
         for typed, keeps in (("4", True), ("6", False)):
             await owner.open(person_path)
             await owner.send({"action": "paid", "amount": typed, "refund": "1"}, person_path)
@@ -712,7 +715,7 @@ async def test_partial_refund_for_cancelled_event_warns_that_rest_is_kept():
 async def test_nobody_owes_anything_for_a_cancelled_event():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"at_door": True})
-        ada = (await platform.register(event, person("Ada") | {"payment": "at_door"})).json()
+        ada = (await platform.register(event, order_body("Ada") | {"payment": "at_door"})).json()
         event_path, owner = f"/console/events/{event}", await sign_in()
         person_path = f"{event_path}/people/{ada['registration']['id']}"
 
@@ -802,7 +805,7 @@ async def test_payments_before_and_after_event_cancellation_count_as_refundable(
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"transfer": BANK})
-        order = (await platform.register(event, person("Ada"))).json()
+        order = (await platform.register(event, order_body("Ada"))).json()
         path = f"/v1/registrations/{order['registration']['id']}/payments"
         await platform.organizer.post(path, json={"amount_minor": 1000})
         await platform.organizer.post(f"/v1/events/{event}/cancel")

@@ -5,8 +5,8 @@ The user assigns a meaning to each column ("column.A" and so on). The action "ch
 """
 
 from tests.support.console.browsing import running_console
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import person
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import order_body
 
 CSV_WITH_UNKNOWN_HEADINGS = "A1,B1,C1,D1\n2026-05-04,{},25.00,99.00\n"
 
@@ -24,8 +24,8 @@ async def upload_statement(browser, event, name, content, action):
 
 async def test_unknown_columns_are_mapped_then_previewed_and_recorded():
     async with running_console() as (platform, _, sign_in):
-        event = await platform.open_event(**TERMS)
-        ada = (await platform.register(event, person("Ada", payment="transfer"))).json()["registration"]
+        event = await platform.open_event(**TRANSFER_PAYMENT)
+        ada = (await platform.register(event, order_body("Ada", payment="transfer"))).json()["registration"]
         eve = await sign_in()
         text = await upload_statement(
             eve, event, "x.csv", CSV_WITH_UNKNOWN_HEADINGS.format(ada["payment"]["reference"]), "check"
@@ -44,7 +44,7 @@ async def test_unknown_columns_are_mapped_then_previewed_and_recorded():
 
 async def test_ambiguous_amount_asks_for_decimal_separator():
     async with running_console() as (platform, _, sign_in):
-        event, eve = await platform.open_event(**TERMS), await sign_in()
+        event, eve = await platform.open_event(**TRANSFER_PAYMENT), await sign_in()
         await upload_statement(eve, event, "x.csv", "Datum;Zweck;Betrag\n04.05.2026;x;1.250\n", "check")
         text = await eve.send(
             {"column.A": "day", "column.B": "text", "column.C": "amount", "action": "check"}

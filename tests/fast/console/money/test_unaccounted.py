@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from tests.support.console.browsing import running_console
 from tests.support.payments.refunds import buy_online
-from tests.support.payments.shop import TERMS, create_held_order, eventually, wait_for_status
+from tests.support.payments.shop import ONLINE_PAYMENT, create_held_order, eventually, wait_for_status
 from veltrix.lab.simulator.payment_provider import Page, SimulatedProvider
 from veltrix.ports.payment_provider import ProviderPaymentState
 
@@ -22,7 +22,7 @@ async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**ONLINE_PAYMENT)
         payment_request = provider.page_of((await buy_online(platform, provider, event))[2]).opening
         for number, name in enumerate(("bo", "cleo", "dan")):
             link = platform.signer.link(f"reg_{number:032}", 1)

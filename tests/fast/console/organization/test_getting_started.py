@@ -11,7 +11,7 @@ import re
 
 from tests.support.console.browsing import running_console
 from tests.support.messaging.accounts import mail_account_harness, until
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.ports.members import Role
 
 
@@ -23,7 +23,7 @@ async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
             await harness.sign_in(),
             await harness.sign_in(Role.MANAGER),
         )
-        await platform.register(await platform.open_event(), person())
+        await platform.register(await platform.open_event(), order_body())
         await until(harness.files)
         assert "Mail doesn’t work." in await owner.open("/console/team")
         assert "Only an owner" in await manager.open("/console/mail-account")

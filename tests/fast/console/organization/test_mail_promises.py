@@ -7,9 +7,9 @@ to files (`harness.files`) until `harness.save` connects it to a local SMTP serv
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.imports.files import send
+from tests.support.imports.files import import_file
 from tests.support.messaging.accounts import mail_account_harness, until
-from tests.support.platform import fast_settings, person
+from tests.support.platform import fast_settings, order_body
 
 
 async def test_no_dialog_promises_a_mail_while_mail_is_not_set_up():
@@ -35,10 +35,10 @@ async def test_sending_missed_tickets_needs_confirmation_and_skips_silent_import
     """A person who was imported without mail is not waiting for a ticket, even after missing a message."""
     async with mail_account_harness(tmp_path) as harness:
         platform, event = harness.platform, await harness.platform.open_event()
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         await until(harness.files)
         # Import Ina from a CSV file without mailing her a ticket.
-        rows, _ = await send(
+        rows, _ = await import_file(
             platform, event, "name,email,categories\nIna,ina@example.org,std\n", query="?mail=false"
         )
         assert [row["result"] for row in rows] == ["accepted"]
@@ -65,7 +65,7 @@ async def test_sending_missed_tickets_needs_confirmation_and_skips_silent_import
 async def test_venue_change_confirmation_describes_mail_only_if_mail_works(mail_leaves):
     async with running_console(fast_settings(mail_leaves=mail_leaves)) as (platform, _, sign_in):
         event, member = await platform.open_event(), await sign_in()
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         await member.open(f"/console/events/{event}/settings/venue")
         await member.send({"venue": "Old Boathouse"})
         assert member.confirmation.startswith("Tell people about the new time or place?")

@@ -11,7 +11,7 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.messaging.harness import message_harness
 from tests.support.notification.mails import parse_mail
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 
 PAID_EVENT = {
     "categories": [{"key": "std", "price": {"amount_minor": 5000, "currency": "EUR"}}],
@@ -79,9 +79,9 @@ async def test_only_organizers_make_an_arrangement():
     """A buyer cannot declare a ticket free."""
     async with running_platform() as platform:
         path = f"/v1/events/{await platform.open_event(**PAID_EVENT)}/registrations"
-        refused = await platform.public.post(path, json=person(arrangement="free"))
+        refused = await platform.public.post(path, json=order_body(arrangement="free"))
         assert refused.json()["type"].endswith("organizers_only")
-        accepted = await platform.organizer.post(path, json=person(arrangement="free"))
+        accepted = await platform.organizer.post(path, json=order_body(arrangement="free"))
         assert accepted.json()["registration"]["seats"][0]["arrangement"] == "free"
 
 
@@ -90,7 +90,7 @@ async def test_arrangements_are_unavailable_under_rules_version_10():
     async with running_console(rules_version=10) as (platform, _, sign_in):
         event, member = await platform.open_event(**PAID_EVENT), await sign_in()
         path = f"/v1/events/{event}/registrations"
-        refused = await platform.organizer.post(path, json=person(arrangement="free"))
+        refused = await platform.organizer.post(path, json=order_body(arrangement="free"))
         assert "until the upgrade" in refused.json()["errors"][0]["fault"]
         assert 'name="arrangement"' not in await member.open(f"/console/events/{event}/add")
         assert (await add_person(platform, member, event, {}))["status"] == "held"
@@ -98,7 +98,7 @@ async def test_arrangements_are_unavailable_under_rules_version_10():
 
 async def mails_after_adding(harness, **fields):
     response = await harness.platform.organizer.post(
-        f"/v1/events/{harness.event}/registrations", json=person(**fields)
+        f"/v1/events/{harness.event}/registrations", json=order_body(**fields)
     )
     assert response.status_code == 201, response.text
     await harness.until(harness.notification.settled)
@@ -142,13 +142,13 @@ async def test_paid_flag_requires_an_organizer_and_a_free_seat():
     async with running_platform() as platform:
         path = f"/v1/events/{await platform.open_event(**PAID_EVENT)}/registrations"
         for fields in ({"paid": True}, {"mail": False}):
-            refused = await platform.public.post(path, json=person(**fields))
+            refused = await platform.public.post(path, json=order_body(**fields))
             assert refused.json()["type"].endswith("organizers_only")
-        refused = await platform.organizer.post(path, json=person(paid=True, arrangement="free"))
+        refused = await platform.organizer.post(path, json=order_body(paid=True, arrangement="free"))
         assert refused.json()["errors"][0]["field"] == "/paid"
-        await platform.organizer.post(path, json=person(seats=3))
+        await platform.organizer.post(path, json=order_body(seats=3))
         assert (
-            (await platform.organizer.post(path, json=person("Bo", paid=True)))
+            (await platform.organizer.post(path, json=order_body("Bo", paid=True)))
             .json()["type"]
             .endswith("full")
         )

@@ -1,7 +1,7 @@
 """Adding people to an event whose sale is closed or paused."""
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import new_idempotency_key, person
+from tests.support.platform import new_idempotency_key, order_body
 
 
 async def test_only_console_adds_person_while_sale_is_closed():
@@ -15,8 +15,8 @@ async def test_only_console_adds_person_while_sale_is_closed():
         assert (await platform.organizer.post(f"/v1/events/{event}/close")).is_success
         path = f"/v1/events/{event}/registrations"
         for refused in (
-            await platform.organizer.post(path, json=person("Bo")),
-            await platform.register(event, person("Cy") | {"while_closed": True}),
+            await platform.organizer.post(path, json=order_body("Bo")),
+            await platform.register(event, order_body("Cy") | {"while_closed": True}),
         ):
             assert refused.json()["type"].endswith(":not_open")
         owner = await sign_in()

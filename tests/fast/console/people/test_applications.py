@@ -11,19 +11,20 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.invoices.business import SELLER
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import POLL_S, person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import POLL_S, order_body, running_platform
 from tests.support.series.series import create_weekly_series
-from tests.support.site.ticket_form import blank_form, details
+from tests.support.site.ticket_form import blank_form, fetch_details_step
 from veltrix.events.copies import copy_request_body
 
 MOTIVATION_FORM = {"form": {"questions": [{"key": "why", "label": "Why join?"}]}}
-APPROVAL_EVENT = {"needs_approval": True, **MOTIVATION_FORM, **TERMS}
+APPROVAL_EVENT = {"needs_approval": True, **MOTIVATION_FORM, **TRANSFER_PAYMENT}
 
 
 async def submit_applications(platform, event, *names):
     responses = [
-        await platform.register(event, person(name, answers={"why": f"{name} likes boats"})) for name in names
+        await platform.register(event, order_body(name, answers={"why": f"{name} likes boats"}))
+        for name in names
     ]
     return [response.json() for response in responses]
 
@@ -45,7 +46,7 @@ async def test_application_form_asks_for_no_payment_and_explains_next_steps():
     async with running_platform() as platform:
         event = await platform.open_event(**APPROVAL_EVENT)
         assert "By approval" in (await platform.public.get(f"/e/{event}")).text
-        form = await details(platform, event)
+        form = await fetch_details_step(platform, event)
         assert ">Send application</button>" in form
         assert 'name="payment"' not in form
         fields = await blank_form(platform, event) | {
@@ -64,7 +65,7 @@ async def test_a_full_event_with_a_waitlist_still_takes_applications():
     """Applicants join the waitlist only when they are approved."""
     async with running_platform() as platform:
         event = await platform.open_event(**APPROVAL_EVENT)
-        await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
+        await platform.organizer.post(f"/v1/events/{event}/registrations", json=order_body("Eve", seats=3))
         fields = await blank_form(platform, event) | {
             "name": "Ada",
             "email": "ada@example.org",
@@ -99,7 +100,7 @@ async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, expected)
     async with running_console() as (platform, _, sign_in):
         event, member = await platform.open_event(**APPROVAL_EVENT, waitlist=waitlist), await sign_in()
         await submit_applications(platform, event, "Ada")
-        await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
+        await platform.organizer.post(f"/v1/events/{event}/registrations", json=order_body("Eve", seats=3))
         page = await member.open(f"/console/events/{event}/guests")
         assert expected in page
         assert ('name="approve"' in page) == bool(waitlist)
@@ -163,7 +164,7 @@ async def test_applicants_do_not_count_towards_ticket_or_payment_totals():
 
 async def test_approval_can_be_enabled_per_event_and_per_ticket_type():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**TERMS), await sign_in()
+        event, member = await platform.open_event(**TRANSFER_PAYMENT), await sign_in()
         await member.open(f"/console/events/{event}/tickets?edit=t-vip")
         await member.send({"t1.approval": "1"})
         await member.open(f"/console/events/{event}/settings/approval")
@@ -194,7 +195,7 @@ async def test_an_event_with_approval_cannot_be_repeated():
 async def test_approved_applicant_cannot_change_names_or_address():
     """Answers can still be changed, and the organizer can correct the rest."""
     async with running_console() as (platform, _, _):
-        event, body = await platform.open_event(**APPROVAL_EVENT), person("Ada", seats=2)
+        event, body = await platform.open_event(**APPROVAL_EVENT), order_body("Ada", seats=2)
         body["seats"][1]["attendee"] = {"name": "Bob"}
         ada = (await platform.register(event, body)).json()
         link_path, registration_id = f"/v1/registrations/{ada['link']}", ada["registration"]["id"]
@@ -241,7 +242,7 @@ async def test_an_application_form_offers_an_invoice_without_a_payment_heading()
     """There is nothing to pay yet."""
     async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        form = await details(platform, await platform.open_event(**APPROVAL_EVENT))
+        form = await fetch_details_step(platform, await platform.open_event(**APPROVAL_EVENT))
         assert 'name="invoice"' in form
         assert "paying-title" not in form
 

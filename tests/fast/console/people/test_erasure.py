@@ -6,14 +6,14 @@ date.
 
 from tests.support.console.browsing import running_console
 from tests.support.payments.shop import eventually
-from tests.support.series.bookings import book, booking
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.courses import create_course_series
 
 
 async def test_person_is_erased_from_all_dates_of_a_course():
     async with running_console() as (platform, _, sign_in):
         _, event_ids = await create_course_series(platform)
-        assert (await book(platform, booking(event_ids, "Zenobia", payment="at_door"))).is_success
+        assert (await book(platform, booking_body(event_ids, "Zenobia", payment="at_door"))).is_success
 
         async def people(event):
             return (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]

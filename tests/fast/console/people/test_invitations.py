@@ -5,7 +5,7 @@ submits a form and accepts its confirmation dialog (the field `sure`).
 """
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.events.copies import copy_request_body
 from veltrix.ports.members import Role
 
@@ -114,7 +114,7 @@ async def test_invitation_list_shows_name_and_waitlist_status_from_registration(
             f"/v1/events/{event}/invitations", json={"addresses": "isa@example.org"}
         )
         await platform.register(event)
-        isa = person() | {"contact": {"name": "Isa Four", "email": "isa@example.org"}}
+        isa = order_body() | {"contact": {"name": "Isa Four", "email": "isa@example.org"}}
         response = await platform.register(event, isa)
         assert "waitlisted" in response.text, response.text
         page = await (await sign_in()).open(f"/console/events/{event}/invitations")

@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.console.jobs import figures
-from tests.support.platform import new_idempotency_key, person
+from tests.support.platform import new_idempotency_key, order_body
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 REFUND_FORM = {"action": "paid", "refund": "1", "amount": "50"}
@@ -26,7 +26,7 @@ async def create_paid_order(platform, member):
         ],
         payment={"at_door": True},
     )
-    body = person() | {"seats": [{"category": "std"}, {"category": "workshop"}]}
+    body = order_body() | {"seats": [{"category": "std"}, {"category": "workshop"}]}
     registration_id = (await platform.register(event, body)).json()["registration"]["id"]
     await platform.organizer.post(
         f"/v1/registrations/{registration_id}/payments", json={"amount_minor": 26800}
@@ -110,7 +110,7 @@ async def test_an_online_refund_lowers_the_chosen_ticket_whichever_payment_it_ta
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         event = await platform.open_event(payment={"online": {}})
-        order = (await platform.register(event, person(seats=2))).json()
+        order = (await platform.register(event, order_body(seats=2))).json()
         api_path, link = f"/v1/registrations/{order['registration']['id']}", order["link"]
         await platform.organizer.post(f"{api_path}/payments", json={"amount_minor": 2500})
         payment_response = await platform.public.post(

@@ -16,7 +16,7 @@ from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.console.jobs import figures, wait_for_job_page
 from tests.support.invoices.business import SELLER, TAXED_EVENT, post_payment
-from tests.support.platform import local_today, person
+from tests.support.platform import local_today, order_body
 from tests.support.registrations.history import record_mail_notices
 from veltrix.console.common.sessions import Profile, SignIns
 from veltrix.console.people.person_dialogs import DIALOGS
@@ -43,7 +43,7 @@ async def test_person_is_found_by_partial_name_then_edited_charged_and_cancelled
         event = await create_paid_event(platform)
         for name in ("Zoë Müller", "Bo <b>Bold</b>"):
             await platform.register(
-                event, person("x") | {"contact": {"name": name, "email": "x@example.org"}}
+                event, order_body("x") | {"contact": {"name": name, "email": "x@example.org"}}
             )
         owner = await sign_in()
         assert "Bo &lt;b&gt;Bold" in await owner.open(f"/console/events/{event}/people")
@@ -78,7 +78,9 @@ async def test_suggested_amount_is_recorded_in_every_currency_and_language(curre
         )
         owner = await sign_in()
         for language in CONSOLE_LANGUAGES:
-            registration_id = (await platform.register(event, person(language))).json()["registration"]["id"]
+            registration_id = (await platform.register(event, order_body(language))).json()["registration"][
+                "id"
+            ]
             path = f"/console/events/{event}/people/{registration_id}?lang={language}"
             await owner.open(f"{path}&open=paid")
             (suggested,) = re.findall(r'<input id="amount"[^>]* value="([^"]*)"', owner.page.text)
@@ -162,7 +164,7 @@ async def test_the_history_shows_no_ids_of_members_without_a_name(monkeypatch):
     monkeypatch.setattr(SignIns, "profile", lambda *_: Profile("", ""))
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
-        registration_id = (await platform.register(event, person())).json()["registration"]["id"]
+        registration_id = (await platform.register(event, order_body())).json()["registration"]["id"]
         owner = await sign_in()
         path = f"/console/events/{event}/people/{registration_id}"
         await owner.open(path)
@@ -194,7 +196,7 @@ async def test_person_page_edits_details_extras_note_and_holder_with_history():
             },
         )
         registration_id = (
-            await platform.register(event, person(answers={"age": 7, "days": ["sat"]}))
+            await platform.register(event, order_body(answers={"age": 7, "days": ["sat"]}))
         ).json()["registration"]["id"]
         owner = await sign_in()
         path = f"/console/events/{event}/people/{registration_id}"
@@ -265,7 +267,7 @@ async def test_every_audit_operation_and_history_fact_has_a_label():
 async def test_people_list_shows_quantity_of_identical_tickets():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        await platform.register(event, person(seats=3))
+        await platform.register(event, order_body(seats=3))
         owner = await sign_in(Role.OWNER)
         text = await owner.open(f"/console/events/{event}/people")
         assert "3 × " in text
@@ -275,7 +277,7 @@ async def test_cancelling_needs_confirmation_that_counts_mail_recipients():
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         guest = {"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}
-        response = await platform.register(event, person("Ada") | {"seats": [{"category": "std"}, guest]})
+        response = await platform.register(event, order_body("Ada") | {"seats": [{"category": "std"}, guest]})
         path = f"/console/events/{event}/people/{response.json()['registration']['id']}"
         owner = await sign_in()
         await owner.open(path)
@@ -426,9 +428,9 @@ async def test_added_person_gets_the_selected_extras():
 async def test_concurrent_edits_merge_but_conflicting_note_is_refused():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
-        registration_id = (await platform.register(event, person("Ada", answers={"diet": "none"}))).json()[
-            "registration"
-        ]["id"]
+        registration_id = (
+            await platform.register(event, order_body("Ada", answers={"diet": "none"}))
+        ).json()["registration"]["id"]
         path = f"/console/events/{event}/people/{registration_id}"
         owner = await sign_in()
         forms = {}
@@ -461,7 +463,7 @@ async def test_quick_filters_show_counts_and_search_includes_cancelled():
         event = await create_paid_event(platform)
         ids = {}
         for name, category in (("Ada", "std"), ("Bo", "vip"), ("Cleo", "vip")):
-            response = await platform.register(event, person(name, category=category))
+            response = await platform.register(event, order_body(name, category=category))
             ids[name] = response.json()["registration"]["id"]
         await platform.organizer.post(f"/v1/registrations/{ids['Cleo']}/cancel")
         await platform.organizer.post(f"/v1/registrations/{ids['Ada']}/payments", json={"amount_minor": 5000})
@@ -486,7 +488,7 @@ async def test_bulk_actions_apply_to_selected_people_or_else_to_all():
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         ids = [
-            (await platform.register(event, person(name))).json()["registration"]["id"]
+            (await platform.register(event, order_body(name))).json()["registration"]["id"]
             for name in ("Ada", "Bo")
         ]
         owner, path = await sign_in(), f"/console/events/{event}/people"
@@ -546,7 +548,7 @@ async def test_reminder_for_unpaid_door_payment_is_offered_only_after_event(monk
         registration_id = (await platform.register(event)).json()["registration"]["id"]
         owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
         assert "Send a reminder" not in await owner.open(path)
-        ends_ms = (await platform.service.base.event_cache.latest(event)).event.spec.ends_ms()
+        ends_ms = (await platform.service.foundation.event_cache.latest(event)).event.spec.ends_ms()
         wall_clock.freeze(ends_ms)
         owner = await sign_in()
         assert "Send a reminder" in await owner.open(path)
@@ -558,7 +560,7 @@ async def test_reminder_for_unpaid_door_payment_is_offered_only_after_event(monk
 async def test_refund_lowers_price_only_when_that_option_is_ticked():
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
-        registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
+        registration_id = (await platform.register(event, order_body("Ada"))).json()["registration"]["id"]
         owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
         refund = {"action": "paid", "amount": "20", "refund": "1"}
 
@@ -587,7 +589,7 @@ async def test_refund_lowers_price_only_when_that_option_is_ticked():
 async def test_remainder_after_partial_refund_can_be_kept_as_fee():
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
-        registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
+        registration_id = (await platform.register(event, order_body("Ada"))).json()["registration"]["id"]
         owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
         await owner.open(path)
         await owner.send({"action": "paid", "amount": "50"}, path)
@@ -603,7 +605,7 @@ async def test_remainder_after_partial_refund_can_be_kept_as_fee():
 async def test_personal_data_is_exported_as_page_and_json_then_erased():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
-        registration = (await platform.register(event, person("Ada", answers={"diet": "vegan"}))).json()[
+        registration = (await platform.register(event, order_body("Ada", answers={"diet": "vegan"}))).json()[
             "registration"
         ]
         owner, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
@@ -624,7 +626,7 @@ async def test_erasure_warns_of_money_owed_and_lists_retained_invoices():
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         event = await platform.open_event(**TAXED_EVENT)
-        registration = (await platform.register(event, person("Ada") | {"invoice": {}})).json()[
+        registration = (await platform.register(event, order_body("Ada") | {"invoice": {}})).json()[
             "registration"
         ]
         # €219 for a €119 ticket is an overpayment of €100.
@@ -640,7 +642,7 @@ async def test_erasure_warns_of_money_owed_and_lists_retained_invoices():
 async def test_cancel_confirmation_shows_amount_paid():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**TAXED_EVENT)
-        registration = (await platform.register(event, person("Ada"))).json()["registration"]
+        registration = (await platform.register(event, order_body("Ada"))).json()["registration"]
         await post_payment(platform, registration["id"], 11900)
         owner, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
         await owner.open(path)
@@ -651,7 +653,7 @@ async def test_cancel_confirmation_shows_amount_paid():
 async def test_correcting_email_invalidates_old_link_without_a_transfer():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(one_per_email=True)
-        order = (await platform.register(event, person("Hildegard"))).json()
+        order = (await platform.register(event, order_body("Hildegard"))).json()
         owner, path = await sign_in(), f"/console/events/{event}/people/{order['registration']['id']}"
         await owner.open(path)
         text = await owner.send({"action": "edit", "name": "Hildegard", "email": "hilde@"}, path)
@@ -666,7 +668,7 @@ async def test_correcting_email_invalidates_old_link_without_a_transfer():
         facts = await platform.ledger.facts(partition=0, after_seq=0, limit=100)
         (addressee,) = addressees(facts[-1].fact)
         assert (addressee.kind, addressee.recipient) == ("confirmed", facts[-1].fact.registration.person)
-        again = await platform.register(event, person("Hildegard"))
+        again = await platform.register(event, order_body("Hildegard"))
         assert again.status_code == 201, "the wrong address is free again"
 
 
@@ -689,7 +691,7 @@ async def test_cancelling_a_ticket_type_previews_affected_orders_and_refunds():
         categories = [{"key": "std"}, {"key": "rust", "title": "Rust", "addon_to": [], "price": price}]
         event = await platform.open_event(categories=categories, payment={"at_door": True})
         response = await platform.register(
-            event, person("Ada") | {"seats": [{"category": "std", "addons": ["rust"]}]}
+            event, order_body("Ada") | {"seats": [{"category": "std", "addons": ["rust"]}]}
         )
         ada_id = response.json()["registration"]["id"]
         await platform.organizer.post(f"/v1/registrations/{ada_id}/payments", json={"amount_minor": 3000})
@@ -739,7 +741,7 @@ async def test_extras_are_listed_below_their_ticket():
             {"category": "std", "addons": ["eat"], "answers": {"diet": "Soup"}},
             {"category": "std", "attendee": {"name": "Bob"}},
         ]
-        response = await platform.register(event, person("Ada") | {"seats": seats})
+        response = await platform.register(event, order_body("Ada") | {"seats": seats})
         member = await sign_in()
         page = await member.open(f"/console/events/{event}/people/{response.json()['registration']['id']}")
         assert page.index("<b>Dinner</b>") < page.index("Bob</small>")
@@ -766,7 +768,7 @@ async def test_each_attendee_of_an_order_has_a_row():
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         seats = [{"category": "std"}, {"category": "vip", "attendee": {"name": "Grace Hopper"}}]
-        await platform.register(event, person("Ada") | {"seats": seats})
+        await platform.register(event, order_body("Ada") | {"seats": seats})
         member, path = await sign_in(), f"/console/events/{event}/people"
 
         async def names(query):
@@ -786,7 +788,7 @@ async def test_every_person_dialog_opens_in_each_language_but_not_for_viewers():
             categories=[{"key": "std"}, {"key": "vip"}, {"key": "eat", "addon_to": []}],
             payment={"at_door": True},
         )
-        registration_id = (await platform.register(event, person(seats=2))).json()["registration"]["id"]
+        registration_id = (await platform.register(event, order_body(seats=2))).json()["registration"]["id"]
         member, viewer = await sign_in(), await sign_in(Role.VIEWER)
         for action in sorted(DIALOGS.keys() - {"date", "spots"}):  # tested with a series and with a hall
             path = f"/console/events/{event}/people/{registration_id}?open={action}&seat=1"

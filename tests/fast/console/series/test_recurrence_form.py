@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.series.rules import NOW, ZONE, random_rule, random_start, starts_of
-from tests.support.series.series import dates, wait_for_series
+from tests.support.series.series import fetch_dates, wait_for_series
 from veltrix.console.series.recurrence_form import (
     choice_labels,
     fields_of,
@@ -20,7 +20,7 @@ from veltrix.console.series.recurrence_form import (
     position_labels,
     rule_of,
 )
-from veltrix.schemas.recurrence import DAYS, Recurrence
+from veltrix.schemas.recurrence import WEEKDAY_CODES, Recurrence
 from veltrix.schemas.recurrence_input import read_recurrence
 from veltrix.texts import texts
 
@@ -68,7 +68,7 @@ def test_form_round_trips_through_recurrence_rule(seed):
     rng = random.Random(seed)
     for _ in range(80):
         recurrence, count = Recurrence(random_start(rng)), rng.randint(1, 6)
-        checkboxes = rng.sample([*(f"day.{day}" for day in DAYS), *position_labels("en")], 4)
+        checkboxes = rng.sample([*(f"day.{day}" for day in WEEKDAY_CODES), *position_labels("en")], 4)
         fields = dict.fromkeys(checkboxes, "1") | {
             "end": "count",
             "count": str(count),
@@ -128,4 +128,4 @@ async def test_an_unticked_first_date_is_not_sold():
         await ada.send(form | {"on.2031-03-19T19:00": "1", "step": "save"})
         series = ada.page.url.path.rpartition("/")[2]
         await wait_for_series(platform, series)
-        assert [date["starts_at"] for date in await dates(platform, series)] == ["2031-03-19T19:00"]
+        assert [date["starts_at"] for date in await fetch_dates(platform, series)] == ["2031-03-19T19:00"]

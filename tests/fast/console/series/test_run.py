@@ -8,9 +8,9 @@ returns a team member's simulated browser, and `platform.organizer` is an API cl
 import pytest
 
 from tests.support.console.browsing import Browser, running_console
-from tests.support.platform import person
+from tests.support.platform import order_body
 from tests.support.printing import pages_of, text_of
-from tests.support.series.series import advance_clock_to, create_weekly_series, dates, wait_for_series
+from tests.support.series.series import advance_clock_to, create_weekly_series, fetch_dates, wait_for_series
 from tests.support.site.conference import ACCOUNT
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -29,13 +29,13 @@ async def create_run(platform, price=None, **settings):
         **settings,
     )
     series = await create_weekly_series(platform, event=event)
-    return series, [date["event"] for date in await dates(platform, series)]
+    return series, [date["event"] for date in await fetch_dates(platform, series)]
 
 
 async def test_staff_move_order_to_another_date_keeping_its_seat():
     async with running_console() as (platform, _, sign_in):
         browser, (_, events) = await sign_in(), await create_run(platform)
-        order = (await platform.register(events[0], person() | IN_LAST_ROW)).json()
+        order = (await platform.register(events[0], order_body() | IN_LAST_ROW)).json()
         assert not (await platform.public.get(f"/v1/registrations/{order['link']}/other-dates")).json()[
             "items"
         ]
@@ -48,12 +48,12 @@ async def test_staff_move_order_to_another_date_keeping_its_seat():
 async def test_hall_change_skips_and_reports_date_with_conflicting_sold_seat():
     async with running_console() as (platform, _, sign_in):
         series, events = await create_run(platform)
-        sold = await platform.register(events[2], person() | IN_LAST_ROW)
+        sold = await platform.register(events[2], order_body() | IN_LAST_ROW)
         assert "/B/1" in await platform.ledger.taken_seats(events[2]), sold.text
         change = {"event": events[0], "patch": {"hall": "A: 1-6"}}
         (await platform.organizer.post(f"/v1/series/{series}/changes", json=change)).raise_for_status()
         await wait_for_series(platform, series)
-        after = await dates(platform, series)
+        after = await fetch_dates(platform, series)
         assert [date["capacity"] for date in after] == [6, 6, 8, 6, 6, 6]
         assert [date["event"] for date in after if date["problem"]] == [events[2]]
         assert "Last change not applied" in await (await sign_in()).open(f"/console/series/{series}")
@@ -153,7 +153,7 @@ async def test_buyer_with_email_cannot_be_erased_by_registration_id():
     """Erasing by registration would miss data that is stored under the e-mail address."""
     async with running_console() as (platform, _, _):
         _, events = await create_run(platform)
-        order = (await platform.register(events[0], person())).json()["registration"]
+        order = (await platform.register(events[0], order_body())).json()["registration"]
         for body in ({}, {"registration": order["id"]}):
             response = await platform.organizer.post(f"/v1/events/{events[0]}/erasures", json=body)
             assert response.status_code == 422 and "/email" in response.text

@@ -18,11 +18,11 @@ from tests.support.console.opening import PAID, SELLER
 from tests.support.invoices.business import COMPANY
 from tests.support.invoices.business import SELLER as INVOICE_DETAILS
 from tests.support.payments.shop import eventually
-from tests.support.platform import person
-from tests.support.series.bookings import book, booking
+from tests.support.platform import order_body
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.changes import change_later_dates
 from tests.support.series.priced_dates import PRICED
-from tests.support.series.series import create_weekly_series, dates, wait_for_series
+from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from veltrix.domain import limits
 from veltrix.ports.members import Role
 
@@ -75,7 +75,7 @@ async def test_series_is_created_after_previewing_its_dates():
         series = ada.page.url.path.rpartition("/")[2]
         assert "Series created." in text, text
         await wait_for_series(platform, series)
-        occurrences = await dates(platform, series)
+        occurrences = await fetch_dates(platform, series)
         assert [occurrence["starts_at"][5:] for occurrence in occurrences] == [
             "03-18T19:00",
             "03-30T11:00",
@@ -113,7 +113,7 @@ async def test_default_form_creates_requested_number_of_open_dates():
         await ada.send(form_defaults(ada) | {"step": "save"})
         series = ada.page.url.path.rpartition("/")[2]
         await wait_for_series(platform, series)
-        assert [occurrence["status"] for occurrence in await dates(platform, series)] == ["open"] * 6
+        assert [occurrence["status"] for occurrence in await fetch_dates(platform, series)] == ["open"] * 6
         await ada.open(f"/console/series/{series}/calendar")
         assert ">3 dates</h2>" in await ada.send(form_defaults(ada) | {"count": "3"})
 
@@ -138,12 +138,12 @@ async def test_total_price_is_shown_for_series_sold_only_as_a_whole():
         await wait_for_series(platform, series)
         assert "Course: €1,600 for 8 dates" in await ada.open(f"/console/events/{event}/tickets")
         assert "Course: €1,600 for 8 dates" in await ada.open(f"/console/series/{series}/calendar")
-        last = (await dates(platform, series))[-1]["event"]
+        last = (await fetch_dates(platform, series))[-1]["event"]
         assert (await platform.organizer.post(f"/v1/events/{last}/cancel")).is_success
         assert "Course: €1,400 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
         assert "Course: €1,400 for 7 dates" in await ada.open(f"/console/events/{last}/tickets")
         price_increase = {"categories": [ticket | {"price": price | {"amount_minor": 25000}}]}
-        third = (await dates(platform, series))[2]["event"]
+        third = (await fetch_dates(platform, series))[2]["event"]
         assert (await platform.organizer.patch(f"/v1/events/{third}", json=price_increase)).is_success
         assert "Course: €1,450 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
 
@@ -180,7 +180,7 @@ async def test_series_page_lists_all_dates_and_event_list_shows_one_entry():
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
-        second = (await dates(platform, series))[1]["event"]
+        second = (await fetch_dates(platform, series))[1]["event"]
         await platform.register(second)
         page = await ada.open(f"/console/series/{series}")
         assert "Every Tuesday" in page
@@ -214,7 +214,7 @@ async def test_cancelling_one_date_is_labelled_as_such_and_keeps_the_others():
         await platform.register(event)
         result_page = await ada.send({"action": "cancel"})
         assert "This date is cancelled." in result_page
-        assert [occurrence["status"] for occurrence in await dates(platform, series)] == [
+        assert [occurrence["status"] for occurrence in await fetch_dates(platform, series)] == [
             "cancelled",
             "open",
             "open",
@@ -271,7 +271,7 @@ async def test_moved_dates_are_shown_and_added_with_actual_start_times():
         assert re.findall(r"(\d+ \w+ 2031, [\d:]+)", page.replace("\xa0", " ")) == begins
         await ada.send(form_defaults(ada) | {"step": "save"})
         await wait_for_series(platform, series)
-        added = await dates(platform, series, **{"from": "2031-04-09"})
+        added = await fetch_dates(platform, series, **{"from": "2031-04-09"})
         assert [occurrence["starts_at"] for occurrence in added] == ["2031-04-09T18:00", "2031-04-12T11:00"]
 
 
@@ -287,7 +287,7 @@ async def test_adding_dates_to_booked_course_warns_that_buyers_do_not_get_them()
         warning = "do not get the new dates"
         await ada.open(f"/console/series/{series}/calendar")
         assert warning not in await ada.send(form_defaults(ada) | {"count": "3"})
-        booked = await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Bo"))
+        booked = await platform.organizer.post(f"/v1/events/{event}/registrations", json=order_body("Bo"))
         assert booked.status_code == 201, booked.text
         assert warning not in await ada.open(f"/console/series/{series}/calendar")
         assert warning in await ada.send(form_defaults(ada) | {"count": "3"})
@@ -300,7 +300,7 @@ async def test_later_dates_change_after_a_preview():
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=4"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
-        event_ids = [occurrence["event"] for occurrence in await dates(platform, series)]
+        event_ids = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
         await platform.organizer.patch(f"/v1/events/{event_ids[2]}", json={"venue": "The old mill"})
         await platform.organizer.patch(f"/v1/events/{event_ids[1]}", json={"venue": "Quay 12"})
         page = await ada.open(f"/console/events/{event_ids[1]}/settings?done=saved")
@@ -324,7 +324,7 @@ async def test_later_dates_change_after_a_preview():
         await ada.open(f"{path}?event={event_ids[2]}&what=cancel")
         assert "are being cancelled" in await ada.send({}, path)
         await wait_for_series(platform, series)
-        occurrences = await dates(platform, series)
+        occurrences = await fetch_dates(platform, series)
         assert [occurrence["status"] for occurrence in occurrences] == [
             "open",
             "open",
@@ -391,7 +391,7 @@ async def test_all_drafts_of_a_series_open_at_once():
         await ada.send(form_defaults(ada) | {"step": "save"})
         series = ada.page.url.path.rpartition("/")[2]
         await wait_for_series(platform, series)
-        occurrences = await dates(platform, series)
+        occurrences = await fetch_dates(platform, series)
         assert [occurrence["status"] for occurrence in occurrences] == ["draft"] * 4
         await platform.organizer.patch(
             f"/v1/events/{occurrences[3]['event']}", json={"venue": "The old mill"}
@@ -407,7 +407,7 @@ async def test_all_drafts_of_a_series_open_at_once():
         assert "going on sale" in await ada.send(answers | {"percent": "19"}), "no further step is needed"
         await wait_for_series(platform, series)
         # `by_hand` marks a date that was edited individually.
-        assert [occurrence["by_hand"] for occurrence in await dates(platform, series)] == [
+        assert [occurrence["by_hand"] for occurrence in await fetch_dates(platform, series)] == [
             False,
             False,
             False,
@@ -444,7 +444,7 @@ async def test_opening_settings_of_one_date_can_be_applied_to_later_open_dates()
         await wait_for_series(platform, series)
         events = [
             (await platform.organizer.get(f"/v1/events/{occurrence['event']}")).json()
-            for occurrence in await dates(platform, series)
+            for occurrence in await fetch_dates(platform, series)
         ]
         assert [occurrence["categories"][0]["tax_percent"] for occurrence in events] == [19] * 3
 
@@ -458,7 +458,7 @@ async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
         rule = {"rule": "FREQ=DAILY;COUNT=4", "warn": {"people": 1, "days": 4}}
         series = (await platform.organizer.post("/v1/series", json={"event": event} | rule)).json()["id"]
         await wait_for_series(platform, series)
-        second = (await dates(platform, series))[1]["event"]
+        second = (await fetch_dates(platform, series))[1]["event"]
         await platform.register(second)
         generator = platform.service.features.series.generator
         for _ in range(2):
@@ -468,7 +468,7 @@ async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
         assert mail["subject"] == "Low bookings: Pottery"
         assert f"/console/series/{series}" in text
         # The first date is always listed. Whether the third is within four days depends on the time of day.
-        assert text.count("19:00") == 1 + (await dates(platform, series))[2]["too_few"]
+        assert text.count("19:00") == 1 + (await fetch_dates(platform, series))[2]["too_few"]
 
 
 async def test_member_restricted_to_series_reaches_only_its_dates_including_new_ones():
@@ -481,7 +481,7 @@ async def test_member_restricted_to_series_reaches_only_its_dates_including_new_
         restricted_member = await sign_in(Role.MANAGER, events=(series,))
         await platform.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-04-20T11:00"]})
         await wait_for_series(platform, series)
-        new = (await dates(platform, series))[-1]["event"]
+        new = (await fetch_dates(platform, series))[-1]["event"]
         assert (await restricted_member.client.get(f"/console/events/{new}")).status_code == 200
         assert (await restricted_member.client.get(f"/console/series/{series}")).status_code == 200
         assert (await restricted_member.client.get(f"/console/events/{other}")).status_code == 404
@@ -529,7 +529,7 @@ async def test_restricted_member_keeps_dates_of_dissolved_series():
     async with running_console() as (platform, _, sign_in):
         other, event = await platform.open_event(), await open_pottery_event(platform)
         series = await create_weekly_series(platform, event=event)
-        last = (await dates(platform, series))[-1]["event"]
+        last = (await fetch_dates(platform, series))[-1]["event"]
         restricted_member = await sign_in(Role.MANAGER, events=(series,))
         assert (await platform.organizer.delete(f"/v1/series/{series}")).status_code == 204
         listed = await restricted_member.open("/console")
@@ -566,13 +566,14 @@ async def test_moved_date_is_listed_and_filtered_by_its_new_day():
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
-        second = (await dates(platform, series))[1]["event"]
+        second = (await fetch_dates(platform, series))[1]["event"]
         times = {"starts_at": "2031-04-02T19:00", "ends_at": "2031-04-02T21:00"}
         await platform.organizer.patch(f"/v1/events/{second}", json=times)
         assert "Wed 2\xa0Apr" in await ada.open(f"/console/series/{series}")
         assert ">moved<" in ada.page.text
         assert [
-            occurrence["starts_at"] for occurrence in await dates(platform, series, **{"from": "2031-04-01"})
+            occurrence["starts_at"]
+            for occurrence in await fetch_dates(platform, series, **{"from": "2031-04-01"})
         ] == ["2031-04-02T19:00"]
 
 
@@ -594,7 +595,7 @@ async def test_pass_is_offered_sold_and_adjusted_by_organizer():
         assert "The pass is on sale" in page
         assert "€90 for 10 visits (Standard)" in page
         pass_event = (await platform.organizer.get(f"/v1/series/{series}/cards")).json()["event"]
-        registration = (await platform.register(pass_event, person(category="visits-10"))).json()[
+        registration = (await platform.register(pass_event, order_body(category="visits-10"))).json()[
             "registration"
         ]
         path = f"/console/events/{pass_event}/people/{registration['id']}"
@@ -665,7 +666,7 @@ async def test_change_confirmation_can_include_all_later_dates():
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
-        assert (await platform.register(event, person("Bo"))).status_code == 201
+        assert (await platform.register(event, order_body("Bo"))).status_code == 201
         await ada.open(f"/console/events/{event}/settings/venue")
         fields = {"venue": "Quay 12", "later_dates": "1"}
         form = form_defaults(ada) | fields | {"sure": "move_event"}
@@ -681,7 +682,7 @@ async def test_change_confirmation_can_include_all_later_dates():
             (await platform.organizer.get(f"/v1/events/{occurrence['event']}")).json()["venue"]["values"][
                 "en"
             ]
-            for occurrence in await dates(platform, series)
+            for occurrence in await fetch_dates(platform, series)
         ]
         assert venues == ["Quay 12"] * 3
         assert [to for to, mail in mails(platform) if "Pottery" in mail["subject"]] == ["bo@example.org"]
@@ -695,7 +696,7 @@ async def test_dates_are_distinct_in_comparison_menu_but_named_once_in_warning()
         )
         assert (await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
         series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=3")
-        last = (await dates(platform, series))[-1]["event"]
+        last = (await fetch_dates(platform, series))[-1]["event"]
         assert (await platform.organizer.delete("/v1/payment-account")).is_success
         await ada.open("/console/payment-account")
         assert "on sale: Pottery. " in await ada.send({"provider": "stripe", "secret": "sk_test_1"})
@@ -713,8 +714,8 @@ async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
         ada, event = await sign_in(), await open_pottery_event(platform, **PRICED)
         await platform.organizer.put("/v1/invoice-details", json=INVOICE_DETAILS)
         series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=2")
-        events = [occurrence["event"] for occurrence in await dates(platform, series)]
-        await book(platform, booking(events, payment="at_door", invoice=COMPANY))
+        events = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
+        await book(platform, booking_body(events, payment="at_door", invoice=COMPANY))
         (second,) = (await platform.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"]
         path = f"/console/events/{events[1]}/people/{second['id']}"
 

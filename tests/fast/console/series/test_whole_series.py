@@ -11,9 +11,9 @@ import re
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import person
+from tests.support.platform import order_body
 from tests.support.series.priced_dates import PRICED
-from tests.support.series.series import create_weekly_series, dates, wait_for_series
+from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from veltrix.ports.members import Role
 from veltrix.series.updates import SeriesUpdates
 
@@ -24,7 +24,7 @@ async def create_pottery_series(platform, **changes):
     """Create a series of four dates, and return its id and their event ids."""
     event = await platform.open_event(title="Töpfern & Tee", **FIRST_DATE_TIMES, **changes)
     series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=4")
-    return series, [date["event"] for date in await dates(platform, series)]
+    return series, [date["event"] for date in await fetch_dates(platform, series)]
 
 
 async def test_old_series_slugs_keep_working_and_stay_reserved_until_dissolved():
@@ -66,7 +66,7 @@ async def test_series_setting_applies_to_all_dates_that_do_not_override_it():
         await wait_for_series(platform, series)
         venues = [
             (await platform.organizer.get(f"/v1/events/{date['event']}")).json()["venue"]["values"]["en"]
-            for date in await dates(platform, series)
+            for date in await fetch_dates(platform, series)
         ]
         assert venues == ["Quay 12", "The old mill", "Quay 12", "Quay 12", "Quay 12"]
 
@@ -77,7 +77,7 @@ async def test_event_only_actions_redirect_for_a_series_and_access_is_enforced()
         await ada.open(f"/console/events/{series}/settings/venue")
         await ada.send({"action": "cancel", "sure": "cancel_event"}, f"/console/events/{series}")
         assert ada.page.url.path == f"/console/series/{series}"
-        assert [date["status"] for date in await dates(platform, series)] == ["open"] * 4
+        assert [date["status"] for date in await fetch_dates(platform, series)] == ["open"] * 4
         limited, viewer = await sign_in(Role.MANAGER, events=(events[0],)), await sign_in(Role.VIEWER)
         assert (await limited.client.get(f"/console/events/{series}/settings")).status_code == 404
         assert "/options/" not in await viewer.open(f"/console/series/{series}")
@@ -88,7 +88,7 @@ async def test_person_has_one_row_with_all_dates_and_amount_due():
     async with running_console() as (platform, _, sign_in):
         ada, (series, events) = await sign_in(), await create_pottery_series(platform, **PRICED)
         for event, name in ((events[0], "Bo"), (events[2], "Bo"), (events[2], "Cy")):
-            assert (await platform.register(event, person(name) | {"payment": "at_door"})).is_success
+            assert (await platform.register(event, order_body(name) | {"payment": "at_door"})).is_success
         page = await ada.open(f"/console/series/{series}/attendees")
         assert (page.count("bo@example.org"), page.count("cy@example.org")) == (1, 1)
         assert re.findall(r">(\d+\s\w+) 2031</a>", page) == ["18\xa0Mar", "1\xa0Apr", "1\xa0Apr"]
@@ -102,7 +102,7 @@ async def test_money_tab_marks_a_cancelled_date_instead_of_counting_its_tickets(
     async with running_console() as (platform, _, sign_in):
         ada, (series, events) = await sign_in(), await create_pottery_series(platform, **PRICED)
         for event in events[:2]:
-            assert (await platform.register(event, person("Bo") | {"payment": "at_door"})).is_success
+            assert (await platform.register(event, order_body("Bo") | {"payment": "at_door"})).is_success
         await platform.organizer.post(f"/v1/events/{events[1]}/cancel")
         page = await ada.open(f"/console/series/{series}/money")
         assert re.findall(r"1\sticket|Cancelled", page) == ["1 ticket", "Cancelled"]
@@ -127,7 +127,7 @@ async def test_price_applies_to_all_dates_and_capacity_must_cover_fullest_date()
         ada = await sign_in()
         series, events = await create_pottery_series(platform, categories=[ticket], payment={"at_door": True})
         for name in ("Bo", "Cy"):
-            assert (await platform.register(events[2], person(name))).is_success
+            assert (await platform.register(events[2], order_body(name))).is_success
         path = f"/console/events/{series}/tickets"
         # `add=b` would add a batch of single-use codes.
         assert "add=b" not in await ada.open(path)

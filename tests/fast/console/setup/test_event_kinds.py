@@ -22,9 +22,9 @@ from tests.support.console.kinds import (
     create_and_open,
     submit,
 )
-from tests.support.platform import person
-from tests.support.series.series import dates, wait_for_series
-from tests.support.slots import MUSEUM, visit
+from tests.support.platform import order_body
+from tests.support.series.series import fetch_dates, wait_for_series
+from tests.support.slots import MUSEUM, slot_order_body
 
 MEETUP = {"kind": "free", "begins": "2031-01-20T14:00", "ends": "2031-01-20T19:00"}
 
@@ -104,7 +104,7 @@ async def test_a_parent_books_one_time_with_each_host():
         event = (await create_and_open(platform, member, PARENTS_EVENING))["id"]
         for second, is_booked in (("subject-1/5", False), ("subject-2/5", True)):
             slots = [{"category": "slots", "slot": slot} for slot in ("subject-1/1", second)]
-            body = person() | {"seats": [{"category": "ticket", "timed_addons": slots}]}
+            body = order_body() | {"seats": [{"category": "ticket", "timed_addons": slots}]}
             assert (await platform.register(event, body)).is_success == is_booked
         base = f"/console/events/{event}"
         assert "Appointment" not in await member.open(f"{base}/tickets")
@@ -144,7 +144,7 @@ async def test_performances_keep_their_own_times_and_can_reuse_a_hall():
         )
         assert "begins.3" in form_of(await submit(member, THEATRE | {"add_date": "1"}))
         event = await create_and_open(platform, member, THEATRE | {"hall": source})
-        starts = [date["starts_at"][8:] for date in await dates(platform, event["series"])]
+        starts = [date["starts_at"][8:] for date in await fetch_dates(platform, event["series"])]
         assert starts == ["07T19:30", "08T19:30", "09T15:00"]
         offer = [(*ticket["pools"], ticket["price"]["amount_minor"]) for ticket in event["categories"]]
         assert offer == [("front", 2400), ("front", 1200), ("rear", 2400), ("rear", 1200)]
@@ -175,7 +175,7 @@ async def test_the_checklist_of_a_series_changes_and_opens_all_dates():
         await member.open(opening_path)
         await member.send({})
         await asyncio.sleep(10)
-        assert {date["status"] for date in await dates(platform, series)} == {"open"}
+        assert {date["status"] for date in await fetch_dates(platform, series)} == {"open"}
         assert (await platform.organizer.get(f"/v1/series/{series}")).json()["open"]
 
 
@@ -198,7 +198,7 @@ async def test_a_series_lists_its_messages_and_filters_its_people_by_tour():
         series_path = f"/console/series/{event['series']}"
         for name, slot in (("Early", "at-1100/1"), ("Late", "at-1400/1")):
             await platform.register(
-                event["id"], person(name) | {"seats": [{"category": "ticket", "slot": slot}]}
+                event["id"], order_body(name) | {"seats": [{"category": "ticket", "slot": slot}]}
             )
         people = await member.open(f"{series_path}/attendees?slot=at-1400")
         assert ">Late<" in people and ">Early<" not in people
@@ -246,7 +246,7 @@ async def test_people_and_messages_are_selected_by_slot_or_by_row():
     async with running_console(rules_version=12) as (platform, _, sign_in):
         member, event = await sign_in(), await platform.open_event(**MUSEUM)
         for name, slot in (("Ada", "tour/1"), ("Bo", "tour/2"), ("Cy", "roof/1")):
-            await platform.register(event, visit(name, "entry/1", slot))
+            await platform.register(event, slot_order_body(name, "entry/1", slot))
         for slot, names in (("tour", ["Bo", "Ada"]), ("tour/2", ["Bo"]), ("tou", [])):
             result = (await platform.organizer.get(f"/v1/events/{event}/registrations?slot={slot}")).json()
             assert [order["contact"]["name"] for order in result["items"]] == names
@@ -264,6 +264,6 @@ async def test_guests_without_email_are_added_as_distinct_people():
         for name in ("Ada", "Bo"):
             await member.send(form_of(await member.open(f"/console/events/{event}/add")) | {"name": name})
             assert member.page.url.query == b"done=added"
-        body = person() | {"contact": {"name": "Cy", "email": ""}}
+        body = order_body() | {"contact": {"name": "Cy", "email": ""}}
         assert (await platform.register(event, body)).status_code == 422
         assert (await platform.register(event, body | {"mail": False})).is_client_error

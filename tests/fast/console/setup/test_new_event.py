@@ -1,8 +1,8 @@
 """Tests the console's form for a new event: defaults, validation, preview and opening the sale.
 
 The chosen `kind` (talk, conference and so on) is a template that supplies ticket types ("categories") and
-questions. `event_of` converts form fields to the API request body. `sign_in()` returns a team member's
-simulated browser, and `platform.organizer` is an API client.
+questions. `build_event_body` converts form fields to the API request body. `sign_in()` returns a team
+member's simulated browser, and `platform.organizer` is an API client.
 """
 
 import re
@@ -13,9 +13,9 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.console.opening import SELLER
-from veltrix.console.common.forms import short_name
-from veltrix.console.setup.event_presets import KINDS, kept_translations
-from veltrix.console.setup.new_event import event_of, from_earlier_form, times_of
+from veltrix.console.common.forms import slugify
+from veltrix.console.setup.event_presets import PRESETS, kept_translations
+from veltrix.console.setup.new_event import build_event_body, convert_legacy_form, parse_start_and_end
 from veltrix.texts import CONSOLE_LANGUAGES, texts
 
 NEW_EVENT_FORM = {
@@ -52,7 +52,7 @@ async def test_event_is_created_as_draft_and_opened_in_console():
 
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
 @pytest.mark.parametrize(
-    "kind", [kind for kind in KINDS if kind not in ("appointments", "performances", "tours")]
+    "kind", [kind for kind in PRESETS if kind not in ("appointments", "performances", "tours")]
 )
 async def test_every_kind_of_event_can_be_opened(kind, language):
     """Each kind is tested with and without a price. Generated texts use the language of the page."""
@@ -71,7 +71,7 @@ async def test_every_kind_of_event_can_be_opened(kind, language):
             assert not created["programme"] and not any(ticket["summary"] for ticket in created["categories"])
             labels = [question["label"] for question in created["form"]["questions"]]
             assert {text["default"] for text in (*titles, *labels)} == {language}
-            assert created["pools"][0]["capacity"] == KINDS[kind].seats
+            assert created["pools"][0]["capacity"] == PRESETS[kind].seats
             highest_price = max(ticket_type["price"]["amount_minor"] for ticket_type in created["categories"])
             assert highest_price == (12000 if price and kind != "free" else 0)
 
@@ -79,9 +79,9 @@ async def test_every_kind_of_event_can_be_opened(kind, language):
 def test_the_early_price_ends_two_months_before():
     """An event that starts sooner gets no early price."""
     for begins, keys in (("2031-06-10T09:00", ["early", "regular"]), ("2027-02-20T09:00", ["regular"])):
-        created = event_of(NEW_EVENT_FORM | {"kind": "conference", "begins": begins, "ends": ""}, NOW)
+        created = build_event_body(NEW_EVENT_FORM | {"kind": "conference", "begins": begins, "ends": ""}, NOW)
         assert [ticket_type["key"] for ticket_type in created["categories"]][: len(keys)] == keys
-    early, regular, *_ = event_of(NEW_EVENT_FORM | {"kind": "conference"}, NOW)["categories"]
+    early, regular, *_ = build_event_body(NEW_EVENT_FORM | {"kind": "conference"}, NOW)["categories"]
     assert early["closes_at"] == "2031-04-11T00:00:00+02:00"
     # The early price is about 20% lower, and the regular ticket goes on sale after it.
     assert (early["price"]["amount_minor"], regular["after"]) == (15900, "early")
@@ -98,15 +98,17 @@ def test_early_morning_end_time_moves_to_next_day():
         ("2031-06-12T02:00", "2031-06-12T02:00"),
         ("", "2031-06-10T23:00"),
     ):
-        assert times_of({"begins": begins, "ends": ends}) == {"starts_at": begins, "ends_at": end}
+        assert parse_start_and_end({"begins": begins, "ends": ends}) == {"starts_at": begins, "ends_at": end}
 
 
 def test_form_from_previous_release_is_converted():
     old = {"title": "Party", "day": "2031-06-10", "starts": "20:00", "ends": "02:00", "t0.price": "5"}
-    created = event_of(from_earlier_form(old | {"rows": "3", "seats": "100", "time_zone": "UTC"}), NOW)
+    created = build_event_body(
+        convert_legacy_form(old | {"rows": "3", "seats": "100", "time_zone": "UTC"}), NOW
+    )
     assert (created["starts_at"], created["ends_at"]) == ("2031-06-10T20:00", "2031-06-11T02:00")
     assert created["categories"][0]["price"]["amount_minor"] == 500
-    assert from_earlier_form(old | {"last_day": "2031-06-12"})["ends"] == "2031-06-12T02:00"
+    assert convert_legacy_form(old | {"last_day": "2031-06-12"})["ends"] == "2031-06-12T02:00"
 
 
 async def test_second_event_with_same_title_gets_numbered_slug():
@@ -188,8 +190,8 @@ async def test_live_preview_shows_input_and_ignores_invalid_values():
 
 
 def test_slug_is_ascii_and_never_empty():
-    assert short_name("Ångström & Löß, 2031!") == "angstroem-loess-2031"
-    assert event_of({}, NOW)["slug"] == "event"
+    assert slugify("Ångström & Löß, 2031!") == "angstroem-loess-2031"
+    assert build_event_body({}, NOW)["slug"] == "event"
 
 
 async def test_editing_a_default_text_drops_its_default_translations():

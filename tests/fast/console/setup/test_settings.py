@@ -12,9 +12,9 @@ from datetime import UTC, datetime, timedelta
 
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.console.setup.event_patches import fields_of
-from veltrix.console.setup.settings_dialogs import PARTS
+from veltrix.console.setup.settings_dialogs import SETTINGS_DIALOGS
 from veltrix.encoding.public_facts import rfc3339
 from veltrix.ports.members import Role
 from veltrix.web.form_merging import field_hashes
@@ -91,7 +91,7 @@ async def test_saving_the_unchanged_page_changes_nothing():
         assert ada.page.url.query == b"done=saved"
         after = await read_event(platform, event)
         assert after == before
-        for part in PARTS:
+        for part in SETTINGS_DIALOGS:
             row = "?row=size" if part == "question" else ""
             assert "Saved." in await save_dialog(ada, event, part + row, {}), part
             assert await read_event(platform, event) == before, part
@@ -356,7 +356,7 @@ async def test_answer_is_kept_when_its_choice_is_renamed_or_removed():
     form = {"questions": [diet]}
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form=form)
-        order = (await platform.register(event, person("Ada", answers={"diet": "a"}))).json()
+        order = (await platform.register(event, order_body("Ada", answers={"diet": "a"}))).json()
         ada, own_page = await sign_in(), f"/r/{order['link']}/change"
         for text, choices in (("Vegetarian", ["a", "b"]), ("", ["b"])):
             await save_dialog(ada, event, "question?row=diet", {"q0.choice.a": text})
@@ -368,7 +368,7 @@ async def test_answer_is_kept_when_its_choice_is_renamed_or_removed():
             assert (view["contact"]["name"], view["answers"]) == ("Ada King", {"diet": "a"})
         person_page = await ada.open(f"/console/events/{event}/people/{order['registration']['id']}")
         assert "Vegetarian" in person_page
-        refused = await platform.register(event, person("Bo", answers={"diet": "a"}))
+        refused = await platform.register(event, order_body("Bo", answers={"diet": "a"}))
         assert refused.status_code == 422
 
 
@@ -377,7 +377,7 @@ async def test_only_new_time_venue_or_closing_the_sale_needs_confirmation():
         event = await platform.open_event(
             **FULL_EVENT | {"access_codes": [], "windows": [], "form": {"version": 1}}
         )
-        await platform.register(event, person(category="std"))
+        await platform.register(event, order_body(category="std"))
         ada = await sign_in()
         path = f"/console/events/{event}/settings"
         form = await legacy_form_fields(platform, event)

@@ -8,9 +8,9 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.platform import notices_of, person
-from tests.support.series.series import create_weekly_series, dates, wait_for_series
-from tests.support.site.ticket_form import details, fetch_html
+from tests.support.platform import notices_of, order_body
+from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
+from tests.support.site.ticket_form import fetch_details_step, fetch_html
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 DINNER_EVENT = {
@@ -50,7 +50,7 @@ async def test_translations_reach_visitors_and_can_be_removed():
     """Translating the venue does not relocate the event, so it triggers no mail and no refund offer."""
     async with running_console() as (platform, _, sign_in):
         event, member = await platform.open_event(**DINNER_EVENT), await sign_in()
-        assert (await platform.register(event, person())).is_success
+        assert (await platform.register(event, order_body())).is_success
         notices = await notices_of(platform)
         for is_translated in True, False:
             await translate(
@@ -59,7 +59,7 @@ async def test_translations_reach_visitors_and_can_be_removed():
                 GERMAN_TRANSLATIONS if is_translated else dict.fromkeys(GERMAN_TRANSLATIONS, ""),
             )
             # Fetch the event page, and the checkout form for one `std` ticket.
-            pages = await fetch_html(platform, f"/e/{event}?lang=de") + await details(
+            pages = await fetch_html(platform, f"/e/{event}?lang=de") + await fetch_details_step(
                 platform, event, "n.std=1&lang=de"
             )
             assert {text in pages for text in GERMAN_TRANSLATIONS.values()} == {is_translated}
@@ -77,7 +77,7 @@ async def test_translating_a_series_translates_its_occurrences():
         await translate(await sign_in(), series, GERMAN_TRANSLATIONS)
         await wait_for_series(platform, series)
         assert "Rathaus" in await fetch_html(
-            platform, f"/e/{(await dates(platform, series))[-1]['event']}?lang=de"
+            platform, f"/e/{(await fetch_dates(platform, series))[-1]['event']}?lang=de"
         )
 
 

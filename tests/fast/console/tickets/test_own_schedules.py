@@ -13,7 +13,7 @@ import pytest
 from tests.support.console.browsing import Browser, running_console
 from tests.support.console.door import sign_in_phone
 from tests.support.console.forms import form_of
-from tests.support.platform import person
+from tests.support.platform import order_body
 from tests.support.printing import pages_of, text_of
 from tests.support.slots import EVENING
 
@@ -74,7 +74,7 @@ async def test_transfer_offer_shows_the_day_and_slots_of_its_ticket():
 async def test_check_in_on_the_wrong_day_names_the_valid_day():
     async with running_console() as (platform, _, sign_in):
         ada, event = await sign_in(), await platform.open_event(**FESTIVAL)
-        order = (await platform.register(event, person("Bo", category="second"))).json()["registration"]
+        order = (await platform.register(event, order_body("Bo", category="second"))).json()["registration"]
         form = form_of(await ada.open(f"/console/events/{event}/door?show=ticket"))
         page = await ada.send(form | {"ticket": order["seats"][0]["ticket"], "list": "day-1"})
         assert "valid only on: Sun 5 Oct" in " ".join(page.split())
@@ -86,7 +86,7 @@ async def test_overview_lists_workshops_grouped_by_price():
         for titles, price in ("Knots\nRadar", "20"), ("Sails", "30"):
             workshop = {"titles": titles, "price": price, "day": "day-2", "until": "20:00", "capacity": "5"}
             await ada.send(form_of(await ada.open(f"/console/events/{event}/slots/new")) | workshop)
-        await platform.register(event, person("Bo"))
+        await platform.register(event, order_body("Bo"))
         page = await ada.open(f"/console/events/{event}")
         assert "Knots, Radar" in page and "Sails" in page
         assert "Time slot (" not in page
@@ -99,7 +99,7 @@ async def test_pdf_and_box_office_print_each_ticket_with_its_own_days():
             **FESTIVAL | {"pools": [{"key": "main", "capacity": 9}]}, payment={"at_door": True}
         )
         order = await platform.register(
-            event, person() | {"seats": [{"category": "std"}, {"category": "second"}]}
+            event, order_body() | {"seats": [{"category": "std"}, {"category": "second"}]}
         )
         (pdf,) = pages_of(await platform.public.get(f"/r/{order.json()['link']}/tickets.pdf"))
         box_office = Browser((await sign_in_phone(platform, None, event))[0])

@@ -5,7 +5,7 @@ The shop is a running platform with one event, whose `std` ticket costs €25 an
 
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import restorable_shop
-from tests.support.platform import person
+from tests.support.platform import order_body
 from tests.support.tasks.organization import member
 
 
@@ -25,7 +25,7 @@ async def test_a_discount_is_set_up_shown_charged_and_removed():
         # Check out two tickets: €25 + €20.
         summary = (await public.get(f"/e/{shop.event}?n.std=2&step=details")).text
         assert "Quantity discount" in summary and "€45.00" in summary
-        unpaid_link = (await shop.platform.register(shop.event, person("Bea", 2))).json()["link"]
+        unpaid_link = (await shop.platform.register(shop.event, order_body("Bea", 2))).json()["link"]
         preview = (await public.get(f"/r/{unpaid_link}/cancel")).text
         assert "haven’t paid anything yet" in preview and "won’t get a refund" not in preview
         assert (await public.post(f"/v1/registrations/{unpaid_link}/cancel")).is_success

@@ -19,8 +19,8 @@ from python_calamine import CalamineWorkbook
 
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
-from tests.support.platform import EVENT, person
-from tests.support.series.series import create_weekly_series, dates, wait_for_series
+from tests.support.platform import EVENT, order_body
+from tests.support.series.series import create_weekly_series, fetch_dates, wait_for_series
 from veltrix.console.tickets.hall_edits import with_rows
 from veltrix.domain import limits
 from veltrix.domain.seats.hall import parse_hall
@@ -30,7 +30,7 @@ ONE_TICKET_TYPE = {"categories": [{"key": "std"}]}
 ROWS_FORM = {"rows": "A-C", "seats": "6", "aisles": "3"}
 
 
-class Theatre:
+class SeatingPlanEditor:
     """Driver for the seating plan pages of one event in the console."""
 
     def __init__(self, platform, member, event):
@@ -67,7 +67,7 @@ async def running_theatre(*, draft=False):
             if draft
             else await platform.open_event(**ONE_TICKET_TYPE)
         )
-        theatre = Theatre(platform, await sign_in(), event)
+        theatre = SeatingPlanEditor(platform, await sign_in(), event)
         assert "Seating plan · 18" in await theatre.submit("seating/rows", ROWS_FORM)
         yield theatre
 
@@ -120,7 +120,7 @@ async def test_the_last_price_area_takes_over_the_first_ticket_type(draft):
 async def test_rejected_plan_edits_name_the_row_keep_the_input_and_change_nothing():
     async with running_theatre() as theatre:
         await theatre.platform.register(
-            theatre.id, person("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]}
+            theatre.id, order_body("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]}
         )
         before = await theatre.event()
         page = await theatre.submit("seating/text", {"hall": "A: 1-6\nQ: 1-4 4"})
@@ -145,14 +145,15 @@ async def test_copied_plan_and_new_price_area_apply_to_all_occurrences():
     async with running_theatre() as theatre:
         platform = theatre.platform
         series = await create_weekly_series(platform)
-        series_theatre = Theatre(platform, theatre.member, series)
+        series_theatre = SeatingPlanEditor(platform, theatre.member, series)
         assert theatre.id in await series_theatre.member.open(f"{series_theatre.base}/seating/import")
         await series_theatre.submit(f"seating/text?copy={theatre.id}", {})
         await wait_for_series(platform, series)
         await series_theatre.set_price_area("A", "Front")
         await wait_for_series(platform, series)
         on_sale = [
-            await Theatre(platform, None, date["event"]).on_sale() for date in await dates(platform, series)
+            await SeatingPlanEditor(platform, None, date["event"]).on_sale()
+            for date in await fetch_dates(platform, series)
         ]
         assert len(on_sale) > 1
         assert all(counts == {"std": 12, "vip": 12, "front-2": 6} for counts in on_sale)
@@ -209,7 +210,10 @@ async def test_area_titles_keep_their_spelling_and_wheelchair_spaces_adjoin_an_a
 async def test_staff_can_find_and_move_the_guests_of_a_row_and_then_remove_it():
     async with running_theatre() as theatre:
         await theatre.submit("seating/rows", ROWS_FORM | {"section": "Gallery"})
-        platform, guest = theatre.platform, person("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]}
+        platform, guest = (
+            theatre.platform,
+            order_body("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]},
+        )
         order = f"people/{(await platform.register(theatre.id, guest)).json()['registration']['id']}"
         for text, count in (("b/", 1), ("B/2", 1), ("B/3", 0), ("2/", 0), ("Gallery/B/", 0)):
             response = await platform.organizer.get(f"/v1/events/{theatre.id}/registrations?q={text}")
@@ -227,7 +231,9 @@ async def test_companion_seat_is_sold_with_its_wheelchair_space_and_cannot_be_re
     monkeypatch.setattr(limits, "SPOTS_FRESH_S", 0)
     async with running_theatre() as theatre:
         await theatre.set_price_area("A: 1-2", "Wheelchair", "wheelchair")
-        await theatre.platform.register(theatre.id, person("Bo") | {"seats": [{"category": "wheelchair-2"}]})
+        await theatre.platform.register(
+            theatre.id, order_body("Bo") | {"seats": [{"category": "wheelchair-2"}]}
+        )
         page = await theatre.edit("remove", "A: 2")
         assert "which is booked" in page
         assert page.count("is-sold") == 2

@@ -18,7 +18,7 @@ from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.payments.shop import eventually
 from tests.support.series.series import create_weekly_series, wait_for_series
-from tests.support.slots import EVENING, EXAM, MUSEUM, visit
+from tests.support.slots import EVENING, EXAM, MUSEUM, slot_order_body
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 # Two rows of 18 ten-minute appointments. A ticket can book each row once.
@@ -117,7 +117,7 @@ async def test_a_typed_ticket_code_is_compared_with_its_entry_time(time, heading
     """The entry slot is 19:30 to 20:00, and admits 15 minutes early. The ticket's tour is irrelevant."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**MUSEUM)
-        order_response = (await platform.register(event, visit("Bo", "entry/2", "tour/3"))).json()
+        order_response = (await platform.register(event, slot_order_body("Bo", "entry/2", "tour/3"))).json()
         page = await platform.public.get(f"/r/{order_response['link']}")
         code = re.findall(r"\bT1[A-Z0-9]{23}\b", page.text)[0]
         wall_clock.freeze(f"2031-10-04T{time}")
@@ -137,7 +137,7 @@ async def test_added_ticket_type_also_requires_an_appointment():
 async def test_entry_time_without_enough_places_is_refused_at_checkout_and_on_swap():
     async with running_console() as (platform, _, _):
         event = await platform.open_event(**MUSEUM)
-        await platform.register(event, visit("Ada", "entry/1", tickets=2))
+        await platform.register(event, slot_order_body("Ada", "entry/1", tickets=2))
         assert (
             "not enough places"
             in (await platform.public.get(f"/e/{event}?step=details&n.std=2&slot=entry/1")).text

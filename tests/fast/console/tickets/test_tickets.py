@@ -19,7 +19,7 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.console.forms import form_of
 from tests.support.invoices.business import SELLER
-from tests.support.platform import EVENT, person
+from tests.support.platform import EVENT, order_body
 from tests.support.series.series import create_weekly_series, wait_for_series
 from veltrix.console.tickets.form_fields import fields_of
 from veltrix.ports.members import Role
@@ -388,7 +388,7 @@ async def test_concurrent_edits_are_merged_unless_they_conflict():
 async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
     async with running_console() as (platform, _, sign_in):
         event, ada = await platform.open_event(**CONFERENCE), await sign_in()
-        await platform.register(event, person(category="regular"))
+        await platform.register(event, order_body(category="regular"))
         page = await submit_form(platform, ada, event, t0__gone="1")
         assert "has been sold once" in page
         page = await submit_form(platform, ada, event, p0__seats="0")
@@ -399,9 +399,9 @@ async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
         assert "Cancel it for everybody" in await ada.open(end_sale_link[1])
         await submit_form(platform, ada, event, t0__off="1")
         assert ada.confirmation.startswith("Require a code to register?")  # speakers have one
-        assert (await platform.register(event, person("Eve", category="regular"))).status_code == 409
+        assert (await platform.register(event, order_body("Eve", category="regular"))).status_code == 409
         await submit_form(platform, ada, event, t0__off="")
-        assert (await platform.register(event, person("Eve", category="regular"))).status_code == 201
+        assert (await platform.register(event, order_body("Eve", category="regular"))).status_code == 201
         await submit_form(platform, ada, event, x0__gone="1")
         assert "Workshop Rust" not in await ada.open(f"/console/events/{event}/tickets")
         draft = await create_draft(platform, **CONFERENCE)
@@ -418,14 +418,14 @@ async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
 async def test_one_ticket_type_of_a_code_locked_event_can_be_made_public():
     async with running_console() as (platform, _, sign_in):
         event, ada = await platform.open_event(access_codes=[{"code": "members"}]), await sign_in()
-        assert (await platform.register(event, person())).json()["refusal"] == "access_code_required"
+        assert (await platform.register(event, order_body())).json()["refusal"] == "access_code_required"
         await submit_form(platform, ada, event, t0__who="")
-        assert (await platform.register(event, person())).status_code == 201
-        assert (await platform.register(event, person("Eve", category="vip"))).json()[
+        assert (await platform.register(event, order_body())).status_code == 201
+        assert (await platform.register(event, order_body("Eve", category="vip"))).json()[
             "refusal"
         ] == "access_code_required"
         assert (
-            await platform.register(event, person("Eve", category="vip", access_code="members"))
+            await platform.register(event, order_body("Eve", category="vip", access_code="members"))
         ).status_code == 201
 
 
@@ -455,7 +455,7 @@ async def test_batch_codes_are_available_as_a_printable_page_and_as_csv():
         event, ada = await platform.open_event(**CONFERENCE), await sign_in()
         batch = (await platform.organizer.get(f"/v1/events/{event}/code-batches/speakers")).json()
         first = batch["codes"][0]["code"]
-        await platform.register(event, person(category="speaker", access_code=first))
+        await platform.register(event, order_body(category="speaker", access_code=first))
         page = await ada.open(f"/console/events/{event}/tickets/codes/speakers")
         assert page.count("<code>") == 20
         assert re.search(rf"<code>{first}</code>\s*<span", page)
@@ -510,7 +510,7 @@ async def test_waitlisted_people_do_not_count_as_sold():
     async with running_console() as (platform, _, sign_in):
         event, ada = await platform.open_event(), await sign_in()
         for name in ("Ann", "Bo", "Cy", "Di", "Ed"):
-            await platform.register(event, person(name))
+            await platform.register(event, order_body(name))
         page = await submit_form(platform, ada, event, p0__seats="2")
         assert "give at least 3" in page
         await submit_form(platform, ada, event, p0__seats="4")

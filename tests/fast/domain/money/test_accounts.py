@@ -16,7 +16,7 @@ from msgspec import UNSET
 
 from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.conference import TRANSFER
-from tests.support.domain.partition import dummy_payload, under_rules
+from tests.support.domain.partition import dummy_payload, partition_with_rules
 from tests.support.domain.refunds import REFUND_STEPS, paid_conference
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource, Pot, RefundStatus
@@ -36,7 +36,7 @@ class RandomWalk:
     """Random payments, changes and refunds at two occurrences. `cash` is the organizer's net income."""
 
     def __init__(self, seed, rules):
-        self.random, self.partition, self.journal = Random(seed), under_rules(rules), JournalSums()
+        self.random, self.partition, self.journal = Random(seed), partition_with_rules(rules), JournalSums()
         terms = PaymentTerms(at_door=True, transfer=TRANSFER, online=OnlinePayment())
         steps = self.random.choice([REFUND_STEPS, ()])
         self.events = [
@@ -47,8 +47,8 @@ class RandomWalk:
         ]
         # Start 33 days before the event, shortly before the full refund period ends at 30 days.
         self.partition.now_ms = self.partition.event(self.events[0]).spec.starts_ms() - 33 * 86_400_000
-        self.ids, self.cash, self.payers = [], 0, {}
-        self.old_payments = set()  # rules version 10 did not record a transferred ticket's payer
+        self.registration_ids, self.cash, self.payers = [], 0, {}
+        self.legacy_payments = set()  # rules version 10 did not record a transferred ticket's payer
 
     @property
     def uses_newest_rules(self):
@@ -67,24 +67,24 @@ class RandomWalk:
             if fact.registration is not None and fact.registration.seats:
                 self.journal.add(self.partition.event(fact.event), fact)
                 if not self.uses_newest_rules:
-                    self.old_payments.update(
+                    self.legacy_payments.update(
                         payment.id for payment in self.journal.accounts[fact.registration.id].payments
                     )
-                if fact.registration.id not in self.ids:
-                    self.ids.append(fact.registration.id)
-                for entry in (entry for entry in fact.entries if entry.payment not in self.old_payments):
+                if fact.registration.id not in self.registration_ids:
+                    self.registration_ids.append(fact.registration.id)
+                for entry in (entry for entry in fact.entries if entry.payment not in self.legacy_payments):
                     assert self.payers.setdefault(entry.payment, entry.payer) == entry.payer, "payer changed"
 
     def step(self):
         self.partition.advance_time(self.random.choice([0, 1, 20_000]))
-        if len(self.ids) < 2 or self.random.random() < 0.06:
+        if len(self.registration_ids) < 2 or self.random.random() < 0.06:
             tickets = self.random.choices(TICKETS, k=self.random.randint(1, 3))
             method = self.random.choice(list(PaymentMethod))
             self.record_facts(
                 self.partition.register(self.random.choice(self.events), *tickets, payment=method)
             )
             return
-        registration = self.partition.registration(self.random.choice(self.ids[-4:]))
+        registration = self.partition.registration(self.random.choice(self.registration_ids[-4:]))
         actions = [self.pay, self.pay, self.change, self.change, self.change, self.refund, self.send_refund]
         self.random.choice([*actions, self.rebook] if self.uses_newest_rules else actions)(registration)
 
@@ -97,7 +97,7 @@ class RandomWalk:
         due_minor, source = self.sums(registration).due_minor, self.random.choice(list(MoneySource))
         amount_minor = self.random.choice([due_minor, due_minor, due_minor // 3, 1_500]) or 700
         # `asked` counts the commands so far, and serves as a unique number.
-        reference = payment_id(str(self.partition.asked)) if source is MoneySource.PROVIDER else ""
+        reference = payment_id(str(self.partition.envelope_count)) if source is MoneySource.PROVIDER else ""
         if self.send(
             registration,
             commands.RecordPayment(registration.id, registration.person, amount_minor, reference, source),
@@ -106,7 +106,10 @@ class RandomWalk:
 
     def change(self, registration):
         random, registration_id = self.random, registration.id
-        ticket_number, person = random.choice(registration.seats).number, f"person-{self.partition.asked}"
+        ticket_number, person = (
+            random.choice(registration.seats).number,
+            f"person-{self.partition.envelope_count}",
+        )
         transfer = commands.Transfer(
             registration_id, person, dummy_payload("cmd_1"), random.choice([ticket_number, None])
         )
@@ -130,7 +133,7 @@ class RandomWalk:
     def totals(self):
         """Return the total price and fees, and each payer's undecided and owed amounts."""
         totals = Counter()
-        for registration_id in self.ids:
+        for registration_id in self.registration_ids:
             registration = self.partition.registration(registration_id)
             sums = self.sums(registration)
             totals["total"] += sums.total_minor
@@ -159,7 +162,7 @@ class RandomWalk:
         if not lines:
             return
         payment, amount_minor = lines[0].payment.id, lines[0].automatic_minor
-        common_args = registration.id, registration.person, f"refund-{self.partition.asked}"
+        common_args = registration.id, registration.person, f"refund-{self.partition.envelope_count}"
         money = amount_minor, MoneySource.PROVIDER, payment
         assert self.send(registration, commands.BeginRefund(*common_args, *money, (payment,))), (
             "what is owed can be sent"
@@ -217,7 +220,9 @@ class RandomWalk:
             assert self.totals() == before, "a rebooking changes no sum"
 
     def check(self):
-        registrations = [self.partition.registration(registration_id) for registration_id in self.ids]
+        registrations = [
+            self.partition.registration(registration_id) for registration_id in self.registration_ids
+        ]
         accounts = [
             account_of(self.partition.event(registration.event).spec, registration)
             for registration in registrations
@@ -259,7 +264,7 @@ def test_payment_marked_as_test_is_removed_from_all_journal_accounts(seed):
         assert online.isdisjoint(marked)
         if online and walk.random.random() < 0.2:
             marked.add(payment := min(online))
-            for registration_id in walk.ids:
+            for registration_id in walk.registration_ids:
                 walk.send(
                     walk.partition.registration(registration_id),
                     commands.SettleAccount(registration_id, payment),

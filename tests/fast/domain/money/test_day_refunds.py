@@ -12,7 +12,13 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.support.domain.account_laws import check_account
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, text, under_rules
+from tests.support.domain.partition import (
+    dummy_payload,
+    event_spec,
+    make_ticket_type,
+    partition_with_rules,
+    text,
+)
 from tests.support.domain.refunds import statement
 from veltrix.domain.commands import (
     Actor,
@@ -48,12 +54,12 @@ SPEC = event_spec(
         CheckInList(day.key, text(day.key), categories=TYPES_VALID_ON_ALL_DAYS) for day in DAYS[3:]
     ),
 ).with_days(DAYS)
-TICKETS, INDEX = st.sampled_from(list(PRICES)), st.integers(0, 2)
+TICKET_TYPES, INDEX = st.sampled_from(list(PRICES)), st.integers(0, 2)
 ACTORS = st.sampled_from([Actor.ORGANIZER, Actor.REGISTRANT])
 STEPS = st.one_of(
     st.tuples(st.just("cancel_day"), st.sampled_from(["day-2", "day-4", "day-5"])),
-    st.tuples(st.just("move"), INDEX, TICKETS, ACTORS),
-    st.tuples(st.just("add"), TICKETS),
+    st.tuples(st.just("move"), INDEX, TICKET_TYPES, ACTORS),
+    st.tuples(st.just("add"), TICKET_TYPES),
     st.tuples(st.just("workshop"), INDEX),
     st.tuples(st.just("cancel"), INDEX, ACTORS),
     st.tuples(st.just("transfer"), INDEX),
@@ -66,7 +72,7 @@ def run_steps(tickets, steps, job_after):
     The order is paid in full before each step, unless a day was just cancelled. Pending refund jobs run after
     the steps whose indexes are in `job_after`, and after the last step.
     """
-    partition, pending_refund_days = under_rules(), []
+    partition, pending_refund_days = partition_with_rules(), []
     event = partition.create(SPEC)
     order = partition.registration(partition.registered(event, *tickets))
     for number, step in enumerate(steps):
@@ -110,7 +116,9 @@ CANCEL_DAY_4, CHANGE_TO_FULL = ("cancel_day", "day-4"), ("move", 0, "full", Acto
 
 
 @settings(max_examples=100, deadline=None)
-@given(st.lists(TICKETS, min_size=1, max_size=3), st.lists(STEPS, max_size=5), st.sets(st.integers(0, 3)))
+@given(
+    st.lists(TICKET_TYPES, min_size=1, max_size=3), st.lists(STEPS, max_size=5), st.sets(st.integers(0, 3))
+)
 @example(["std"], [CANCEL_DAY_4, CHANGE_TO_FULL], set())
 @example(["free"], [CANCEL_DAY_4, CHANGE_TO_FULL], set())
 @example(["full"], [CANCEL_DAY_4, ("add", "full")], set())
@@ -124,7 +132,7 @@ def test_timing_of_the_refund_job_changes_no_amount(tickets, steps, job_after):
 
 def test_command_before_the_job_applies_pending_day_refunds_first():
     """Each day has its own fact, even if the command is refused, and the job finds nothing left to do."""
-    partition = under_rules()
+    partition = partition_with_rules()
     event = partition.create(SPEC)
     order, other = (partition.registered(event, "full", "full") for _ in range(2))
     for day in "day-4", "day-2":
@@ -155,12 +163,12 @@ def test_changing_the_ticket_type_deducts_a_refunded_day_exactly_once():
         )[0] == [("full", 6_000)]
 
 
-@given(first=TICKETS, second=TICKETS, adds=st.booleans())
+@given(first=TICKET_TYPES, second=TICKET_TYPES, adds=st.booleans())
 @example(first="free", second="full", adds=False)
 @example(first="free", second="full", adds=True)
 def test_later_ticket_change_does_not_affect_the_cancelled_day_fan_out(first, second, adds):
     """The fan-out, which notifies all attendees, may read the order only after the change."""
-    partition = under_rules()
+    partition = partition_with_rules()
     event = partition.create(SPEC)
     order = partition.registration(partition.registered(event, first))
     partition.advance_time(1)
@@ -171,11 +179,11 @@ def test_later_ticket_change_does_not_affect_the_cancelled_day_fan_out(first, se
     assert is_in_fan_out(cancelled, partition.registration(order.id)) is (first == "free")
 
 
-@given(TICKETS, st.lists(st.sampled_from(["day-2", "day-4", "day-5"]), min_size=1, unique=True))
+@given(TICKET_TYPES, st.lists(st.sampled_from(["day-2", "day-4", "day-5"]), min_size=1, unique=True))
 @example("full", ["day-4"])
 def test_an_application_costs_the_same_if_it_was_declined_meanwhile(ticket, days):
     """The job skips a declined application, so its approval takes the days off."""
-    partition = under_rules()
+    partition = partition_with_rules()
     event = partition.create(replace(SPEC, needs_approval=True))
     waiting, declined = (partition.registration(partition.registered(event, ticket)) for _ in range(2))
     assert partition.submit(Decline(declined.id, declined.person), event).decision.refusal is None
@@ -191,7 +199,7 @@ def test_an_application_costs_the_same_if_it_was_declined_meanwhile(ticket, days
 
 def test_a_declined_application_for_a_cancelled_day_is_not_approved():
     """The applicant would otherwise be charged for a day that does not take place."""
-    partition = under_rules()
+    partition = partition_with_rules()
     tickets = (
         *SPEC.categories,
         replace(make_ticket_type("second", price_minor=3_000), valid_days=("day-2",)),

@@ -28,8 +28,8 @@ from tests.support.domain.partition import (
     dummy_payload,
     event_spec,
     make_ticket_type,
+    partition_with_rules,
     text,
-    under_rules,
 )
 from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
@@ -40,7 +40,7 @@ from veltrix.domain.events.event import OnlinePayment, PaymentTerms, PoolSpec, T
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.invoicing import (
-    box_of,
+    invoice_payload,
     line_nets,
     net_total,
     part_prices,
@@ -64,9 +64,9 @@ from veltrix.domain.statement import statement_of
 from veltrix.invoices.content import title_of
 
 # A placeholder for the encrypted personal data that commands carry.
-BOX = dummy_payload("cmd_" + "7" * 32)
+ENCRYPTED_PAYLOAD = dummy_payload("cmd_" + "7" * 32)
 # A request at checkout for an English invoice whose number begins with "HC27-".
-INVOICE_REQUEST = InvoiceWish("HC27-", "en", BOX)
+INVOICE_REQUEST = InvoiceWish("HC27-", "en", ENCRYPTED_PAYLOAD)
 FOOD = TaxPart(text("food"), price_minor=3_000, rate_bp=700)
 
 amounts = st.integers(0, 10**9)
@@ -87,7 +87,7 @@ invoice_line_lists = st.lists(
 @pytest.fixture
 def partition() -> Partition:
     """An empty partition under the newest rules."""
-    return under_rules()
+    return partition_with_rules()
 
 
 @pytest.fixture
@@ -103,7 +103,9 @@ def event(partition: Partition) -> str:
 
 def issue_invoice(partition: Partition, registration: Registration, **envelope: Any) -> Judgement:
     return partition.submit(
-        commands.IssueInvoice(registration.id, "HC27-", "en", BOX), registration.event, **envelope
+        commands.IssueInvoice(registration.id, "HC27-", "en", ENCRYPTED_PAYLOAD),
+        registration.event,
+        **envelope,
     )
 
 
@@ -217,7 +219,7 @@ def test_remainder_is_labelled_kept_only_after_the_organizer_decides(partition, 
 )
 def test_cancelled_ticket_has_no_benefit_value_since_rules_9(version: int, kept_worth_minor: int):
     """`worth_minor` is the value that a donation receipt says the donor received."""
-    partition = under_rules(version)
+    partition = partition_with_rules(version)
     gala = make_ticket_type("std", price_minor=25_000, worth_minor=8_000)
     event = partition.create(event_spec(categories=(gala,), payment=PaymentTerms(transfer=TRANSFER)))
     registration = partition.registration(partition.registered(event, "std", "std"))
@@ -232,7 +234,7 @@ def test_cancelled_ticket_has_no_benefit_value_since_rules_9(version: int, kept_
 @pytest.mark.parametrize(("version", "last_minor"), [(VERSION_8, 44_700), (NEWEST_RULES, 14_900)])
 def test_the_thousandth_ticket_is_charged_once(version: int, last_minor: int):
     """Rules 8 mistook ticket 1000 for one of another occurrence. A change under newer rules fixes that."""
-    partition = under_rules(version)
+    partition = partition_with_rules(version)
     spec = event_spec(
         categories=(make_ticket_type("std", price_minor=14_900),), payment=PaymentTerms(at_door=True)
     )
@@ -361,7 +363,9 @@ def test_a_transferred_ticket_stays_on_its_invoice(partition: Partition, event: 
     record_payment(partition, registration, 34_300)
     issue_invoice(partition, registration)
     ticket = registration.seats[1].number
-    submit_as_buyer(partition, registration, commands.Transfer(registration.id, "colleague", BOX, ticket))
+    submit_as_buyer(
+        partition, registration, commands.Transfer(registration.id, "colleague", ENCRYPTED_PAYLOAD, ticket)
+    )
     partition.submit(commands.Move(registration.id, registration.seats[0].number, "vip"), event)
     assert documents(partition, registration) == [("HC27-0001", 34_300)]
     assert partition.registration(received_id(registration.id, ticket)).invoices is UNSET
@@ -388,9 +392,13 @@ def test_each_order_of_a_registration_has_its_own_documents(partition: Partition
     partition.submit(commands.Cancel(registration.id), event)
     partition.submit(commands.ReturnMoney(registration.id), event)
     after = partition.registration(registration.id)
-    for order, total_minor, payload in ((buyer_order, 14_900, BOX), (holder_order, 4_500, holder_payload)):
+    for order, total_minor, payload in (
+        (buyer_order, 14_900, ENCRYPTED_PAYLOAD),
+        (holder_order, 4_500, holder_payload),
+    ):
         chain = [
-            (entry.cancels, entry.total_minor(), box_of(after, entry)) for entry in invoices_of(after, order)
+            (entry.cancels, entry.total_minor(), invoice_payload(after, entry))
+            for entry in invoices_of(after, order)
         ]
         assert chain == [(UNSET, total_minor, payload), (True, total_minor, payload)]
     assert [entry.number for entry in after.invoices] == [1, 2, 3, 4]
@@ -403,7 +411,9 @@ def transfer_under_rules_10(partition: Partition, event: str) -> tuple[Registrat
     record_payment(partition, registration, 44_900)
     issue_invoice(partition, registration)
     ticket = registration.seats[1].number
-    submit_as_buyer(partition, registration, commands.Transfer(registration.id, "colleague", BOX, ticket))
+    submit_as_buyer(
+        partition, registration, commands.Transfer(registration.id, "colleague", ENCRYPTED_PAYLOAD, ticket)
+    )
     partition.submit(commands.AdoptRules(NEWEST_RULES), "")
     return registration, partition.registration(received_id(registration.id, ticket))
 
@@ -447,7 +457,7 @@ def test_corrections_stop_at_the_document_limit(
 ):
     """The limit bounds the size of a registration. The last document is a credit note."""
     monkeypatch.setattr(limits, "INVOICES_MAX", 4)
-    monkeypatch.setattr(limits, "INVOICES_ASKED_MAX", 4)
+    monkeypatch.setattr(limits, "REQUESTED_INVOICES_MAX", 4)
     registration = partition.registration(partition.registered(event, "std"))
     issue_invoice(partition, registration)
     for key in ("vip", "std", "vip", "std"):
@@ -459,7 +469,7 @@ def test_corrections_stop_at_the_document_limit(
 @pytest.mark.parametrize("seed", range(25))
 def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int):
     random = Random(seed)
-    partition, generator = under_rules(), None
+    partition, generator = partition_with_rules(), None
     events = [partition.create(any_spec(random, slug, NEWEST_RULES)) for slug in ("first", "second")]
     generator = CommandGenerator(partition, events)
     # Make ticket numbers cross 1000, which rules version 8 mishandled.
@@ -477,7 +487,7 @@ def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int
             if candidates:
                 registration = random.choice(candidates)
                 envelope = partition.envelope(
-                    commands.IssueInvoice(registration.id, "X", "en", BOX), registration.event
+                    commands.IssueInvoice(registration.id, "X", "en", ENCRYPTED_PAYLOAD), registration.event
                 )
         if envelope is not None and isinstance(envelope.body, commands.Register) and random.random() < 0.3:
             envelope.body.invoice = INVOICE_REQUEST
@@ -644,7 +654,7 @@ def test_cancellation_drops_an_unpaid_addon_from_the_invoice_but_keeps_the_paid_
 def test_part_payment_for_a_cancelled_event_stays_invoiced_until_refunded(method: PaymentMethod):
     """Before rules version 8, the whole invoice was cancelled."""
     for version, after_cancelling in ((VERSION_7, []), (VERSION_8, [10_000]), (NEWEST_RULES, [10_000])):
-        partition = under_rules(version)
+        partition = partition_with_rules(version)
         event = partition.create(
             event_spec(
                 categories=(make_ticket_type("std", price_minor=14_900, tax_bp=1_900),),

@@ -11,7 +11,7 @@ from msgspec import UNSET
 
 from tests.support.domain.account_laws import check_account
 from tests.support.domain.conference import TRANSFER, registration_after
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor
@@ -22,7 +22,7 @@ from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.statement import payable_minor, statement_of
 
 # A placeholder for the encrypted personal data that commands carry.
-BOX = dummy_payload("cmd_" + "7" * 32)
+ENCRYPTED_PAYLOAD = dummy_payload("cmd_" + "7" * 32)
 ONLINE_PAYMENT_ID = "pay_" + "1" * 32
 
 
@@ -30,7 +30,7 @@ class Purchase:
     """Ada's unpaid registration for the first of two occurrences."""
 
     def __init__(self, *categories, invoice=False, method=PaymentMethod.TRANSFER):
-        self.partition, self.categories = under_rules(), categories
+        self.partition, self.categories = partition_with_rules(), categories
         terms = {
             "categories": (
                 make_ticket_type("std", price_minor=4_000),
@@ -40,9 +40,9 @@ class Purchase:
             "seats_per_registration": 4,
         }
         self.event, self.other = (self.partition.create(event_spec(slug=slug, **terms)) for slug in "ab")
-        invoice_request = InvoiceWish("A-", "en", BOX) if invoice else UNSET
+        invoice_request = InvoiceWish("A-", "en", ENCRYPTED_PAYLOAD) if invoice else UNSET
         command = commands.Register(
-            "ada", BOX, categories, form_version=1, payment=method, invoice=invoice_request
+            "ada", ENCRYPTED_PAYLOAD, categories, form_version=1, payment=method, invoice=invoice_request
         )
         registration = registration_after(self.partition.submit(command, self.event))
         self.id, self.order = registration.id, order_of(registration)
@@ -71,7 +71,9 @@ class Purchase:
         """Transfer one ticket or the whole registration to Bo, and return the id of Bo's registration."""
         # Transferring a single ticket creates a new registration, which is in the second recorded change.
         return (
-            self.submit(commands.Transfer(self.id, "bo", BOX, seat)).facts[seat is not None].registration.id
+            self.submit(commands.Transfer(self.id, "bo", ENCRYPTED_PAYLOAD, seat))
+            .facts[seat is not None]
+            .registration.id
         )
 
     def expire(self, *registration_ids):
@@ -89,7 +91,12 @@ class Purchase:
         """Rebook to the other occurrence, and return the id of the new registration."""
         old = self.get()
         command = commands.Register(
-            old.person, BOX, self.categories, form_version=1, booking="bok_1", order=order_of(old)
+            old.person,
+            ENCRYPTED_PAYLOAD,
+            self.categories,
+            form_version=1,
+            booking="bok_1",
+            order=order_of(old),
         )
         new = registration_after(self.partition.submit(command, self.other))
         old_numbers, new_numbers = (

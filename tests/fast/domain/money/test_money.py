@@ -26,14 +26,14 @@ from tests.support.domain.conference import (
     submit_as_buyer,
     with_workshop,
 )
-from tests.support.domain.partition import Partition, dummy_payload, kinds, under_rules
+from tests.support.domain.partition import Partition, dummy_payload, fact_kinds, partition_with_rules
 from tests.support.domain.refunds import held_money
 from tests.support.rules_versions import MONEY_SOURCES
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, Judgement
 from veltrix.domain.events.event import PaymentTerms
-from veltrix.domain.facts import LATE_PAYMENT, NEARLY_PAID, PASSED_ON, PAYMENT_QUESTION, FactKind
+from veltrix.domain.facts import LATE_PAYMENT, NEARLY_PAID, PAID_AFTER_TRANSFER, PAYMENT_QUESTION, FactKind
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
@@ -55,7 +55,7 @@ CONFIRMED, HELD, EXPIRED = (
 @pytest.fixture
 def partition() -> Partition:
     """An empty partition under the current rules."""
-    return under_rules()
+    return partition_with_rules()
 
 
 @pytest.fixture
@@ -82,15 +82,15 @@ def expire_hold(partition: Partition, registration: Registration) -> Judgement:
 
 
 def transfer_ticket(
-    partition: Partition, registration: Registration, person: str, seat: int = 0
+    partition: Partition, registration: Registration, person: str, ticket_index: int = 0
 ) -> Registration:
     """Transfer a ticket and return the new holder's registration."""
     transfer = commands.Transfer(
-        registration.id, person, dummy_payload("cmd_" + "1" * 32), registration.seats[seat].number
+        registration.id, person, dummy_payload("cmd_" + "1" * 32), registration.seats[ticket_index].number
     )
     judgement = submit_as_buyer(partition, registration, transfer)
     assert judgement.decision.refusal is None, judgement.decision.detail
-    return partition.registration(received_id(registration.id, registration.seats[seat].number))
+    return partition.registration(received_id(registration.id, registration.seats[ticket_index].number))
 
 
 def test_payments_keep_their_source_through_refunds(partition: Partition, event: str):
@@ -116,7 +116,7 @@ def test_payments_keep_their_source_through_refunds(partition: Partition, event:
 
 def test_payment_from_before_rules_6_counts_as_manual_and_is_refunded_last():
     """Payments have had a source only since version 6 of the business rules (`MONEY_SOURCES`)."""
-    partition = under_rules(MONEY_SOURCES - 1)
+    partition = partition_with_rules(MONEY_SOURCES - 1)
     event = partition.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
     held = registration_after(partition.register(event, "std"))
     record_payment(partition, held, 10_000, source=UNSET)
@@ -136,13 +136,13 @@ def test_paying_90_percent_extends_the_hold_until_the_event_starts(partition: Pa
     record_payment(partition, nearly_paid, 27_000)
     record_payment(partition, underpaid, 26_999)
     partition.advance_time(14 * DAY_S)
-    assert kinds(expire_hold(partition, underpaid)) == [FactKind.REGISTRATION_EXPIRED]
+    assert fact_kinds(expire_hold(partition, underpaid)) == [FactKind.REGISTRATION_EXPIRED]
     (fact,) = expire_hold(partition, nearly_paid).facts
     assert (fact.kind, fact.reason) == (FactKind.REGISTRATION_HOLD_EXTENDED, NEARLY_PAID)
     starts_ms = partition.event(event).spec.starts_ms()
     assert partition.registration(nearly_paid.id).hold_deadline_ms == starts_ms
     partition.advance_time((starts_ms - partition.now_ms) // 1000)
-    assert kinds(expire_hold(partition, nearly_paid)) == [FactKind.REGISTRATION_EXPIRED]
+    assert fact_kinds(expire_hold(partition, nearly_paid)) == [FactKind.REGISTRATION_EXPIRED]
 
 
 def test_only_a_nearly_paid_addon_outlasts_its_hold(partition: Partition, event: str):
@@ -155,11 +155,13 @@ def test_only_a_nearly_paid_addon_outlasts_its_hold(partition: Partition, event:
         )
     record_payment(partition, registration, 3_900)
     partition.advance_time(14 * DAY_S)
-    assert kinds(expire_hold(partition, registration)) == [FactKind.ADDON_EXPIRED]
+    assert fact_kinds(expire_hold(partition, registration)) == [FactKind.ADDON_EXPIRED]
     after = partition.registration(registration.id)
     assert addons(after) == {"rust": AddOnStatus.EXPIRED, "dinner": AddOnStatus.HELD}
     assert after.hold_deadline_ms == partition.event(event).spec.starts_ms()
-    assert kinds(record_payment(partition, registration, 100)) == [FactKind.REGISTRATION_PAYMENT_RECORDED]
+    assert fact_kinds(record_payment(partition, registration, 100)) == [
+        FactKind.REGISTRATION_PAYMENT_RECORDED
+    ]
     assert addons(partition.registration(registration.id))["dinner"] is AddOnStatus.GIVEN
 
 
@@ -178,7 +180,7 @@ def test_unmatched_payment_silently_extends_the_hold(partition: Partition, event
     assert [addressee.kind for addressee in addressees(resolved)] == [NoticeKind.HOLD_EXTENDED]
     assert partition.registration(held.id).hold_deadline_ms == partition.now_ms + 3 * DAY_S * 1000
     partition.advance_time(3 * DAY_S)
-    assert kinds(expire_hold(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
+    assert fact_kinds(expire_hold(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
 
 
 def test_unmatched_payment_resolved_in_time_keeps_the_deadline(partition: Partition, event: str):
@@ -212,7 +214,7 @@ def test_unpaid_transferred_ticket_is_held_for_its_new_holder(partition: Partiti
         submit_as_buyer(partition, anna, commands.Cancel(anna.id, seat=1)).decision.refusal
         is Refusal.NOT_ACTIVE
     )
-    assert kinds(record_payment(partition, cleo, 35_000)) == [FactKind.REGISTRATION_CONFIRMED]
+    assert fact_kinds(record_payment(partition, cleo, 35_000)) == [FactKind.REGISTRATION_CONFIRMED]
 
 
 def test_buyers_payment_of_the_original_total_also_covers_a_transferred_ticket(
@@ -221,7 +223,7 @@ def test_buyers_payment_of_the_original_total_also_covers_a_transferred_ticket(
     anna = registration_after(partition.register(event, "std", "std", "std"))
     cleo = transfer_ticket(partition, anna, "cleo")
     judgement = record_payment(partition, anna, 90_000, reference="bank 1")
-    assert kinds(judgement) == [FactKind.REGISTRATION_CONFIRMED] * 2
+    assert fact_kinds(judgement) == [FactKind.REGISTRATION_CONFIRMED] * 2
     assert judgement.decision.subject == anna.id
     for registration, minor in ((anna, 60_000), (cleo, 30_000)):
         after = partition.registration(registration.id)
@@ -251,7 +253,7 @@ def test_payment_solely_for_a_transferred_ticket_notifies_only_its_new_holder(
     transfer_ticket(partition, anna, "cleo")
     record_payment(partition, anna, 30_000)
     first, second = record_payment(partition, anna, 30_000).facts
-    assert (first.kind, first.reason) == (FactKind.REGISTRATION_PAYMENT_RECORDED, PASSED_ON)
+    assert (first.kind, first.reason) == (FactKind.REGISTRATION_PAYMENT_RECORDED, PAID_AFTER_TRANSFER)
     assert [addressee.recipient for fact in (first, second) for addressee in addressees(fact)] == ["cleo"]
 
 
@@ -260,7 +262,7 @@ def test_late_group_payment_also_reinstates_a_transferred_ticket(partition: Part
     cleo = transfer_ticket(partition, anna, "cleo")
     partition.advance_time(14 * DAY_S)
     for registration in (anna, cleo):
-        assert kinds(expire_hold(partition, registration)) == [FactKind.REGISTRATION_EXPIRED]
+        assert fact_kinds(expire_hold(partition, registration)) == [FactKind.REGISTRATION_EXPIRED]
     late = record_payment(partition, anna, 60_000)
     assert [(fact.kind, fact.reason) for fact in late.facts] == [
         (FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
@@ -272,7 +274,7 @@ def test_transferring_the_unpaid_ticket_confirms_the_paid_remainder(partition: P
     record_payment(partition, anna, 30_000)
     transfer = commands.Transfer(anna.id, "cleo", dummy_payload("cmd_" + "1" * 32), anna.seats[1].number)
     judgement = submit_as_buyer(partition, anna, transfer)
-    assert kinds(judgement) == [
+    assert fact_kinds(judgement) == [
         FactKind.REGISTRATION_TRANSFERRED,
         FactKind.REGISTRATION_RECEIVED,
         FactKind.REGISTRATION_CONFIRMED,

@@ -21,7 +21,7 @@ from tests.support.domain.online_payments import (
     open_payment,
     record_provider_payment,
 )
-from tests.support.domain.partition import Partition, kinds, under_rules
+from tests.support.domain.partition import Partition, fact_kinds, partition_with_rules
 from tests.support.domain.refunds import held_money
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
@@ -38,7 +38,7 @@ MINUTE_S = 60
 @pytest.fixture
 def partition():
     """An empty partition under the current rules."""
-    return under_rules()
+    return partition_with_rules()
 
 
 @pytest.fixture
@@ -80,14 +80,14 @@ def test_hold_expires_only_after_its_open_payment_is_closed(partition: Partition
     open_payment(partition, held)
     partition.advance_time(31 * MINUTE_S)
     extended = try_expire_hold(partition, held)
-    assert kinds(extended) == [FactKind.REGISTRATION_HOLD_EXTENDED]
+    assert fact_kinds(extended) == [FactKind.REGISTRATION_HOLD_EXTENDED]
     assert registration_after(extended).payment.opened.closing_until_ms is not UNSET
     assert addressees(extended.facts[0]) == []
     partition.advance_time(limits.PAYMENT_CLOSING_S + 1)
-    assert kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
+    assert fact_kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
     close_payment(partition, held)
     partition.advance_time(1)
-    assert kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
+    assert fact_kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
 
 
 def test_hold_expires_after_a_day_if_its_payment_is_never_closed(partition: Partition, event: str):
@@ -96,10 +96,10 @@ def test_hold_expires_after_a_day_if_its_payment_is_never_closed(partition: Part
     partition.advance_time(31 * MINUTE_S)
     try_expire_hold(partition, held)
     partition.advance_time(limits.DAY_MS / 1000 - 1)
-    assert kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
+    assert fact_kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
     partition.advance_time(limits.PAYMENT_CLOSING_S + 1)
     ended = try_expire_hold(partition, held)
-    assert kinds(ended) == [FactKind.REGISTRATION_EXPIRED]
+    assert fact_kinds(ended) == [FactKind.REGISTRATION_EXPIRED]
     assert registration_after(ended).payment.opened is UNSET
 
 
@@ -115,7 +115,7 @@ def test_system_extends_the_hold_of_a_buyer_delayed_by_the_provider(partition: P
     try_expire_hold(partition, held)
     assert open_payment(partition, held).facts == []
     extended = open_as_system()
-    assert kinds(extended) == [FactKind.REGISTRATION_HOLD_EXTENDED]
+    assert fact_kinds(extended) == [FactKind.REGISTRATION_HOLD_EXTENDED]
     assert addressees(extended.facts[0]) == []
     after = registration_after(extended)
     assert after.hold_deadline_ms == partition.now_ms + limits.PAYMENT_LEAST_S * 1000
@@ -184,10 +184,10 @@ def test_held_addon_expires_only_after_its_open_payment_is_closed(partition: Par
     assert addons(registration_after(chosen)) == {"rust": AddOnStatus.HELD}
     open_payment(partition, registration, SECOND_PAYMENT)
     partition.advance_time(31 * MINUTE_S)
-    assert kinds(try_expire_hold(partition, registration)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
+    assert fact_kinds(try_expire_hold(partition, registration)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
     close_payment(partition, registration, SECOND_PAYMENT)
     partition.advance_time(1)
-    assert kinds(try_expire_hold(partition, registration)) == [FactKind.ADDON_EXPIRED]
+    assert fact_kinds(try_expire_hold(partition, registration)) == [FactKind.ADDON_EXPIRED]
 
 
 def test_transferred_ticket_keeps_its_payment_despite_the_buyers_unpaid_addon(

@@ -1,9 +1,9 @@
 """Tests that refunds go to whoever paid, even after a ticket was transferred to a new holder.
 
 The sample conference sells the tickets `std` (€300) and `student` (€100), and the add-ons `rust` (a workshop,
-€50) and `dinner` (€40). It refunds 100% until 30 days before the start, then 50% until 7 days before. `PAY`
-and `LATER` are the ids of a first and a second online payment, and `automatic_refunds` lists the cents to be
-refunded to each. `BOX` is placeholder personal data.
+€50) and `dinner` (€40). It refunds 100% until 30 days before the start, then 50% until 7 days before.
+`FIRST_PAYMENT_ID` and `LATER_PAYMENT_ID` are the ids of a first and a second online payment, and
+`automatic_refunds` lists the cents to be refunded to each. `BOX` is placeholder personal data.
 
 Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
 """
@@ -14,20 +14,20 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.domain.conference import registration_after, submit_as_buyer
-from tests.support.domain.partition import under_rules
+from tests.support.domain.partition import partition_with_rules
 from tests.support.domain.refunds import (
     DAY_S,
-    LATER,
-    PAY,
+    FIRST_PAYMENT_ID,
+    LATER_PAYMENT_ID,
     automatic_refunds,
     buy_online,
-    days_before,
     held_money,
     paid_conference,
     record_online_payment,
+    set_days_before_event,
     statement,
 )
-from tests.support.wire.examples import BOX
+from tests.support.wire.examples import ENCRYPTED_PAYLOAD
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import FullRefund
@@ -42,7 +42,7 @@ from veltrix.domain.statement import holder_statement, order_statement
 @pytest.fixture(params=[10, NEWEST_RULES])
 def partition(request):
     """An empty partition under the legacy version 10 of the business rules, or under the newest."""
-    return under_rules(request.param)
+    return partition_with_rules(request.param)
 
 
 def test_ticket_transferred_after_rescheduling_keeps_the_full_refund(partition):
@@ -55,7 +55,9 @@ def test_ticket_transferred_after_rescheduling_keeps_the_full_refund(partition):
     for person in "bo", "cy":
         partition.advance_time(1)
         ticket = registration.seats[0].number
-        judgement = partition.submit(commands.Transfer(registration.id, person, BOX, ticket), event)
+        judgement = partition.submit(
+            commands.Transfer(registration.id, person, ENCRYPTED_PAYLOAD, ticket), event
+        )
         registration = judgement.facts[1].registration
     after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert after.payment.paid_minor - after.total_minor() == 30_000
@@ -66,10 +68,10 @@ def test_extending_a_closed_payment_does_not_reopen_it(partition):
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std"))
     for body in (
-        commands.OpenPayment(held.id, PAY),
-        commands.OpenPayment(held.id, PAY, longer=True),
-        commands.ClosePayment(held.id, PAY),
-        commands.OpenPayment(held.id, PAY, longer=True),
+        commands.OpenPayment(held.id, FIRST_PAYMENT_ID),
+        commands.OpenPayment(held.id, FIRST_PAYMENT_ID, longer=True),
+        commands.ClosePayment(held.id, FIRST_PAYMENT_ID),
+        commands.OpenPayment(held.id, FIRST_PAYMENT_ID, longer=True),
     ):
         partition.submit(body, event, actor=Actor.SYSTEM)
     assert partition.registration(held.id).payment.opened is UNSET
@@ -78,21 +80,23 @@ def test_extending_a_closed_payment_does_not_reopen_it(partition):
 def test_payment_opened_before_a_transfer_belongs_to_the_previous_holder(partition):
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std"))
-    partition.submit(commands.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
-    transferred = registration_after(partition.submit(commands.Transfer(held.id, "bo", BOX), event))
+    partition.submit(commands.OpenPayment(held.id, FIRST_PAYMENT_ID), event, actor=Actor.SYSTEM)
+    transferred = registration_after(
+        partition.submit(commands.Transfer(held.id, "bo", ENCRYPTED_PAYLOAD), event)
+    )
     # `question` names the open payment that this money settles.
-    paid = record_online_payment(partition, transferred, 30_000, question=PAY)
+    paid = record_online_payment(partition, transferred, 30_000, question=FIRST_PAYMENT_ID)
     assert [line.by_previous_holder for line in statement(partition, paid).payments] == [True]
 
 
 def test_correcting_the_email_address_keeps_the_payer_and_the_order(partition):
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std"))
-    partition.submit(commands.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
+    partition.submit(commands.OpenPayment(held.id, FIRST_PAYMENT_ID), event, actor=Actor.SYSTEM)
     corrected = registration_after(
-        partition.submit(commands.Transfer(held.id, "right", BOX, corrects=True), event)
+        partition.submit(commands.Transfer(held.id, "right", ENCRYPTED_PAYLOAD, corrects=True), event)
     )
-    paid = record_online_payment(partition, corrected, 30_000, question=PAY)
+    paid = record_online_payment(partition, corrected, 30_000, question=FIRST_PAYMENT_ID)
     assert [line.by_previous_holder for line in statement(partition, paid).payments] == [False]
     assert order_of(paid) == order_of(held)
 
@@ -104,11 +108,16 @@ def test_online_payment_covers_a_transferred_ticket_only_if_opened_before_the_tr
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std", "std", "std"))
     _, returned, transferred = (ticket.number for ticket in held.seats)
-    steps = [commands.Transfer(held.id, "bo", BOX, transferred), commands.OpenPayment(held.id, PAY)]
+    steps = [
+        commands.Transfer(held.id, "bo", ENCRYPTED_PAYLOAD, transferred),
+        commands.OpenPayment(held.id, FIRST_PAYMENT_ID),
+    ]
     for body in (*(reversed(steps) if opened_first else steps), commands.Cancel(held.id, returned)):
         assert partition.submit(body, event).decision.refusal is None
     registrations = partition.state_of(event).registrations
-    record_online_payment(partition, held, registrations[held.id].payment.opened.amount_minor, question=PAY)
+    record_online_payment(
+        partition, held, registrations[held.id].payment.opened.amount_minor, question=FIRST_PAYMENT_ID
+    )
     assert registrations[held.id].payment.paid_minor == 60_000
     assert registrations[received_id(held.id, transferred)].payment.paid_minor == friends_minor
 
@@ -116,7 +125,9 @@ def test_online_payment_covers_a_transferred_ticket_only_if_opened_before_the_tr
 def buy_and_transfer(partition, event, *categories):
     """Buy tickets online, transfer the registration to Bo and return it."""
     registration = buy_online(partition, event, *categories)
-    return registration_after(partition.submit(commands.Transfer(registration.id, "bo", BOX), event))
+    return registration_after(
+        partition.submit(commands.Transfer(registration.id, "bo", ENCRYPTED_PAYLOAD), event)
+    )
 
 
 def buy_addon(partition, registration, category="dinner", source=MoneySource.PROVIDER):
@@ -128,16 +139,16 @@ def buy_addon(partition, registration, category="dinner", source=MoneySource.PRO
             commands.ChooseAddOn(registration.id, registration.seats[0].number, category),
         )
     )
-    reference = LATER if source is MoneySource.PROVIDER else ""
+    reference = LATER_PAYMENT_ID if source is MoneySource.PROVIDER else ""
     body = commands.RecordPayment(
         registration.id, registration.person, registration.seats[-1].price_minor, reference, source
     )
     return registration_after(partition.submit(body, registration.event))
 
 
-def cancel_as_holder(partition, registration, seat=None):
+def cancel_as_holder(partition, registration, ticket_index=None):
     """Cancel the ticket at this index, or all tickets, and return the registration."""
-    number = None if seat is None else registration.seats[seat].number
+    number = None if ticket_index is None else registration.seats[ticket_index].number
     return registration_after(
         submit_as_buyer(partition, registration, commands.Cancel(registration.id, number))
     )
@@ -145,19 +156,24 @@ def cancel_as_holder(partition, registration, seat=None):
 
 def test_addon_is_refunded_to_the_new_holder_who_bought_it(partition):
     registration = buy_addon(partition, buy_and_transfer(partition, paid_conference(partition)))
-    assert automatic_refunds(partition, cancel_as_holder(partition, registration, seat=-1)) == [0, 4_000]
+    assert automatic_refunds(partition, cancel_as_holder(partition, registration, ticket_index=-1)) == [
+        0,
+        4_000,
+    ]
 
 
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
 def test_each_payer_gets_the_promised_part_of_what_they_paid(partition, order):
     event = paid_conference(partition)
     registration = buy_addon(partition, buy_and_transfer(partition, event))
-    days_before(partition, event, 8)
+    set_days_before_event(partition, event, 8)
     registration, owed = cancel_as_holder(partition, registration), [15_000, 2_000]
     for index in order:
         assert automatic_refunds(partition, registration) == owed
         registration, owed[index] = (
-            record_online_payment(partition, registration, -owed[index], (PAY, LATER)[index]),
+            record_online_payment(
+                partition, registration, -owed[index], (FIRST_PAYMENT_ID, LATER_PAYMENT_ID)[index]
+            ),
             0,
         )
     assert registration.payment.paid_minor == registration.total_minor()
@@ -170,15 +186,19 @@ def test_addon_bought_before_the_transfer_is_refunded_to_the_previous_holder(par
     )
     record_online_payment(partition, held, 35_000)
     registration = buy_addon(
-        partition, registration_after(partition.submit(commands.Transfer(held.id, "bo", BOX), held.event))
+        partition,
+        registration_after(partition.submit(commands.Transfer(held.id, "bo", ENCRYPTED_PAYLOAD), held.event)),
     )
-    assert automatic_refunds(partition, cancel_as_holder(partition, registration, seat=1)) == [5_000, 0]
+    assert automatic_refunds(partition, cancel_as_holder(partition, registration, ticket_index=1)) == [
+        5_000,
+        0,
+    ]
 
 
 def test_undone_upgrade_is_refunded_to_whoever_paid_for_it(partition):
     registration = buy_and_transfer(partition, paid_conference(partition), "student")
     partition.submit(commands.Move(registration.id, registration.seats[0].number, "std"), registration.event)
-    record_online_payment(partition, registration, 20_000, LATER)
+    record_online_payment(partition, registration, 20_000, LATER_PAYMENT_ID)
     registration = registration_after(
         partition.submit(
             commands.Move(registration.id, registration.seats[0].number, "student"), registration.event
@@ -191,10 +211,11 @@ def test_transferred_ticket_takes_its_own_payment_rather_than_the_newest(partiti
     registration = buy_addon(partition, buy_and_transfer(partition, paid_conference(partition), "std", "std"))
     received = registration_after(
         partition.submit(
-            commands.Transfer(registration.id, "cy", BOX, registration.seats[1].number), registration.event
+            commands.Transfer(registration.id, "cy", ENCRYPTED_PAYLOAD, registration.seats[1].number),
+            registration.event,
         )
     )
-    assert held_money(partition, received) == [(MoneySource.PROVIDER, 30_000, PAY)]
+    assert held_money(partition, received) == [(MoneySource.PROVIDER, 30_000, FIRST_PAYMENT_ID)]
 
 
 def test_payment_for_a_ticket_and_its_addon_stays_one_payment_after_a_transfer(partition):
@@ -202,8 +223,10 @@ def test_payment_for_a_ticket_and_its_addon_stays_one_payment_after_a_transfer(p
     ticket = held.seats[0].number
     submit_as_buyer(partition, held, commands.ChooseAddOn(held.id, ticket, "rust"))
     record_online_payment(partition, held, 35_000)
-    received = registration_after(partition.submit(commands.Transfer(held.id, "bo", BOX, ticket), held.event))
-    assert held_money(partition, received) == [(MoneySource.PROVIDER, 35_000, PAY)]
+    received = registration_after(
+        partition.submit(commands.Transfer(held.id, "bo", ENCRYPTED_PAYLOAD, ticket), held.event)
+    )
+    assert held_money(partition, received) == [(MoneySource.PROVIDER, 35_000, FIRST_PAYMENT_ID)]
 
 
 @pytest.mark.parametrize("source", [MoneySource.BY_HAND, MoneySource.TRANSFER])
@@ -211,7 +234,7 @@ def test_holders_offline_payment_is_not_refunded_to_the_previous_holders_card(pa
     registration = buy_addon(
         partition, buy_and_transfer(partition, paid_conference(partition)), source=source
     )
-    registration = cancel_as_holder(partition, registration, seat=-1)
+    registration = cancel_as_holder(partition, registration, ticket_index=-1)
     assert automatic_refunds(partition, registration) == [0, 0]
     assert [line.owed_minor for line in statement(partition, registration).payments] == [0, 4_000]
 
@@ -229,9 +252,11 @@ def test_manual_refund_is_deducted_from_the_payment_that_is_owed_back(partition)
 
 def test_provider_refund_is_refused_for_a_payment_that_moved_with_a_ticket(partition):
     event = paid_conference(partition)
-    registration = record_online_payment(partition, buy_online(partition, event), 30_000, LATER)
+    registration = record_online_payment(partition, buy_online(partition, event), 30_000, LATER_PAYMENT_ID)
     received = registration_after(
-        partition.submit(commands.Transfer(registration.id, "bo", BOX, registration.seats[0].number), event)
+        partition.submit(
+            commands.Transfer(registration.id, "bo", ENCRYPTED_PAYLOAD, registration.seats[0].number), event
+        )
     )
     ((_, _, moved_reference),) = held_money(partition, received)
     body = commands.RecordPayment(
@@ -241,21 +266,25 @@ def test_provider_refund_is_refused_for_a_payment_that_moved_with_a_ticket(parti
 
 
 def test_debt_for_an_upgrade_does_not_move_with_another_paid_ticket():
-    partition = under_rules()
+    partition = partition_with_rules()
     registration = buy_online(partition, paid_conference(partition), "student", "student")
     first, second = (seat.number for seat in registration.seats)
     partition.submit(commands.Move(registration.id, first, "std"), registration.event)
     received = registration_after(
-        partition.submit(commands.Transfer(registration.id, "bo", BOX, second), registration.event)
+        partition.submit(
+            commands.Transfer(registration.id, "bo", ENCRYPTED_PAYLOAD, second), registration.event
+        )
     )
     assert [statement(partition, side).due_minor for side in (registration, received)] == [20_000, 0]
 
 
 def test_refund_owed_to_the_buyer_does_not_pay_for_the_new_holders_addon():
-    partition = under_rules()
+    partition = partition_with_rules()
     event = paid_conference(partition)
     registration = cancel_as_holder(partition, buy_online(partition, event, "std", "std"), 1)
-    received = registration_after(partition.submit(commands.Transfer(registration.id, "bo", BOX), event))
+    received = registration_after(
+        partition.submit(commands.Transfer(registration.id, "bo", ENCRYPTED_PAYLOAD), event)
+    )
     received = registration_after(
         submit_as_buyer(
             partition, received, commands.ChooseAddOn(received.id, received.seats[0].number, "dinner")
@@ -271,13 +300,15 @@ def test_refund_owed_to_the_buyer_does_not_pay_for_the_new_holders_addon():
 @pytest.mark.parametrize("invoiced", [UNSET, True])
 def test_an_unpaid_ticket_stays_on_an_order_only_with_an_invoice(seat, invoiced):
     """A part payment keeps its payer either way."""
-    partition = under_rules()
+    partition = partition_with_rules()
     event = paid_conference(partition)
     registration = record_online_payment(
         partition, registration_after(partition.register(event, "std")), 10_000
     )
     received = registration_after(
-        partition.submit(commands.Transfer(registration.id, "bo", BOX, seat, invoiced=invoiced), event)
+        partition.submit(
+            commands.Transfer(registration.id, "bo", ENCRYPTED_PAYLOAD, seat, invoiced=invoiced), event
+        )
     )
     assert [charge.order for charge in received.account.charges] == [
         order_of(registration if invoiced else received)

@@ -12,7 +12,13 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.partition import NOW_MS, dummy_payload, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import (
+    NOW_MS,
+    dummy_payload,
+    event_spec,
+    make_ticket_type,
+    partition_with_rules,
+)
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import Actor, ChosenAddOn, OpenEvent, Register
 from veltrix.domain.events.event import (
@@ -45,7 +51,9 @@ def place_order(partition, event, tickets, shown_minor, code=None):
     # `OpenEvent` is a placeholder: the real command needs the envelope's id.
     envelope = partition.envelope(OpenEvent(), event, actor=Actor.REGISTRANT)
     keys = tuple(ticket.category for ticket in tickets)
-    envelope.body = body = Register(f"person-{partition.asked}", dummy_payload(envelope.id), keys, 1, code)
+    envelope.body = body = Register(
+        f"person-{partition.envelope_count}", dummy_payload(envelope.id), keys, 1, code
+    )
     body.addons = tuple(
         ChosenAddOn(index, key) for index, ticket in enumerate(tickets) for key in ticket.addons
     )
@@ -80,7 +88,7 @@ def test_only_the_first_successor_of_a_ticket_type_is_its_price_step():
 
 def test_sold_out_price_step_refuses_instead_of_waitlisting():
     """The slower of two buyers is refused, so that the page can ask again."""
-    partition = under_rules()
+    partition = partition_with_rules()
     event = partition.create(replace(EVENT_WITH_PRICE_STEPS, waitlist=Waitlist(5)))
     decisions = [place_order(partition, event, [TicketChoice("early")], 1500).decision for _ in range(2)]
     assert [decision.refusal for decision in decisions] == [None, Refusal.PRICE_REFUSED]
@@ -111,7 +119,7 @@ def random_spec(rng):
 
 @pytest.mark.parametrize("seed", range(60))
 def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
-    rng, partition = random.Random(seed), under_rules()
+    rng, partition = random.Random(seed), partition_with_rules()
     spec = random_spec(rng)
     event, (code,) = partition.create(spec), spec.access_codes
     for _ in range(8):

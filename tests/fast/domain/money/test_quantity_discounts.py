@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
 from veltrix.domain.commands import Actor, AddTicket, Cancel, Move, RecordPayment, Transfer
 from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, PaymentTerms, RefundStep
 from veltrix.domain.events.terms import QuantityDiscount
@@ -38,26 +38,26 @@ class Order:
             access_codes=(AccessCode("code", discount=effect, locks=False),) if code else (),
             codes_by_category=True,
         )
-        self.partition = under_rules()
+        self.partition = partition_with_rules()
         self.event = self.partition.create(self.spec)
         self.id = self.partition.registered(self.event, *tickets, access_code="code" if code else None)
         if amount := sum(self.prices) * paid // 100:
-            self.send(RecordPayment(self.id, self.state.person, amount))
+            self.send(RecordPayment(self.id, self.registration.person, amount))
 
     def send(self, command, **sender):
         assert self.partition.submit(command, self.event, **sender).decision.refusal is None
 
     @property
-    def state(self):
+    def registration(self):
         return self.partition.registration(self.id)
 
     @property
     def prices(self):
-        return [ticket.price_minor for ticket in self.state.tickets()]
+        return [ticket.price_minor for ticket in self.registration.tickets()]
 
     @property
     def statement(self):
-        return statement_of(self.partition.event(self.event), self.state)
+        return statement_of(self.partition.event(self.event), self.registration)
 
 
 @pytest.mark.parametrize(
@@ -116,13 +116,13 @@ def test_losing_a_discount_by_cancelling_never_raises_the_total(tickets, discoun
     assert order.statement.total_minor == sum(marginal_prices(order.spec, tickets, None, now_ms))
     for number in random.sample(range(1, len(tickets) + 1), len(tickets) - 1):
         before = order.statement
-        preview = if_cancelled(order.partition.event(order.event), order.state, {number}, now_ms)
+        preview = if_cancelled(order.partition.event(order.event), order.registration, {number}, now_ms)
         order.send(Cancel(order.id, number), **AS_BUYER)
         after = order.statement
         assert after.total_minor <= before.total_minor and after.due_minor <= before.due_minor
-        assert preview.account == order.state.account
+        assert preview.account == order.registration.account
         if refund == 100:
-            rest = [TicketChoice(ticket.category) for ticket in order.state.tickets()]
+            rest = [TicketChoice(ticket.category) for ticket in order.registration.tickets()]
             assert after.total_minor == min(
                 before.total_minor, quote(order.spec, rest, now_ms, {}).total_minor
             )

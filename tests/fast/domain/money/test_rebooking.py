@@ -15,7 +15,7 @@ from msgspec import UNSET
 
 from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.conference import registration_after, submit_as_buyer
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.commands import Actor
@@ -45,7 +45,7 @@ class RebookingScenario:
     """Two occurrences, and a registration for two tickets at the first."""
 
     def __init__(self, rules=NEWEST_RULES, **terms):
-        self.rules, self.partition = rules, under_rules(rules)
+        self.rules, self.partition = rules, partition_with_rules(rules)
         self.first, self.second = (
             self.partition.create(replace(EVENING, slug=slug, **terms)) for slug in "ab"
         )
@@ -66,7 +66,7 @@ class RebookingScenario:
         person = self.get(self.old).person
         self.submit(commands.RecordPayment(self.old, person, amount_minor, reference, MoneySource.PROVIDER))
 
-    def cancel_seat(self, registration, number):
+    def cancel_ticket(self, registration, number):
         judgement = submit_as_buyer(
             self.partition, self.get(registration), commands.Cancel(registration, number)
         )
@@ -93,16 +93,16 @@ class RebookingScenario:
         )  # fmt: skip
         self.new = registration_after(self.partition.submit(command, self.second)).id
         return self.submit(
-            commands.LeaveOccurrence(old.id, old.person, self.new, self.seats(self.old)), **envelope
+            commands.LeaveOccurrence(old.id, old.person, self.new, self.ticket_numbers(self.old)), **envelope
         )
 
     def join(self, *, confirm=True):
         """Join the second occurrence, and assert that the journal has no money left in transit."""
         handover, new = self.get(self.old).account.rebooked, self.get(self.new)
         judgement = self.submit(
-            commands.JoinOccurrence(new.id, new.person, self.seats(new.id), handover, confirm)
+            commands.JoinOccurrence(new.id, new.person, self.ticket_numbers(new.id), handover, confirm)
         )
-        replayed, sums = under_rules(self.rules), JournalSums()
+        replayed, sums = partition_with_rules(self.rules), JournalSums()
         for offset, (envelope, at_ms) in enumerate(self.partition.log):
             for fact in judge(replayed.state, envelope, offset, at_ms).facts:
                 if fact.registration is not None:
@@ -110,7 +110,7 @@ class RebookingScenario:
         assert not any(sums.transit.values())
         return judgement
 
-    def seats(self, registration):
+    def ticket_numbers(self, registration):
         """Return the numbers of the active tickets."""
         return tuple(ticket.number for ticket in self.get(registration).active_tickets())
 
@@ -126,7 +126,7 @@ class RebookingScenario:
 def test_fees_refunds_and_undecided_money_stay_on_the_old_registration(rules, steps, expected):
     scenario = RebookingScenario(rules, refund_steps=steps)
     scenario.pay(8_000)
-    scenario.cancel_seat(scenario.old, 2)
+    scenario.cancel_ticket(scenario.old, 2)
     scenario.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     scenario.leave()
     scenario.join()
@@ -140,7 +140,7 @@ def test_fees_refunds_and_undecided_money_stay_on_the_old_registration(rules, st
 def test_pending_or_failed_refund_is_unchanged_by_rebooking(status):
     scenario = RebookingScenario(refund_steps=(RefundStep(hours=24, percent=100),))
     scenario.pay(8_000)
-    scenario.cancel_seat(scenario.old, 2)
+    scenario.cancel_ticket(scenario.old, 2)
     scenario.refund(4_000, status)
     scenario.leave()
     scenario.join()
@@ -184,7 +184,7 @@ def test_each_ticket_and_addon_keeps_its_payer():
     scenario.pay(1_500, "bob's card")
     scenario.leave()
     scenario.join()
-    scenario.cancel_seat(scenario.new, 3)
+    scenario.cancel_ticket(scenario.new, 3)
     assert [
         (line.payment.reference, line.by_previous_holder, line.owed_minor)
         for line in scenario.statement(scenario.new).payments

@@ -4,9 +4,9 @@ The "promised" refund is what the event's refund terms guarantee: here 100% unti
 then 50% until 7 days before. Money that is neither owed nor kept as a fee is "undecided".
 
 `ReturnMoney` is the organizer's decision to refund or keep money, and a negative payment records a refund.
-`PAY` and `LATER` are ids of online payments. The sample conference sells the tickets `std` (€300) and
-`student` (€100), and the add-ons `rust` (a workshop, €50) and `dinner` (€40). Amounts (`_minor`) are in
-cents.
+`FIRST_PAYMENT_ID` and `LATER_PAYMENT_ID` are ids of online payments. The sample conference sells the tickets
+`std` (€300) and `student` (€100), and the add-ons `rust` (a workshop, €50) and `dinner` (€40). Amounts
+(`_minor`) are in cents.
 
 Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). A
 rules version is a numbered revision of the business rules; old versions stay in use for replay and upgrades.
@@ -18,16 +18,16 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.domain.conference import TRANSFER, conference, registration_after, submit_as_buyer
-from tests.support.domain.partition import Partition, under_rules
+from tests.support.domain.partition import Partition, partition_with_rules
 from tests.support.domain.refunds import (
     DAY_S,
-    LATER,
-    PAY,
+    FIRST_PAYMENT_ID,
+    LATER_PAYMENT_ID,
     automatic_refunds,
     buy_online,
-    days_before,
     paid_conference,
     record_online_payment,
+    set_days_before_event,
     statement,
 )
 from veltrix.domain import commands
@@ -47,14 +47,14 @@ from veltrix.domain.validation.event import check_spec
 @pytest.fixture
 def partition():
     """An empty partition under the current rules."""
-    return under_rules()
+    return partition_with_rules()
 
 
 @pytest.mark.parametrize(("days", "expected_minor"), [(31, 30_000), (30, 15_000), (8, 15_000), (7, 0)])
 def test_refund_depends_on_the_days_left_before_the_event(partition: Partition, days, expected_minor):
     event = paid_conference(partition)
     registration = buy_online(partition, event)
-    days_before(partition, event, days)
+    set_days_before_event(partition, event, days)
     after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert after.payment.paid_minor - after.total_minor() == expected_minor
     assert after.kept_minor() == 30_000 - expected_minor
@@ -64,7 +64,7 @@ def test_refund_depends_on_the_days_left_before_the_event(partition: Partition, 
 def test_cancelling_one_of_two_tickets_leaves_the_other_paid(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
-    days_before(partition, event, 10)
+    set_days_before_event(partition, event, 10)
     after = registration_after(
         submit_as_buyer(
             partition, registration, commands.Cancel(registration.id, registration.seats[0].number)
@@ -92,7 +92,7 @@ def test_buyer_gets_the_better_of_the_original_and_the_current_terms(partition: 
             commands.ChangeEvent(replace(partition.event(other).spec, **changes), if_version=2), other
         )
         now_ms = partition.now_ms
-        days_before(partition, other, 10)
+        set_days_before_event(partition, other, 10)
         after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
         assert after.payment.paid_minor - after.total_minor() == expected_minor
         partition.now_ms = now_ms
@@ -145,7 +145,7 @@ def test_organizer_can_keep_undecided_money_but_not_a_promised_refund(partition:
 def test_cancelling_an_unpaid_ticket_costs_no_fee(partition: Partition):
     event = paid_conference(partition, payment=PaymentTerms(at_door=True))
     registration = registration_after(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
-    days_before(partition, event, 2)
+    set_days_before_event(partition, event, 2)
     after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert after.total_minor() == 0
 
@@ -181,7 +181,7 @@ def test_cancelled_event_can_be_refunded_in_full(partition: Partition):
 def test_refund_beyond_the_terms_leaves_nothing_due(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event)
-    days_before(partition, event, 2)
+    set_days_before_event(partition, event, 2)
     after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert record_online_payment(partition, after, -10_000).payment_state() is PaymentState.PAID
 
@@ -190,7 +190,9 @@ def test_failed_refund_restores_the_paid_amount_and_notifies_the_buyer(partition
     event = paid_conference(partition)
     registration = buy_online(partition, event)
     after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
-    body = commands.RecordPayment(registration.id, registration.person, -30_000, PAY, MoneySource.PROVIDER)
+    body = commands.RecordPayment(
+        registration.id, registration.person, -30_000, FIRST_PAYMENT_ID, MoneySource.PROVIDER
+    )
     refunded = partition.submit(body, event, actor=Actor.SYSTEM)
     assert refunded.facts[0].reason == REFUND
     assert [addressee.kind for addressee in addressees(refunded.facts[0])] == [NoticeKind.REFUNDED]
@@ -252,7 +254,9 @@ def test_payment_for_a_cancelled_event_sends_a_payment_notice_but_no_confirmatio
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std"))
     partition.submit(commands.CancelEvent(), event)
-    body = commands.RecordPayment(held.id, held.person, held.total_minor(), PAY, MoneySource.PROVIDER)
+    body = commands.RecordPayment(
+        held.id, held.person, held.total_minor(), FIRST_PAYMENT_ID, MoneySource.PROVIDER
+    )
     judgement = partition.submit(body, event, actor=Actor.SYSTEM)
     assert [addressee.kind for addressee in addressees(judgement.facts[0])] == [NoticeKind.PAYMENT_RECORDED]
 
@@ -260,7 +264,7 @@ def test_payment_for_a_cancelled_event_sends_a_payment_notice_but_no_confirmatio
 def test_cancelling_the_event_waives_an_unpaid_fee(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event)
-    days_before(partition, event, 10)
+    set_days_before_event(partition, event, 10)
     submit_as_buyer(partition, registration, commands.Cancel(registration.id))
     mistake = commands.ReversePayment(
         registration.id, registration.person, amount_minor=30_000, source=MoneySource.BY_HAND
@@ -270,13 +274,13 @@ def test_cancelling_the_event_waives_an_unpaid_fee(partition: Partition):
     partition.submit(commands.CancelEvent(), event)
     facts = partition.submit(commands.SettleAccount(registration.id), event).facts
     assert [charge.amount_minor for fact in facts for charge in fact.charges] == [-15_000]
-    record_online_payment(partition, registration, 1_000, LATER)
+    record_online_payment(partition, registration, 1_000, LATER_PAYMENT_ID)
     assert statement(partition, registration).owed_minor == 1_000
 
 
 def test_full_refund_after_rescheduling_cannot_be_kept():
     """A ticket that was cancelled before the rescheduling has no such claim."""
-    partition = under_rules()
+    partition = partition_with_rules()
     event = paid_conference(partition, refund_steps=())
     registration, cancelled_earlier = buy_online(partition, event), buy_online(partition, event)
     partition.submit(commands.Cancel(cancelled_earlier.id), event)
@@ -304,10 +308,10 @@ def test_percentage_refund_adds_to_an_earlier_overpayment(partition: Partition):
 
 @pytest.mark.parametrize(("days", "owed_minor"), [(40, 20_000), (8, 5_000), (2, 0)])
 def test_rules_11_owe_the_promised_remainder_after_a_partial_refund(days, owed_minor):
-    partition = under_rules(11)
+    partition = partition_with_rules(11)
     event = paid_conference(partition)
     registration = buy_online(partition, event)
-    days_before(partition, event, days)
+    set_days_before_event(partition, event, days)
     partition.submit(commands.CancelEvent(), event)
     after = record_online_payment(partition, registration, -10_000)
     assert after.payment.paid_minor - after.total_minor() == owed_minor
@@ -317,7 +321,7 @@ def buy_then_cancel_event(partition, days):
     """Buy a ticket, cancel the event `days` before its start and return the registration."""
     event = paid_conference(partition)
     registration = buy_online(partition, event)
-    days_before(partition, event, days)
+    set_days_before_event(partition, event, days)
     partition.submit(commands.CancelEvent(), event)
     return registration
 
@@ -325,7 +329,7 @@ def buy_then_cancel_event(partition, days):
 @pytest.mark.parametrize(("days", "fee_minor"), [(40, 0), (8, 0), (2, 20_000)])
 def test_partial_refund_for_a_cancelled_event_leaves_nothing_else_owed(days, fee_minor):
     """The remainder is not a fee while the terms promise more, so a later bulk refund includes it."""
-    partition = under_rules()
+    partition = partition_with_rules()
     after = record_online_payment(partition, buy_then_cancel_event(partition, days), -10_000)
     balance = statement(partition, after)
     assert (balance.owed_minor, balance.due_minor, after.kept_minor()) == (0, 0, fee_minor)
@@ -338,7 +342,7 @@ def test_partial_refund_for_a_cancelled_event_leaves_nothing_else_owed(days, fee
 )
 def test_a_percentage_for_a_cancelled_event_is_refunded_as_previewed(days, fees_minor):
     """The remainder becomes a fee once the promised amount is reached."""
-    partition = under_rules()
+    partition = partition_with_rules()
     registration, owed_minor = buy_then_cancel_event(partition, days), 0
     event = partition.event(registration.event)
     for part_minor, fee_minor in zip((12_000, 12_000, 6_000), fees_minor, strict=True):
@@ -366,10 +370,10 @@ def test_fee_for_a_cancelled_event_is_decided_per_order_since_rules_12(
     rules, days, refunded_minor, fee_minor
 ):
     """Money that is not a fee can still be refunded. Rules 11 decide per ticket."""
-    partition = under_rules(rules)
+    partition = partition_with_rules(rules)
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "student")
-    days_before(partition, event, days)
+    set_days_before_event(partition, event, days)
     partition.submit(commands.CancelEvent(), event)
     after = record_online_payment(partition, registration, -refunded_minor)
     assert (after.kept_minor(), statement(partition, after).owed_minor) == (fee_minor, 0)
@@ -379,31 +383,31 @@ def test_fee_for_a_cancelled_event_is_decided_per_order_since_rules_12(
 
 def test_rules_11_ignore_the_percentage_for_a_cancelled_event():
     """Logs written under rules 11 must replay unchanged."""
-    partition = under_rules(11)
+    partition = partition_with_rules(11)
     registration = buy_then_cancel_event(partition, 2)
     partition.submit(commands.ReturnMoney(registration.id, percent=25), registration.event)
     assert statement(partition, registration).owed_minor == 30_000
 
 
 def test_partial_refund_for_a_cancelled_event_keeps_the_ticket_price():
-    partition = under_rules()
+    partition = partition_with_rules()
     event = paid_conference(partition)
     registration = buy_online(partition, event)
-    days_before(partition, event, 2)
+    set_days_before_event(partition, event, 2)
     partition.submit(commands.CancelEvent(), event)
     after = record_online_payment(partition, registration, -10_000, accept_less=True)
     assert (after.seats[0].price_minor, after.total_minor()) == (30_000, 20_000)
 
 
 def test_reversing_and_re_recording_a_payment_preserves_the_fee():
-    partition = under_rules()
+    partition = partition_with_rules()
     event = paid_conference(partition)
     registration = registration_after(partition.register(event, "std"))
     body = commands.RecordPayment(
         registration.id, registration.person, amount_minor=30_000, source=MoneySource.BY_HAND
     )
     partition.submit(body, event)
-    days_before(partition, event, 8)
+    set_days_before_event(partition, event, 8)
     before = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     partition.submit(replace(body, amount_minor=-30_000, mistaken=True), event)
     after = registration_after(partition.submit(body, event))
@@ -416,10 +420,10 @@ def test_reversing_and_re_recording_a_payment_preserves_the_fee():
 def test_organizer_cancellation_refunds_the_promised_part_and_leaves_the_rest_undecided(
     days, expected_minor, left_minor
 ):
-    partition = under_rules()
+    partition = partition_with_rules()
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
-    days_before(partition, event, days)
+    set_days_before_event(partition, event, days)
     after = registration_after(
         partition.submit(commands.Cancel(registration.id, registration.seats[0].number), event)
     )
@@ -436,11 +440,11 @@ def test_promised_refund_is_fixed_on_the_day_of_cancellation():
     """Half of the ticket cancelled eight days before is kept, and all of the one cancelled two days
     before.
     """
-    partition = under_rules()
+    partition = partition_with_rules()
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
     for days, ticket in zip((8, 2), registration.seats, strict=True):
-        days_before(partition, event, days)
+        set_days_before_event(partition, event, days)
         partition.submit(commands.Cancel(registration.id, ticket.number), event)
     assert (
         registration_after(
@@ -454,7 +458,7 @@ def test_promised_refund_is_fixed_on_the_day_of_cancellation():
 @pytest.mark.parametrize("percent", [UNSET, 20])
 def test_buyer_is_notified_of_an_owed_refund_unless_it_is_automatic(source, percent):
     """An automatic online refund has its own mail when it is sent."""
-    partition = under_rules()
+    partition = partition_with_rules()
     event = paid_conference(partition, payment=PaymentTerms(transfer=TRANSFER))
     registration = registration_after(partition.register(event, "std"))
     partition.submit(
@@ -484,14 +488,16 @@ def test_two_payments_share_a_refund(partition: Partition, order):
     registration = record_online_payment(
         partition, registration_after(partition.register(event, "std")), 20_000
     )
-    registration = record_online_payment(partition, registration, 10_000, LATER)
-    days_before(partition, event, 8)
+    registration = record_online_payment(partition, registration, 10_000, LATER_PAYMENT_ID)
+    set_days_before_event(partition, event, 8)
     submit_as_buyer(partition, registration, commands.Cancel(registration.id))
     owed = [10_000, 5_000]
     for index in order:
         assert automatic_refunds(partition, registration) == owed
         registration, owed[index] = (
-            record_online_payment(partition, registration, -owed[index], (PAY, LATER)[index]),
+            record_online_payment(
+                partition, registration, -owed[index], (FIRST_PAYMENT_ID, LATER_PAYMENT_ID)[index]
+            ),
             0,
         )
     assert registration.payment_state() is PaymentState.PAID
@@ -501,7 +507,7 @@ def test_two_payments_share_a_refund(partition: Partition, order):
 def test_cancellation_preview_matches_the_result(partition: Partition, days):
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
-    days_before(partition, event, days)
+    set_days_before_event(partition, event, days)
     number = registration.seats[1].number
     preview = if_cancelled(partition.event(event), registration, {number}, partition.now_ms)
     after = registration_after(
@@ -524,7 +530,7 @@ def test_a_cheaper_ticket_follows_the_refund_terms(partition: Partition, terms, 
     """The difference is treated like a cancelled ticket."""
     event = paid_conference(partition, **terms)
     registration = buy_online(partition, event)
-    days_before(partition, event, days)
+    set_days_before_event(partition, event, days)
     submit_as_buyer(
         partition, registration, commands.Move(registration.id, registration.seats[0].number, "student")
     )
@@ -538,7 +544,7 @@ def test_a_cheaper_ticket_does_not_lower_the_cancellation_fee(partition: Partiti
     """Half of the price is retained, in one step or in two."""
     event = paid_conference(partition)
     registration = buy_online(partition, event)
-    days_before(partition, event, 8)
+    set_days_before_event(partition, event, 8)
     submit_as_buyer(
         partition, registration, commands.Move(registration.id, registration.seats[0].number, "student")
     )
@@ -552,9 +558,12 @@ def test_refund_in_progress_blocks_another_until_it_is_cancelled(partition: Part
     submit_as_buyer(partition, registration, commands.Cancel(registration.id, registration.seats[0].number))
     ids, money = (registration.id, registration.person), (30_000, MoneySource.TRANSFER, "")
     assert (
-        partition.submit(commands.BeginRefund(*ids, "first", *money, (PAY,)), event).decision.refusal is None
+        partition.submit(
+            commands.BeginRefund(*ids, "first", *money, (FIRST_PAYMENT_ID,)), event
+        ).decision.refusal
+        is None
     )
-    second = partition.submit(commands.BeginRefund(*ids, "second", *money, (PAY,)), event)
+    second = partition.submit(commands.BeginRefund(*ids, "second", *money, (FIRST_PAYMENT_ID,)), event)
     assert second.decision.refusal is Refusal.PAYMENT_REFUSED
     assert (
         partition.submit(commands.RecordRefund(*ids, *money), event).decision.refusal
@@ -570,8 +579,11 @@ def test_failed_refund_is_reduced_by_a_new_addon_and_not_retried(partition: Part
     registration = buy_online(partition, event, "std", "std")
     first, second = (ticket.number for ticket in registration.seats)
     submit_as_buyer(partition, registration, commands.Cancel(registration.id, second))
-    ids, money = (registration.id, registration.person, "r1"), (30_000, MoneySource.PROVIDER, PAY)
-    partition.submit(commands.BeginRefund(*ids, *money, (PAY,)), event)
+    ids, money = (
+        (registration.id, registration.person, "r1"),
+        (30_000, MoneySource.PROVIDER, FIRST_PAYMENT_ID),
+    )
+    partition.submit(commands.BeginRefund(*ids, *money, (FIRST_PAYMENT_ID,)), event)
     for status in (RefundStatus.SENT, RefundStatus.FAILED):
         partition.submit(commands.EndRefund(*ids, status, *money), event)
     submit_as_buyer(partition, registration, commands.ChooseAddOn(registration.id, first, "dinner"))

@@ -14,7 +14,7 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
 from veltrix.domain import commands, limits
 from veltrix.domain.events.event import (
     BankTransfer,
@@ -73,8 +73,8 @@ def apply_random_change(rng, partition, event, origin):
             (
                 commands.Transfer(
                     order.id,
-                    f"friend-{partition.asked}",
-                    dummy_payload(f"cmd_{partition.asked}"),
+                    f"friend-{partition.envelope_count}",
+                    dummy_payload(f"cmd_{partition.envelope_count}"),
                     ticket_number,
                 ),
                 {},
@@ -87,7 +87,7 @@ def apply_random_change(rng, partition, event, origin):
 
 @pytest.mark.parametrize("seed", range(20))
 def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
-    rng, partition, refusals = random.Random(seed), under_rules(), 0
+    rng, partition, refusals = random.Random(seed), partition_with_rules(), 0
     event = partition.create(SPEC)
     for _ in range(200):
         origin = Origin(f"network {rng.randrange(3)}", f"mailbox {rng.randrange(8)}")
@@ -142,7 +142,7 @@ def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
 )
 def test_a_network_gets_one_full_order_or_its_share_of_a_small_event(capacity, orders, results):
     """`orders` lists ticket counts from one network. An order may have up to ten tickets."""
-    partition, actual = under_rules(), []
+    partition, actual = partition_with_rules(), []
     event = partition.create(replace(SPEC, pools=(PoolSpec("main", capacity),), seats_per_registration=10))
     for number, ticket_count in enumerate(orders):
         origin = Origin("network", f"mailbox {number}")
@@ -160,7 +160,7 @@ def test_a_network_gets_one_full_order_or_its_share_of_a_small_event(capacity, o
 
 def test_provisional_order_promoted_from_the_waitlist_is_held_for_a_day():
     """The buyer is no longer at the checkout. Choosing to pay at the door does not confirm the order."""
-    partition = under_rules()
+    partition = partition_with_rules()
     event = partition.create(replace(SPEC, pools=(PoolSpec("main", capacity=4),)))
     first, _, second = (
         partition.registered(

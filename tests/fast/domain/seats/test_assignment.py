@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
 from tests.support.draws import PartitionDraw
 from veltrix.domain import commands
 from veltrix.domain.events.event import BankTransfer, PaymentTerms, Waitlist
@@ -19,21 +19,21 @@ from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.seats.hall import parse_hall
 from veltrix.domain.seats.validation import with_hall_capacities
-from veltrix.lab.invariants.reserved_seats import ReservedSeatLaws
+from veltrix.lab.invariants.reserved_seats import ReservedSeatChecker
 
 # Rows A and B are in the capacity pool `front`, and C and D in `back`. `_` is an aisle; a suffix `x` would
 # block a seat.
 HALL = "[front]\nA-B: 1-3 _ 4-8\n[back]\nC-D: 1-6 7"
-CATEGORIES = (
+TICKET_TYPES = (
     make_ticket_type("std", "front", price_minor=1000),
     make_ticket_type("child", "front", price_minor=500),
     make_ticket_type("back", "back"),
     make_ticket_type("press", "back", needs_approval=True),
     make_ticket_type("standing"),
 )
-TERMS = PaymentTerms(transfer=BankTransfer("Club", "DE89370400440532013000", days=3))
+PAYMENT_TERMS = PaymentTerms(transfer=BankTransfer("Club", "DE89370400440532013000", days=3))
 SPEC = with_hall_capacities(
-    event_spec(hall=HALL, categories=CATEGORIES, waitlist=Waitlist(3), payment=TERMS), None
+    event_spec(hall=HALL, categories=TICKET_TYPES, waitlist=Waitlist(3), payment=PAYMENT_TERMS), None
 )
 
 
@@ -41,7 +41,7 @@ class Sale:
     """An open event with a seating plan, and shortcuts for commands about it."""
 
     def __init__(self, spec=SPEC):
-        self.partition = under_rules()
+        self.partition = partition_with_rules()
         self.event = self.partition.create(spec)
 
     def submit(self, command, **options):
@@ -68,8 +68,8 @@ class Sale:
 
     def random_step(self, random):
         orders, roll = list(self.partition.state_of(self.event).registrations.values()), random.random()
-        keys = [random.choice(CATEGORIES).key for _ in range(random.randint(1, 4))]
-        seats = tuple(random.choices(list(parse_hall(HALL).spots), k=4))
+        keys = [random.choice(TICKET_TYPES).key for _ in range(random.randint(1, 4))]
+        seats = tuple(random.choices(list(parse_hall(HALL).seats), k=4))
         if roll < 0.2 or not orders:
             return self.partition.register(self.event, *keys, spots=random.choice([seats[: len(keys)], ()]))
         if roll < 0.23:
@@ -96,12 +96,12 @@ def test_random_sales_keep_the_seat_invariants():
     """The pools and the plan also agree on what is free."""
     seen = set()
     for seed in range(30):
-        sale, invariants, random = Sale(), ReservedSeatLaws(SPEC), Random(seed)
+        sale, invariants, random = Sale(), ReservedSeatChecker(SPEC), Random(seed)
         for _ in range(150):
             judgement = sale.random_step(random)
             command = None if judgement.decision.refusal else sale.partition.log[-1][0].body
             for fact in judgement.facts:
-                assert list(invariants.follow(fact, command)) == [], seed
+                assert list(invariants.apply_fact(fact, command)) == [], seed
                 seen |= {fact.kind.partition(".")[2], fact.reason}
             state = sale.partition.state_of(sale.event)
             assert all(state.occupancy.free_in(pool) == state.pools[pool].free for pool in ("front", "back"))
@@ -193,4 +193,9 @@ def test_a_pool_with_tickets_cannot_become_numbered():
 )
 def test_pools_must_agree_with_the_plan(changes, code):
     """Otherwise a ticket could be sold without a seat."""
-    assert code in under_rules().submit(commands.CreateEvent(replace(SPEC, **changes), "key")).decision.detail
+    assert (
+        code
+        in partition_with_rules()
+        .submit(commands.CreateEvent(replace(SPEC, **changes), "key"))
+        .decision.detail
+    )

@@ -21,7 +21,7 @@ def test_a_plan_determines_capacities_and_is_written_as_it_was_typed():
     # `front` has 5 * 16 seats in rows A to E, 12 in row F, and 3 in the second section.
     assert hall.capacities == {"front": 95, "wheelchair": 1, "box": 2}
     assert [seat.number for seat in hall.rows[-1].cells] == list("53124")
-    assert hall.companion_of(hall.spots["Stalls/F/1"]).number == "2"
+    assert hall.companion_of(hall.seats["Stalls/F/1"]).number == "2"
     assert write_hall(hall.sections) == PLAN
 
 

@@ -58,7 +58,7 @@ def test_the_choice_equals_an_exhaustive_search(seed):
         size, requested_seats, target = random.randint(1, min(6, free)), [], (best_row, 0)
         if occupancy.taken and random.random() < 0.5:
             requested_seats = [random.choice(sorted(occupancy.taken))]
-            row, position = hall.places[requested_seats[0]]
+            row, position = hall.positions[requested_seats[0]]
             target = row, 2 * position + 1 - len(hall.rows[row].cells)
         chosen = occupancy.choose(["seats"] * size, requested_seats)
         assert occupancy.free_in("seats") == free, "choosing takes nothing"

@@ -32,10 +32,10 @@ def test_small_parties_leave_whole_tables_for_groups():
     occupancy = Occupancy(GALA)
     for size in (1, 2, 1, 3, 1):
         occupancy.take(occupancy.choose(["seats"] * size))
-    assert {GALA.spots[key].row for key in occupancy.taken} == {"#1"}
+    assert {GALA.seats[key].row for key in occupancy.taken} == {"#1"}
 
 
-@given(st.sets(st.sampled_from(sorted(GALA.spots)), max_size=16), st.integers(1, 8))
+@given(st.sets(st.sampled_from(sorted(GALA.seats)), max_size=16), st.integers(1, 8))
 def test_a_party_sits_together_whenever_a_table_has_room(taken: set[str], size: int):
     """The free seats of a table need not be side by side."""
     chosen = Occupancy(GALA, taken).choose(["seats"] * size)

@@ -45,7 +45,7 @@ def sold_out_count(report):
 @pytest.fixture
 def no_pauses(monkeypatch):
     """Make visitors retry almost immediately after an error."""
-    monkeypatch.setattr(visit.Visitor, "_pause_s", lambda _, seconds, errors: 0.01 if errors else seconds)
+    monkeypatch.setattr(visit.Visitor, "_backoff_s", lambda _, seconds, errors: 0.01 if errors else seconds)
 
 
 @pytest.mark.parametrize(
@@ -72,13 +72,13 @@ async def test_report_matches_the_ledger_and_counts_every_request(payment, resul
 
 async def test_times_count_from_the_arrival_until_the_page_appears(monkeypatch):
     """The order's page appears before its script is loaded."""
-    load_files, requested_ns = Browser.load_files, {}
+    load_files, requested_ns = Browser.load_assets, {}
 
     async def record(browser, step, addresses):
         requested_ns.setdefault(step, time.monotonic_ns())
         await load_files(browser, step, addresses)
 
-    monkeypatch.setattr(Browser, "load_files", record)
+    monkeypatch.setattr(Browser, "load_assets", record)
     async with served_shop() as shop:
         report = await shop.browse(1)
     (visitor,) = report.visits
@@ -95,8 +95,8 @@ async def test_visitors_spread_over_events_ticket_types_and_time():
         )
     assert failed_checks(report) == {}
     assert len(as_json(report)["browsers"]["events"]) == 2
-    assert max(len(visitor.categories) for visitor in report.visits) > 1
-    assert {category for visitor in report.visits for category in visitor.categories} == {
+    assert max(len(visitor.ordered_ticket_types) for visitor in report.visits) > 1
+    assert {category for visitor in report.visits for category in visitor.ordered_ticket_types} == {
         "standard",
         "student",
     }
@@ -153,7 +153,7 @@ async def test_browsers_go_through_the_proxy_and_the_organizer_does_not():
 @pytest.mark.parametrize("reloads", [0.0, 1.0])
 async def test_queued_visitors_poll_availability_and_resume_after_a_reload(monkeypatch, reloads):
     monkeypatch.setattr(visit, "_FAST_POLL_S", 0.01)
-    monkeypatch.setattr(visit.Visitor, "_pause_s", lambda _, seconds, errors: seconds)
+    monkeypatch.setattr(visit.Visitor, "_backoff_s", lambda _, seconds, errors: seconds)
     async with served_shop(fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
         event = await shop.platform.open_event(**FREE_EVENT)
         await shop.platform.stop_processing()

@@ -36,6 +36,6 @@ async def test_cpu_time_is_attributed_per_step_with_at_most_100_concurrent_reque
 
     journeys = [[Step.EVENT_PAGE, Step.FILES, Step.ORDER, Step.FILES], [Step.EVENT_PAGE]] * 125
     visits = [SimpleNamespace(result=None, decision=b"")] * len(journeys)
-    await asyncio.gather(lockstep.conduct(visits), *map(run_visitor, journeys))
+    await asyncio.gather(lockstep.run_all_steps(visits), *map(run_visitor, journeys))
     assert lockstep.cpu_s == {Step.EVENT_PAGE: 250, Step.FILES: 2_500, Step.ORDER: 12_500}
     assert server.max_in_flight == 100

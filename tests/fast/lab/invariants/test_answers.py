@@ -21,18 +21,18 @@ from veltrix.lab.invariants.answers import (
     lost_registrations,
     out_of_order,
     oversold_in_answers,
-    overtaken,
     real_time_order_violations,
+    unfair_results,
 )
 from veltrix.lab.invariants.history import (
     Answer,
     Attempt,
     EventRules,
+    ExportedRegistration,
     History,
     Kind,
     ObservedTicket,
     Outcome,
-    Row,
 )
 from veltrix.lab.invariants.model import differences_from_model
 
@@ -42,7 +42,7 @@ EVENT_RULES = EventRules(
     categories={"standard": ("house",), "student": ("house", "students")},
     waitlist=500,
     exclusive=True,
-    where_short=False,
+    blocks_only_insufficient_pools=False,
 )
 
 
@@ -87,7 +87,7 @@ class HistoryBuilder:
     def history(self, statuses: dict[str, str]) -> History:
         """Return the history. `statuses` overrides the final ledger status of the named people."""
         rows = [
-            Row(
+            ExportedRegistration(
                 attempt.answer.registration,
                 attempt.answer.arrival,
                 statuses.get(attempt.name, attempt.answer.status),
@@ -138,7 +138,7 @@ def test_relaxed_waitlist_blocks_only_people_who_need_a_full_pool():
     history = builder.history({})
     [violation] = differences_from_model(history)
     assert "third@example.org: told seated; in order of arrival it is waitlisted" in violation
-    relaxed_rules = replace(EVENT_RULES, where_short=True)
+    relaxed_rules = replace(EVENT_RULES, blocks_only_insufficient_pools=True)
     assert list(differences_from_model(replace(history, rules=relaxed_rules))) == []
 
 
@@ -176,19 +176,19 @@ def test_overtaking_is_not_reported_after_an_intervening_cancellation():
     builder.add_request("anna", "standard", "waitlisted")
     builder.add_request("bert", "standard", "confirmed")
     statuses = {"anna": "confirmed"}
-    assert len(collect(overtaken(builder.history(statuses)))) == 1
+    assert len(collect(unfair_results(builder.history(statuses)))) == 1
     # Move a cancellation between the two registrations.
     builder.attempts.insert(1, builder.add_request("dora", "student", "cancelled", Kind.CANCEL))
     builder.attempts.pop()
     builder.attempts[1].answer = Answer(partition=0, offset=1, registration="reg_dora", status="cancelled")
-    assert collect(overtaken(builder.history(statuses))) == []
+    assert collect(unfair_results(builder.history(statuses))) == []
 
 
 def test_promotion_past_an_earlier_waitlisted_person_is_reported():
     builder = HistoryBuilder()
     builder.add_request("anna", "standard", "waitlisted")
     builder.add_request("bert", "standard", "waitlisted")
-    (violation,) = overtaken(builder.history({"bert": "confirmed"}))
+    (violation,) = unfair_results(builder.history({"bert": "confirmed"}))
     assert violation == "offset 2 has a seat, while offset 1 with the same need waits"
 
 
@@ -202,7 +202,10 @@ def test_unanswered_registration_may_be_in_the_ledger_once_but_not_twice():
     duplicated_history = History(
         EVENT_RULES,
         tuple(builder.attempts),
-        (*(answered_history.ledger or ()), Row("reg_other", "", "confirmed", (), "anna@example.org")),
+        (
+            *(answered_history.ledger or ()),
+            ExportedRegistration("reg_other", "", "confirmed", (), "anna@example.org"),
+        ),
     )
     (violation,) = duplicate_registrations(duplicated_history)
     assert "2 registrations in the export, 1 asked for" in violation
@@ -240,11 +243,11 @@ def test_timed_out_cancellation_may_have_succeeded_despite_a_later_refusal():
 
 def test_request_sent_after_a_response_must_have_a_later_offset():
     early, overlapping = (
-        Arrival(offset=4, who="ada", sent_ns=0, known_ns=10),
-        Arrival(offset=3, who="bob", sent_ns=9, known_ns=30),
+        Arrival(offset=4, client="ada", sent_ns=0, answered_ns=10),
+        Arrival(offset=3, client="bob", sent_ns=9, answered_ns=30),
     )
     assert list(out_of_order([early, overlapping])) == []
-    late = Arrival(offset=2, who="cyd", sent_ns=11, known_ns=20)
+    late = Arrival(offset=2, client="cyd", sent_ns=11, answered_ns=20)
     [violation] = out_of_order([early, overlapping, late])
     assert violation.startswith("ada had the answer")
     assert violation.endswith("before cyd asked, but arrival 4 is behind 2")

@@ -6,7 +6,7 @@ introduced bookings, returning a judgement with the facts of each command.
 
 from dataclasses import replace
 
-from tests.support.domain.partition import event_spec, under_rules
+from tests.support.domain.partition import event_spec, partition_with_rules
 from tests.support.rules_versions import BOOKINGS
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
@@ -16,7 +16,7 @@ from veltrix.lab.invariants.bookings import check_bookings
 
 def test_partly_confirmed_booking_is_reported():
     """Both dates start as holds (reservations). Then one is confirmed and the other is released."""
-    partition = under_rules(BOOKINGS)
+    partition = partition_with_rules(BOOKINGS)
     events = [partition.create(replace(event_spec(), slug=slug)) for slug in ("first", "second")]
     judgements = [partition.register(event, booking="bok_1") for event in events]
     first, second = [judgement.facts[0].registration for judgement in judgements]

@@ -23,7 +23,7 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus, Ticket
-from veltrix.lab.invariants.capacity import Count, check_seats
+from veltrix.lab.invariants.capacity import ObservedSeatCounts, check_seats
 
 KIND = FactKind
 STATUS = RegistrationStatus
@@ -47,14 +47,14 @@ class EventHistory:
             "evt_1", "acme", spec, "key_1", created_ms=0, changed_ms=0, status=EventStatus.OPEN
         )
         self.facts: list[NumberedFact] = []
-        self.people: dict[str, Registration] = {}
-        self.seats = 0
+        self.registrations: dict[str, Registration] = {}
+        self.last_ticket_number = 0
         self._add(Fact(KIND.EVENT_OPENED, "evt_1", "acme", event_after=self.event))
 
     def register(self, name: str, status: RegistrationStatus, seats: int = 1, **changes: object) -> None:
         """Add the fact for a new registration."""
-        numbers = range(self.seats + 1, self.seats + seats + 1)
-        self.seats += seats
+        numbers = range(self.last_ticket_number + 1, self.last_ticket_number + seats + 1)
+        self.last_ticket_number += seats
         registration = Registration(
             f"reg_{name}",
             "evt_1",
@@ -75,7 +75,7 @@ class EventHistory:
 
     def change(self, name: str, kind: FactKind, status: RegistrationStatus, **changes: object) -> None:
         """Add a fact that changes the named person's registration."""
-        before = self.people[name]
+        before = self.registrations[name]
         after = replace(before, status=status, version=before.version + 1)
         self._put(kind, name, replace(after, **changes))  # type: ignore[arg-type]  # by the dataclass
 
@@ -83,7 +83,7 @@ class EventHistory:
         return "\n".join(check_seats(self.facts))
 
     def _put(self, kind: FactKind, name: str, registration: Registration) -> None:
-        self.people[name] = registration
+        self.registrations[name] = registration
         self._add(Fact(kind, "evt_1", "acme", registration=registration, seat=registration.seats[0].number))
 
     def _add(self, fact: Fact) -> None:
@@ -195,8 +195,8 @@ def test_waiting_despite_enough_free_seats_is_reported():
 def test_double_check_in_and_check_in_of_a_held_ticket_are_reported():
     history = EventHistory(capacity=5)
     history.register("ann", STATUS.CONFIRMED)
-    checked_in = tuple(replace(ticket, checked_in_ms=3_000) for ticket in history.people["ann"].seats)
-    not_checked_in = history.people["ann"].seats
+    checked_in = tuple(replace(ticket, checked_in_ms=3_000) for ticket in history.registrations["ann"].seats)
+    not_checked_in = history.registrations["ann"].seats
     history.change("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
     history.change("ann", KIND.SEAT_CHECK_IN_UNDONE, STATUS.CONFIRMED, seats=not_checked_in)
     history.change("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
@@ -211,7 +211,7 @@ def test_double_check_in_and_check_in_of_a_held_ticket_are_reported():
 def test_ticket_number_shared_by_two_registrations_is_reported():
     history = EventHistory(capacity=5)
     history.register("ann", STATUS.CONFIRMED)
-    history.seats = 0
+    history.last_ticket_number = 0
     history.register("ben", STATUS.CONFIRMED)
     assert "seat 1 of evt_1 belongs to reg_ann and to reg_ben" in history.violations()
 
@@ -237,11 +237,12 @@ def test_published_counts_must_match_the_state_at_their_offset():
     history.register("bob", STATUS.CONFIRMED)
     history.register("cyd", STATUS.WAITLISTED)
     correct_counts = [
-        Count("evt_1", offset=2 + taken, pools={"main": (2, taken)}, waiting=0) for taken in range(3)
+        ObservedSeatCounts("evt_1", offset=2 + taken, pools={"main": (2, taken)}, waiting=0)
+        for taken in range(3)
     ]
-    correct_counts.append(Count("evt_1", offset=9, pools={"main": (2, 2)}, waiting=1))
+    correct_counts.append(ObservedSeatCounts("evt_1", offset=9, pools={"main": (2, 2)}, waiting=1))
     assert list(check_seats(history.facts, continued={}, counts=correct_counts)) == []
-    early = Count("evt_1", offset=3, pools={"main": (2, 2)}, waiting=0)
+    early = ObservedSeatCounts("evt_1", offset=3, pools={"main": (2, 2)}, waiting=0)
     assert "as of 3: told {'main': (2, 2)}, 0 waiting; it was {'main': (2, 1)}" in "\n".join(
         check_seats(history.facts, continued={}, counts=[early])
     )

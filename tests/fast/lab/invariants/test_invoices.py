@@ -11,12 +11,12 @@ from dataclasses import replace
 import pytest
 
 from tests.support.domain.partition import dummy_payload
-from tests.support.invariants.books import Books
+from tests.support.invariants.books import FactRecorder
 from tests.support.rules_versions import VERSION_7
 from veltrix.domain import commands
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.orders.registration import OTHER_DATES, Invoice, InvoiceWish, Registration
+from veltrix.domain.orders.registration import INVOICE_DATE_OFFSET, Invoice, InvoiceWish, Registration
 from veltrix.lab.invariants.invoices import (
     check_invoices,
     check_order_invoices,
@@ -26,9 +26,9 @@ from veltrix.lab.invariants.invoices import (
 
 
 @pytest.fixture
-def books() -> Books:
+def recorder() -> FactRecorder:
     """Return the facts of an invoiced order for two tickets, one of which is then cancelled."""
-    recorder = Books()
+    recorder = FactRecorder()
     recorder.decide(commands.AdoptRules(VERSION_7))
     registration = recorder.register("std", "std")
     recorder.decide(commands.IssueInvoice(registration.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
@@ -36,7 +36,7 @@ def books() -> Books:
     return recorder
 
 
-def violations(recorder: Books, *invoices: Invoice) -> str:
+def violations(recorder: FactRecorder, *invoices: Invoice) -> str:
     """Return the violations reported after replacing the last fact's invoices with these."""
     *facts, last = recorder.facts
     after: Registration = replace(last.fact.registration, invoices=invoices)
@@ -44,44 +44,44 @@ def violations(recorder: Books, *invoices: Invoice) -> str:
     return "\n".join(check_invoices([*facts, replace(last, fact=changed)]))
 
 
-def test_invoices_issued_by_the_real_rules_pass(books: Books):
-    assert isinstance(books.facts[-1], NumberedFact)
-    assert books.facts[-1].fact.kind is FactKind.REGISTRATION_SEAT_CANCELLED
-    assert len(books.facts[-1].fact.registration.invoices) == 3
-    assert not list(check_invoices(books.facts))
+def test_invoices_issued_by_the_real_rules_pass(recorder: FactRecorder):
+    assert isinstance(recorder.facts[-1], NumberedFact)
+    assert recorder.facts[-1].fact.kind is FactKind.REGISTRATION_SEAT_CANCELLED
+    assert len(recorder.facts[-1].fact.registration.invoices) == 3
+    assert not list(check_invoices(recorder.facts))
 
 
-def test_changed_invoice_number_gap_and_wrong_total_are_reported(books: Books):
-    first, cancellation, second = books.facts[-1].fact.registration.invoices
-    assert "an invoice changed" in violations(books, replace(first, title="Other"), cancellation, second)
-    assert "invoice 4 follows 2" in violations(books, first, cancellation, replace(second, number=4))
-    assert "add up to 0; it costs 100" in violations(books, first, cancellation)
+def test_changed_invoice_number_gap_and_wrong_total_are_reported(recorder: FactRecorder):
+    first, cancellation, second = recorder.facts[-1].fact.registration.invoices
+    assert "an invoice changed" in violations(recorder, replace(first, title="Other"), cancellation, second)
+    assert "invoice 4 follows 2" in violations(recorder, first, cancellation, replace(second, number=4))
+    assert "add up to 0; it costs 100" in violations(recorder, first, cancellation)
 
 
-def test_invoice_line_for_an_unbooked_date_is_reported(books: Books):
-    """Ticket numbers from `OTHER_DATES` on refer to other dates of a multi-date booking.
+def test_invoice_line_for_an_unbooked_date_is_reported(recorder: FactRecorder):
+    """Ticket numbers from `INVOICE_DATE_OFFSET` on refer to other dates of a multi-date booking.
 
     In the message, "100 to 100" is the range of acceptable totals.
     """
-    last = books.facts[-1]
+    last = recorder.facts[-1]
     invoice = last.fact.registration.invoices[-1]
-    lines = (*invoice.lines, replace(invoice.lines[0], seats=(OTHER_DATES + 1,)))
+    lines = (*invoice.lines, replace(invoice.lines[0], seats=(INVOICE_DATE_OFFSET + 1,)))
     after = replace(last.fact.registration, booking="bok_1", invoices=(replace(invoice, lines=lines),))
     assert list(check_shared_invoices([replace(last, fact=replace(last.fact, registration=after))])) == [
         "bok_1: its invoices add up to 200, and not to 100 to 100"
     ]
 
 
-def test_new_invoice_for_a_cancelled_ticket_is_reported(books: Books):
-    first, cancellation, second = books.facts[-1].fact.registration.invoices
-    registration, cancelled_ticket = books.facts[-1].fact.registration, cancellation.lines[0].seats[0]
-    books.decide(
+def test_new_invoice_for_a_cancelled_ticket_is_reported(recorder: FactRecorder):
+    first, cancellation, second = recorder.facts[-1].fact.registration.invoices
+    registration, cancelled_ticket = recorder.facts[-1].fact.registration, cancellation.lines[0].seats[0]
+    recorder.decide(
         commands.ChangeAnswers(registration.id, registration.person, registration.box, form_version=1)
     )
     second_cancellation = replace(second, number=4, cancels=True, about=second.name)
     lines = (replace(second.lines[0], seats=(cancelled_ticket,)),)
     assert "on a new invoice" in violations(
-        books, first, cancellation, second, second_cancellation, replace(second, number=5, lines=lines)
+        recorder, first, cancellation, second, second_cancellation, replace(second, number=5, lines=lines)
     )
 
 
@@ -90,7 +90,7 @@ def test_invoice_that_differs_from_the_orders_charges_is_reported():
 
     After a ticket transfer, they must match by the end of the run.
     """
-    recorder = Books(NEWEST_RULES)
+    recorder = FactRecorder(NEWEST_RULES)
     ada = recorder.register("std", "std", "std")
     recorder.decide(commands.IssueInvoice(ada.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
     first, *_ = recorder.decide(commands.Cancel(ada.id, seat=1)).registration.invoices
@@ -103,7 +103,7 @@ def test_invoice_that_differs_from_the_orders_charges_is_reported():
 
 
 def test_requested_invoice_is_reported_missing_only_once_paid():
-    recorder, invoice_request = Books(NEWEST_RULES), InvoiceWish("A-", "en", dummy_payload("cmd_wish"))
+    recorder, invoice_request = FactRecorder(NEWEST_RULES), InvoiceWish("A-", "en", dummy_payload("cmd_wish"))
     held = recorder.register("std")
     recorder.pay(held, 100)
     paid = recorder.facts[-1].fact.registration

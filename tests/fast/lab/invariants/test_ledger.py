@@ -15,7 +15,7 @@ import pytest
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.lab.invariants.ledger import LedgerMonitor, PartitionRecords, Pool, check_partition
-from veltrix.ports.ledger import Head, Term
+from veltrix.ports.ledger import PartitionHead, Term
 
 
 def decision(offset: int, **changes: object) -> Decision:
@@ -113,7 +113,7 @@ def test_quarantined_command_is_reported():
     assert "KeyError" in violations([quarantined], fact_count=0)
 
 
-HEAD = Head(
+HEAD = PartitionHead(
     partition=0,
     term=Term(epoch=1, revision=3),
     owner="me",
@@ -130,7 +130,7 @@ HEAD = Head(
 def healthy_monitor() -> LedgerMonitor:
     """Return a monitor that has observed one valid head."""
     monitor = LedgerMonitor()
-    assert list(monitor.head(HEAD, decisions=10, facts=4)) == []
+    assert list(monitor.check_head(HEAD, decisions=10, facts=4)) == []
     return monitor
 
 
@@ -147,59 +147,64 @@ def healthy_monitor() -> LedgerMonitor:
     ],
 )
 def test_regressing_or_inconsistent_head_is_reported(changes, message):
-    assert message in "\n".join(healthy_monitor().head(replace(HEAD, **changes), decisions=10, facts=4))
+    assert message in "\n".join(healthy_monitor().check_head(replace(HEAD, **changes), decisions=10, facts=4))
 
 
 def test_log_time_may_decrease_from_rules_version_3():
     """That version introduced the command that corrects a wrong clock."""
     earlier = replace(HEAD, log_time_ms=999, rules_version=3)
-    assert list(healthy_monitor().head(earlier, decisions=10, facts=4)) == []
+    assert list(healthy_monitor().check_head(earlier, decisions=10, facts=4)) == []
 
 
 def test_commit_under_a_stale_term_is_reported():
     monitor = healthy_monitor()
-    assert list(monitor.committed(partition=0, term=Term(epoch=1, revision=3))) == []
+    assert list(monitor.check_commit(partition=0, term=Term(epoch=1, revision=3))) == []
     assert "written under 1.2, while 1.3 owns it" in "\n".join(
-        monitor.committed(partition=0, term=Term(epoch=1, revision=2))
+        monitor.check_commit(partition=0, term=Term(epoch=1, revision=2))
     )
 
 
 def test_pool_above_its_ceiling_is_reported():
     """The ceiling is the capacity, or the seats already taken when the capacity was lowered."""
     monitor = healthy_monitor()
-    assert list(monitor.pools([Pool("evt_1", "main", capacity=5, taken=5, ceiling=5)])) == []
-    assert list(monitor.pools([Pool("evt_1", "main", capacity=3, taken=5, ceiling=5)])) == []
-    assert list(monitor.pools([Pool("evt_1", "main", capacity=3, taken=4, ceiling=4)])) == []
+    assert list(monitor.check_pools([Pool("evt_1", "main", capacity=5, taken=5, ceiling=5)])) == []
+    assert list(monitor.check_pools([Pool("evt_1", "main", capacity=3, taken=5, ceiling=5)])) == []
+    assert list(monitor.check_pools([Pool("evt_1", "main", capacity=3, taken=4, ceiling=4)])) == []
     assert "5 taken, 4 allowed" in "\n".join(
-        monitor.pools([Pool("evt_1", "main", capacity=3, taken=5, ceiling=5)])
+        monitor.check_pools([Pool("evt_1", "main", capacity=3, taken=5, ceiling=5)])
     )
     assert "its ceiling is 9, not 7" in "\n".join(
-        monitor.pools([Pool("evt_2", "main", capacity=7, taken=1, ceiling=9)])
+        monitor.check_pools([Pool("evt_2", "main", capacity=7, taken=1, ceiling=9)])
     )
 
 
 def test_premature_publication_reply_or_relay_mark_is_reported():
     monitor = healthy_monitor()
     assert (
-        list(monitor.published(partition=0, seq=4))
-        == list(monitor.replied(partition=0, offset=9))
-        == list(monitor.relayed(partition=0, seq=2, published=2))
+        list(monitor.check_publication(partition=0, seq=4))
+        == list(monitor.check_reply(partition=0, offset=9))
+        == list(monitor.check_relay_position(partition=0, seq=2, published=2))
         == []
     )
-    assert "fact 5 was published, 4 are committed" in "\n".join(monitor.published(partition=0, seq=5))
-    assert "offset 10 was answered" in "\n".join(monitor.replied(partition=0, offset=10))
+    assert "fact 5 was published, 4 are committed" in "\n".join(monitor.check_publication(partition=0, seq=5))
+    assert "offset 10 was answered" in "\n".join(monitor.check_reply(partition=0, offset=10))
     assert "marked as published up to 3, the topic has 2" in "\n".join(
-        monitor.relayed(partition=0, seq=3, published=2)
+        monitor.check_relay_position(partition=0, seq=3, published=2)
     )
 
 
 def test_failover_that_loses_a_published_fact_or_sent_reply_is_reported():
     monitor = healthy_monitor()
-    assert list(monitor.replied(partition=0, offset=7)) + list(monitor.published(partition=0, seq=3)) == []
+    assert (
+        list(monitor.check_reply(partition=0, offset=7)) + list(monitor.check_publication(partition=0, seq=3))
+        == []
+    )
     standby_head = replace(HEAD, next_offset=8, next_seq=4, relayed_seq=1)
     pool = Pool("evt_1", "main", capacity=3, taken=5, ceiling=5)
-    assert list(monitor.failed_over([standby_head], [pool])) == []
-    assert list(monitor.head(standby_head, decisions=8, facts=3)) + list(monitor.pools([pool])) == []
-    message = "\n".join(monitor.failed_over([replace(standby_head, next_offset=7, next_seq=3)], []))
+    assert list(monitor.check_failover([standby_head], [pool])) == []
+    assert (
+        list(monitor.check_head(standby_head, decisions=8, facts=3)) + list(monitor.check_pools([pool])) == []
+    )
+    message = "\n".join(monitor.check_failover([replace(standby_head, next_offset=7, next_seq=3)], []))
     assert "offset 7 was answered, and a failover lost it" in message
     assert "fact 3 was published, and a failover lost it" in message

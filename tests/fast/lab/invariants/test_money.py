@@ -12,7 +12,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.domain.partition import dummy_payload
-from tests.support.invariants.books import Books
+from tests.support.invariants.books import FactRecorder
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.facts import FactKind
@@ -21,47 +21,47 @@ from veltrix.lab.invariants.money import check_cancelled_events
 
 
 @pytest.fixture
-def books() -> Books:
+def recorder() -> FactRecorder:
     """Return a fact recorder for an event without registrations."""
-    return Books()
+    return FactRecorder()
 
 
-def test_valid_transfer_payment_and_refund_have_no_violations(books: Books):
-    anna = books.register("std", "std")
-    books.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_1"), anna.seats[1].number))
-    books.pay(anna, 200)
-    books.pay(anna, -50)
-    assert books.violations() == ""
+def test_valid_transfer_payment_and_refund_have_no_violations(recorder: FactRecorder):
+    anna = recorder.register("std", "std")
+    recorder.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_1"), anna.seats[1].number))
+    recorder.pay(anna, 200)
+    recorder.pay(anna, -50)
+    assert recorder.violations() == ""
 
 
-def test_balance_above_the_recorded_payments_is_reported(books: Books):
-    books.pay(books.register("std"), 100)
-    books.recorded = dict.fromkeys(books.recorded, 60)
-    assert "recorded 60, and people have 100 more" in books.violations()
+def test_balance_above_the_recorded_payments_is_reported(recorder: FactRecorder):
+    recorder.pay(recorder.register("std"), 100)
+    recorder.recorded = dict.fromkeys(recorder.recorded, 60)
+    assert "recorded 60, and people have 100 more" in recorder.violations()
 
 
-def test_expiry_of_an_almost_paid_ticket_is_reported(books: Books):
+def test_expiry_of_an_almost_paid_ticket_is_reported(recorder: FactRecorder):
     """The real rules do not let this reservation expire, so the test forges the expiry."""
-    anna = books.register("std")
-    books.pay(anna, 95)
-    books.partition.advance_time(14 * 24 * 3600)
-    books.decide(commands.ExpireHold(anna.id, hold_number=1), actor=Actor.SYSTEM)
-    assert books.violations() == ""
-    violations = books.violations(lambda fact: replace(fact, kind=FactKind.REGISTRATION_EXPIRED))
+    anna = recorder.register("std")
+    recorder.pay(anna, 95)
+    recorder.partition.advance_time(14 * 24 * 3600)
+    recorder.decide(commands.ExpireHold(anna.id, hold_number=1), actor=Actor.SYSTEM)
+    assert recorder.violations() == ""
+    violations = recorder.violations(lambda fact: replace(fact, kind=FactKind.REGISTRATION_EXPIRED))
     assert "the seat is lost, although 95 of 100 is paid" in violations
 
 
-def test_transferred_ticket_that_is_lost_or_kept_by_the_sender_is_reported(books: Books):
-    anna = books.register("std", "std")
-    books.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_1"), anna.seats[1].number))
-    del books.facts[-1]
-    assert "was passed on, and nobody has it" in books.violations()
-    violations = books.violations(lambda fact: replace(fact, registration=anna))
+def test_transferred_ticket_that_is_lost_or_kept_by_the_sender_is_reported(recorder: FactRecorder):
+    anna = recorder.register("std", "std")
+    recorder.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_1"), anna.seats[1].number))
+    del recorder.facts[-1]
+    assert "was passed on, and nobody has it" in recorder.violations()
+    violations = recorder.violations(lambda fact: replace(fact, registration=anna))
     assert "was passed on, and its giver has it" in violations
 
 
 def test_charge_for_a_cancelled_event_is_reported_until_settled():
-    recorder = Books(NEWEST_RULES)
+    recorder = FactRecorder(NEWEST_RULES)
     anna = recorder.register("std")
     recorder.decide(commands.CancelEvent())
     assert list(check_cancelled_events(recorder.facts)) == [

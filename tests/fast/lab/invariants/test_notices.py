@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from tests.support.domain.partition import dummy_payload
-from tests.support.invariants.books import Books
+from tests.support.invariants.books import FactRecorder
 from veltrix.domain import commands
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
@@ -24,7 +24,7 @@ from veltrix.lab.invariants.notices import (
     wrong_deliveries,
     wrong_notice_counts,
 )
-from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus, Result
+from veltrix.ports.notification.notices import ClaimedNotice, Notice, NoticeStatus, Result
 
 REGISTRATION = Registration(
     "reg_1",
@@ -86,7 +86,7 @@ def test_missing_duplicate_and_unexpected_notices_are_reported():
 
 def test_missing_notice_to_the_previous_holder_is_reported():
     """The new holder cancels a ticket that the previous one has an invoice for."""
-    recorder = Books(NEWEST_RULES)
+    recorder = FactRecorder(NEWEST_RULES)
     ada = recorder.register("std")
     recorder.decide(commands.IssueInvoice(ada.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
     recorder.decide(commands.Transfer(ada.id, "bob", dummy_payload("cmd_1")))
@@ -111,7 +111,7 @@ def test_deliveries_that_contradict_the_notice_state_are_reported():
     assert list(wrong_deliveries([notice_state(attempts=3)], {"ntc_1": 2})) == []
     assert "accepted and never arrived" in "\n".join(wrong_deliveries([notice_state()], {}))
     assert "arrived 2 times in 1 attempts" in "\n".join(wrong_deliveries([notice_state()], {"ntc_1": 2}))
-    with_unknown_outcome = replace(notice_state(attempts=3), unknown=1)
+    with_unknown_outcome = replace(notice_state(attempts=3), unknown_outcomes=1)
     assert list(wrong_deliveries([with_unknown_outcome], {"ntc_1": 2})) == []
     assert "arrived 3 times, and 1 outcomes are unknown" in "\n".join(
         wrong_deliveries([with_unknown_outcome], {"ntc_1": 3})
@@ -132,7 +132,7 @@ def test_recorded_result_of_a_stale_claim_is_reported():
 
 def test_claim_before_the_previous_lease_expires_is_reported():
     """`leases` holds the previous claim's (fencing token, end in seconds)."""
-    reclaimed = Claimed(notice_state().notice, attempt=2, fence=4)
+    reclaimed = ClaimedNotice(notice_state().notice, attempt=2, fence=4)
     assert list(early_claims([reclaimed], leases={}, now_s=10.0)) == []
     assert list(early_claims([reclaimed], leases={"ntc_1": (3, 70.0)}, now_s=70.0)) == []
     assert list(early_claims([reclaimed], leases={"ntc_1": (2, 70.0)}, now_s=10.0)) == []

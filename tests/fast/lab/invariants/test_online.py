@@ -13,7 +13,7 @@ from msgspec import UNSET, structs
 
 from tests.support.domain.conference import conference, registration_after, submit_as_buyer
 from tests.support.domain.online_payments import FIRST_PAYMENT, open_payment, record_provider_payment
-from tests.support.domain.partition import under_rules
+from tests.support.domain.partition import partition_with_rules
 from tests.support.rules_versions import VERSION_7
 from veltrix.domain import commands
 from veltrix.domain.accounts.account import Pot
@@ -28,7 +28,7 @@ PAYMENT_REFERENCE = f"ref {FIRST_PAYMENT}"
 
 @pytest.fixture
 def partition():
-    return under_rules(VERSION_7)
+    return partition_with_rules(VERSION_7)
 
 
 @pytest.fixture
@@ -107,7 +107,9 @@ def test_missing_refund_for_a_cancelled_event_is_reported(paid_registration):
 def test_payment_for_an_expired_order_is_allowed_if_its_refund_failed(paid_registration):
     ended = replace(paid_registration, status=RegistrationStatus.EXPIRED)
     assert (
-        violations(ended, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0, failed=True))
+        violations(
+            ended, PaymentAtProvider(PAYMENT_REFERENCE, PRICE_MINOR, refunded_minor=0, refund_failed=True)
+        )
         == ""
     )
 
@@ -176,7 +178,7 @@ def test_a_manual_payment_that_is_booked_for_a_refund_is_not_kept(pot, is_kept):
 
     The pot says what that money is set aside for: a refund that is owed or being sent, or a fee.
     """
-    partition = under_rules()
+    partition = partition_with_rules()
     event = partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
     held = registration_after(partition.register(event, "std"))
     open_payment(partition, held)

@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.domain.conference import registration_after
-from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, partition_with_rules
 from tests.support.rules_versions import PASSES
 from veltrix.domain import commands
 from veltrix.domain.commands import Actor
@@ -24,7 +24,7 @@ from veltrix.lab.invariants.passes import check_passes
 
 @pytest.mark.parametrize("rules", [PASSES, NEWEST_RULES])
 def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
-    partition = under_rules(rules)
+    partition = partition_with_rules(rules)
     spec = event_spec(
         slug="card", categories=(make_ticket_type("card", card=PassTerms(visits=1, months=60, ticket="std")),)
     )

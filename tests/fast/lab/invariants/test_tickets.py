@@ -15,7 +15,13 @@ from typing import Any
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.partition import Partition, dummy_payload, event_spec, make_ticket_type, under_rules
+from tests.support.domain.partition import (
+    Partition,
+    dummy_payload,
+    event_spec,
+    make_ticket_type,
+    partition_with_rules,
+)
 from tests.support.rules_versions import VERSION_4
 from veltrix.domain import commands
 from veltrix.domain.decider import Judgement
@@ -31,7 +37,7 @@ class EventHistory:
     """A recorder of the facts that rules version 4 produces for one event."""
 
     def __init__(self, spec: EventSpec) -> None:
-        self.partition: Partition = under_rules(VERSION_4)
+        self.partition: Partition = partition_with_rules(VERSION_4)
         self.facts = [self._numbered(Fact(FactKind.RULES_ADOPTED, "", "", rules_version=VERSION_4))]
         self.event = self.add(self.partition.submit(commands.CreateEvent(spec, "key")))[0].event
         self.add(self.partition.submit(commands.OpenEvent(), self.event))

@@ -9,7 +9,15 @@ from collections import Counter
 
 import pytest
 
-from veltrix.lab.invariants.history import Answer, Attempt, EventRules, History, Kind, Outcome, Row
+from veltrix.lab.invariants.history import (
+    Answer,
+    Attempt,
+    EventRules,
+    ExportedRegistration,
+    History,
+    Kind,
+    Outcome,
+)
 from veltrix.lab.load.client import Response
 from veltrix.lab.load.mailbox import (
     ExpectedMails,
@@ -58,7 +66,7 @@ def attempt(email: str, offset: int, status: str, kind: Kind = Kind.REGISTER, re
 
 def make_history(*attempts: Attempt, **statuses: str) -> History:
     """Return a history that ends with these statuses in the ledger."""
-    rows = tuple(Row(f"reg_{name}", "", status, ()) for name, status in statuses.items())
+    rows = tuple(ExportedRegistration(f"reg_{name}", "", status, ()) for name, status in statuses.items())
     return History(EVENT_RULES, attempts, rows)
 
 
@@ -77,10 +85,12 @@ def test_one_mail_is_expected_per_status_change_and_none_per_refusal():
         emil="cancelled",
     )
     assert expected_mails(history) == {
-        "anna@example.org": ExpectedMails(least=2, most=2),
-        "bert@example.org": ExpectedMails(least=2, most=2),
-        "cleo@example.org": ExpectedMails(least=1, most=1),
-        "emil@example.org": ExpectedMails(least=2, most=3),  # he may have been promoted before he cancelled
+        "anna@example.org": ExpectedMails(minimum=2, maximum=2),
+        "bert@example.org": ExpectedMails(minimum=2, maximum=2),
+        "cleo@example.org": ExpectedMails(minimum=1, maximum=1),
+        "emil@example.org": ExpectedMails(
+            minimum=2, maximum=3
+        ),  # he may have been promoted before he cancelled
     }
 
 
@@ -141,7 +151,7 @@ def test_unanswered_request_allows_zero_to_two_mails():
     lost = attempt("anna@example.org", 1, "confirmed")
     lost.answer, lost.outcome = None, Outcome.TIMED_OUT
     history = make_history(lost)
-    assert expected_mails(history) == {"anna@example.org": ExpectedMails(least=0, most=2)}
+    assert expected_mails(history) == {"anna@example.org": ExpectedMails(minimum=0, maximum=2)}
     for mails in ({}, {"anna@example.org": 1}, {"anna@example.org": 2}):
         assert list(wrong_mail_counts(history, SpooledMail(Counter(mails), last_unix_s=0.0))) == []
     assert list(wrong_mail_counts(history, SpooledMail(Counter({"anna@example.org": 3}), last_unix_s=0.0)))

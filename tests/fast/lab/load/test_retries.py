@@ -39,7 +39,7 @@ async def run_load_test(server, url, extra_urls, **options):
     return await execute(
         LoadOptions(
             url=url,
-            also=extra_urls,
+            other_urls=extra_urls,
             api_key=KEY,
             **{"timeout_s": 5.0, "concurrency": 20, **defaults, **options},
         )
@@ -66,18 +66,18 @@ async def test_unanswered_request_is_retried_with_the_same_key(faults, outcome):
     failed = [attempt for attempt in report.history.attempts if attempt.outcome is outcome]
     assert failed
     assert failed_checks(report) == {}
-    assert report.repeated == len(failed)
+    assert report.retries == len(failed)
     assert all(attempt.retried for attempt in failed)
     for sent_command in report.history.commands.values():
         assert sent_command.attempts[-1].outcome in ANSWERED
-    assert as_json(report)["requests_repeated"] == report.repeated
+    assert as_json(report)["requests_repeated"] == report.retries
 
 
 async def test_request_counts_as_unanswered_once_when_retries_run_out():
     async with serving(Faults(unavailable=1)) as (server, url):
         report = await run_load_test(server, url, (), patience_s=0.4, registrants=5, mix=SINGLES_ONLY)
     assert failed_checks(report) == {"unanswered": 5}
-    assert report.repeated > 5
+    assert report.retries > 5
 
 
 async def test_202_response_is_polled_until_the_decision_arrives():
@@ -86,7 +86,7 @@ async def test_202_response_is_polled_until_the_decision_arrives():
     polled = [attempt for attempt in report.history.attempts if attempt.settled_ns is not None]
     assert polled
     assert failed_checks(report) == {}
-    assert report.followed >= len(polled)
+    assert report.polls >= len(polled)
     assert all(attempt.settled_ns > attempt.received_ns and attempt.status_code == 202 for attempt in polled)
     assert any(line.outcome.endswith("after 202") for line in report.figures.lines)
 
@@ -115,7 +115,7 @@ async def test_clients_fail_over_when_one_url_stops_listening(monkeypatch):
         post = server.post
 
         def post_and_close_listener(path, headers, body):
-            if len(server.parties) == 30 and listener.is_serving():
+            if len(server.registrations) == 30 and listener.is_serving():
                 listener.close()
                 for transport in transports:
                     transport.abort()
@@ -180,7 +180,7 @@ async def test_mails_of_all_spools_are_counted_once(tmp_path, monkeypatch):
 
     monkeypatch.setattr(command, "check", deliver)
     mix = Mix(duplicates=0, retries=0, other_bodies=0, again=0, cancels=0)
-    options = {"mix": mix, "registrants": 20, "spools": (first, second), "telling_s": 0.3}
+    options = {"mix": mix, "registrants": 20, "spools": (first, second), "mail_timeout_s": 0.3}
     corrupt_spool = False
     async with serving() as (server, url):
         assert failed_checks(await run_load_test(server, url, (), **options)) == {}

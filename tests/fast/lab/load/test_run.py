@@ -21,7 +21,7 @@ from veltrix.app.process import raise_file_limit
 from veltrix.lab.invariants.history import EventRules, Kind
 from veltrix.lab.load import client, command
 from veltrix.lab.load.client import ClientError, Target, connections_allowed
-from veltrix.lab.load.event import LoadEvent, event_in
+from veltrix.lab.load.event import LoadEvent, event_id_in_path
 from veltrix.lab.load.options import SINGLES_ONLY, Gaps, LoadOptions, Mix
 from veltrix.lab.load.plan import DOMAINS, Planner, draw_schedule
 from veltrix.lab.load.report import EXIT_UNUSABLE
@@ -109,7 +109,7 @@ async def test_open_loop_latency_counts_from_the_scheduled_send_time():
         post = server.post
 
         def slow_once(path, headers, body):
-            if len(server.parties) == 1:
+            if len(server.registrations) == 1:
                 time.sleep(0.2)  # stalls generator and server alike: they share this loop
             return post(path, headers, body)
 
@@ -138,7 +138,7 @@ async def test_violation_fails_the_run_even_if_the_generator_was_late():
 
 
 async def test_low_open_file_limit_reduces_the_run(monkeypatch):
-    monkeypatch.setattr(command, "raise_file_limit", lambda: client.FILES_SPARE + 40)
+    monkeypatch.setattr(command, "raise_file_limit", lambda: client.RESERVED_FILE_DESCRIPTORS + 40)
     async with serving() as (_, url):
         report = await command.execute(
             LoadOptions(url=url, api_key=KEY, registrants=100, mix=SINGLES_ONLY, capacity=5)
@@ -173,7 +173,7 @@ def test_the_file_limit_is_raised_to_the_hard_one():
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(256, hard_limit), hard_limit))
         assert raise_file_limit() == hard_limit
         assert connections_allowed(50, hard_limit) == 50
-        assert connections_allowed(hard_limit, hard_limit) == hard_limit - client.FILES_SPARE
+        assert connections_allowed(hard_limit, hard_limit) == hard_limit - client.RESERVED_FILE_DESCRIPTORS
         assert connections_allowed(10**6, None) == 10**6
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft_limit, hard_limit))
@@ -184,7 +184,7 @@ async def test_run_ends_with_unanswered_requests_when_the_server_dies():
         post = server.post
 
         def die(path, headers, body):
-            if len(server.parties) == 5:
+            if len(server.registrations) == 5:
                 server.faults.reset = 1
                 server.listener.close()
             return post(path, headers, body)
@@ -273,7 +273,7 @@ async def test_missing_or_wrong_api_key_is_reported():
     ],
 )
 def test_event_id_is_extracted_from_api_and_page_urls(path, event):
-    assert event_in(path) == event
+    assert event_id_in_path(path) == event
 
 
 async def test_unreadable_ledger_fails_the_run_but_keeps_the_measurements(monkeypatch):

@@ -19,8 +19,8 @@ from veltrix.lab.simulator.availability.profile import (
     Profile,
     ProfileError,
     Stops,
+    built_in_profiles,
     load,
-    shipped,
 )
 
 BEHAVIOUR = Behaviour(held_s=10, patience_s=60, dedupe=True, decided_late=0.0, decided_per_s=100)
@@ -137,7 +137,7 @@ def test_ha_profile_meets_the_objective_and_as_found_profile_does_not():
 
 
 def test_every_shipped_failure_rate_cites_a_source():
-    for name in shipped():
+    for name in built_in_profiles():
         for entry in load(name).failure:
             assert entry.source, entry.cause
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import Any
 
-from veltrix.commands.event_cache import PUBLIC, REGISTER
+from veltrix.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.lab.invariants.ledger import PartitionRecords
@@ -21,7 +21,7 @@ from veltrix.lab.simulator.checks import (
     wrong_registration_reads,
     wrong_seat_counts,
 )
-from veltrix.lab.simulator.exchanges import Exchange, arrivals_of
+from veltrix.lab.simulator.exchanges import Exchange, arrivals_by_partition
 
 IDEMPOTENCY_KEY = "key-0000000000000000000001"
 
@@ -46,7 +46,7 @@ def registration_attempt(at_s: float, status: int | None = 503) -> Exchange:
 
 def violations(*exchanges: Exchange) -> list[str]:
     """Return the violations for a run in which the command was appended after two seconds."""
-    command = command_id(("", REGISTER, "evt_1", PUBLIC, IDEMPOTENCY_KEY))
+    command = command_id(("", REGISTER_ROUTE, "evt_1", PUBLIC_CREDENTIAL, IDEMPOTENCY_KEY))
     records = PartitionRecords(
         partition=0,
         decisions=[
@@ -233,8 +233,10 @@ def test_arrivals_come_from_undecided_submissions_but_not_from_reads():
         make_exchange(at_s, "/v1/events/evt_1/registrations", 202, response_body, "POST", "key-1")
         for at_s in (1, 2)
     ]
-    arrivals = arrivals_of([*submissions, make_exchange(3, "/v1/decisions/d1x", 200, response_body)])
-    assert [(arrival.offset, arrival.sent_ns, arrival.known_ns) for arrival in arrivals[1]] == [
+    arrivals = arrivals_by_partition(
+        [*submissions, make_exchange(3, "/v1/decisions/d1x", 200, response_body)]
+    )
+    assert [(arrival.offset, arrival.sent_ns, arrival.answered_ns) for arrival in arrivals[1]] == [
         (7, 1_000_000_000, 1_500_000_000),
         (7, 1_000_000_000, 2_500_000_000),
     ]

@@ -14,7 +14,7 @@ import pytest
 from tests.support.simulator.world import empty_cluster, run_on_cluster
 from veltrix.lab.simulator.coordinator import LEASE_TTL_S, SimCoordinator
 from veltrix.lab.simulator.engines import SimLedger, SimLog
-from veltrix.lab.simulator.network import PATIENCE_S
+from veltrix.lab.simulator.network import CALL_TIMEOUT_S
 from veltrix.lab.simulator.topics import SimFeed
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Changes, Term
@@ -58,7 +58,7 @@ def test_lost_request_and_lost_response_both_raise_outcome_unknown():
         return ends
 
     assert run_on_cluster(cluster, main) == [0, 1]
-    assert cluster.loop.time() > 2 * PATIENCE_S
+    assert cluster.loop.time() > 2 * CALL_TIMEOUT_S
 
 
 def test_power_loss_drops_only_unacknowledged_appends():
@@ -75,7 +75,7 @@ def test_power_loss_drops_only_unacknowledged_appends():
             server.down()
             cluster.engines.log.lose_tail()
             cluster.engines.log.behaviour.quorum = True
-            server.back()
+            server.recover()
             results = await asyncio.gather(*in_flight, return_exceptions=True)
             assert all(isinstance(result, OutcomeUnknown) for result in results)
             await log.append(0, Record(b"last"))
@@ -226,7 +226,7 @@ def test_lagging_replica_honours_own_writes_barriers_and_monotonic_reads():
             head = await ledger.head(0)
             assert head is not None
             revisions.append(head.term.revision)
-        await reader.barrier()
+        await reader.sync_reads()
         for _ in range(2):
             head = await reader.head(0)
             assert head is not None
@@ -242,7 +242,7 @@ def test_paused_owner_loses_its_lease_and_notices_after_resuming():
 
     async def main() -> None:
         loop = cluster.loop
-        processes = [loop.begin("one"), loop.begin("two")]
+        processes = [loop.start_process("one"), loop.start_process("two")]
         node_a, node_b = (SimCoordinator(cluster.elections, process.host) for process in processes)
         first = await loop.spawn(processes[0], node_a.acquire("partition/0"))
         waiting = loop.spawn(processes[1], node_b.acquire("partition/0"))
@@ -257,7 +257,7 @@ def test_paused_owner_loses_its_lease_and_notices_after_resuming():
         assert first.lost.is_set()
 
     run_on_cluster(cluster, main)
-    assert cluster.elections.expired == 1
+    assert cluster.elections.expired_grants == 1
 
 
 def test_leases_survive_a_coordinator_outage():
@@ -269,7 +269,7 @@ def test_leases_survive_a_coordinator_outage():
         server = cluster.elections.server
         server.down()
         await asyncio.sleep(10 * LEASE_TTL_S)
-        server.back()
+        server.recover()
         await asyncio.sleep(2 * LEASE_TTL_S)
         assert not grant.lost.is_set()
 
@@ -304,7 +304,7 @@ def test_clogged_requests_are_delivered_late_and_reordered():
             appends = [asyncio.create_task(log.append(0, Record(b"%d" % n))) for n in range(4)]
             results = await asyncio.gather(*appends, return_exceptions=True)
             assert all(isinstance(result, OutcomeUnknown) for result in results)
-            assert cluster.engines.log.shown == [0, 0], "neither partition has a visible record"
+            assert cluster.engines.log.high_watermarks == [0, 0], "neither partition has a visible record"
             cluster.network.unclog("tester", "log")
             return tuple(
                 record.value

@@ -77,16 +77,16 @@ def run_sites(seed: int) -> tuple[dict[str, float], list[bool]]:
     """Return the sites that the seed enables, and the results of their `buggify()` calls."""
     loop, sites = SimulatedLoop(Random(1)), Buggify(Random(seed))
     loop.environment.append(sites.installed)
-    sites.calm = False
+    sites.is_disabled = False
 
     async def main() -> list[bool]:
         return [buggify(site) for _ in range(200) for site in sorted(SITES)]
 
     activations = loop.run(main())
     loop.dispose()
-    assert sum(sites.reached.values()) == sum(activations)
-    assert set(sites.reached) <= set(sites.shares)
-    return sites.shares, activations
+    assert sum(sites.site_counts.values()) == sum(activations)
+    assert set(sites.site_counts) <= set(sites.probabilities)
+    return sites.probabilities, activations
 
 
 def test_seed_enables_a_reproducible_subset_of_sites():
@@ -100,9 +100,9 @@ def test_no_fault_is_injected_outside_hosts_or_in_the_calm_phase():
     """The calm phase is the end of a run, in which faults stop so that the cluster can recover."""
     loop, sites = SimulatedLoop(Random(1)), Buggify(Random(2))
     loop.environment.append(sites.installed)
-    sites.calm = False
-    assert not any(sites.activated(site) for site in SITES for _ in range(100))
-    sites.calm = True
+    sites.is_disabled = False
+    assert not any(sites.takes_rare_path(site) for site in SITES for _ in range(100))
+    sites.is_disabled = True
 
     async def main() -> bool:
         return any(buggify(site) for site in SITES for _ in range(100))
@@ -114,6 +114,6 @@ def test_no_fault_is_injected_outside_hosts_or_in_the_calm_phase():
 def test_unknown_site_or_mark_raises_an_assertion_error():
     sites = Buggify(Random(1))
     with pytest.raises(AssertionError, match="not in the table"):
-        sites.activated("nowhere")
+        sites.takes_rare_path("nowhere")
     with pytest.raises(AssertionError, match="not in the table"):
-        sites.marked("never")
+        sites.count_mark("never")

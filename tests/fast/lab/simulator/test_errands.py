@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.simulator.operations import SIMULATED_OPERATIONS, api_router
 from veltrix.lab.simulator import errands
-from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.explore import (
     FIRST_ERRANDS_SEED,
     FIRST_RESERVED_SEATS_SEED,
@@ -36,7 +36,7 @@ def run_errands_without_faults(monkeypatch, names):
     ended_at = {}
 
     async def play_all(workload, _seconds):
-        steps = await asyncio.gather(*(workload.errands.play(Dice(name), name) for name in names))
+        steps = await asyncio.gather(*(workload.errands.play(LightRandom(name), name) for name in names))
         ended_at.update(zip(names, steps, strict=True))
 
     monkeypatch.setattr(errands, "REPEATED_SHARE", 1.0)
@@ -47,7 +47,7 @@ def run_errands_without_faults(monkeypatch, names):
 
 def test_every_step_succeeds_without_faults(monkeypatch):
     """Under faults a refusal is legal, so a broken errand would go unnoticed there."""
-    assert run_errands_without_faults(monkeypatch, errands.script().errands) == ({}, [])
+    assert run_errands_without_faults(monkeypatch, errands.load_script().errands) == ({}, [])
 
 
 def test_operation_that_takes_effect_twice_is_reported(monkeypatch):

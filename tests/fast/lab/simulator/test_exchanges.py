@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Any
 
 from veltrix.lab.invariants.history import Attempt, Outcome
-from veltrix.lab.simulator.exchanges import Exchange, arrivals_of, attempts_of, expand_imports
+from veltrix.lab.simulator.exchanges import Exchange, arrivals_by_partition, attempts_of, expand_imports
 
 
 def import_rows(*names: str) -> list[dict[str, Any]]:
@@ -58,7 +58,7 @@ def test_import_yields_one_attempt_per_row_with_its_decision():
     assert grace.answer is not None
     assert (grace.email, grace.answer.refusal) == ("grace@example.org", "full")
     assert (joan.email, joan.outcome) == ("joan@example.org", Outcome.UNDECIDED)
-    assert [arrival.offset for arrival in arrivals_of(expand_imports([exchange]))[0]] == [4, 5]
+    assert [arrival.offset for arrival in arrivals_by_partition(expand_imports([exchange]))[0]] == [4, 5]
 
 
 def test_unanswered_import_marks_every_row_as_timed_out():

@@ -16,10 +16,10 @@ from typing import Any
 
 import pytest
 
-from tests.support.conformance.notice_examples import notice, plan, result
+from tests.support.conformance.notice_examples import attempt_result, enqueue_notices, notice
 from tests.support.simulator.world import empty_cluster, run_on_cluster
 from veltrix.lab.simulator import plans, workload
-from veltrix.lab.simulator.chance import Chance
+from veltrix.lab.simulator.chance import RandomStreams
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.explore import Run, run, run_plan
 from veltrix.lab.simulator.faults import FAULTS, REACHABLE, Nemesis, UnreliableMailbox, nemesis
@@ -70,10 +70,10 @@ def test_each_fault_is_recorded_and_cleans_up_after_itself(name: str):
     async def main() -> None:
         await start_hosts(cluster)
         for number in range(3):
-            await FAULTS[name]().happen(context, Random(number))
+            await FAULTS[name]().inject(context, Random(number))
         await asyncio.sleep(5)
         assert is_healthy(cluster)
-        assert name in FAULTS_NEEDING_A_COMMIT or context.reached[name]
+        assert name in FAULTS_NEEDING_A_COMMIT or context.fault_counts[name]
 
     cluster.loop.run(main())
     cluster.loop.dispose()
@@ -87,7 +87,7 @@ def test_each_fault_cleans_up_when_cancelled(name: str):
 
     async def main() -> None:
         await start_hosts(cluster, per_kind=1)
-        task = asyncio.create_task(FAULTS[name]().happen(context, Random(1)))
+        task = asyncio.create_task(FAULTS[name]().inject(context, Random(1)))
         await asyncio.sleep(0.05)
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
@@ -107,10 +107,10 @@ def scheduled_strikes(only: set[int] | None) -> list[str]:
 
     async def main() -> list[str]:
         await start_hosts(cluster)
-        nemesis = Nemesis(cluster, Chance(5).stream("nemesis"), cluster.channel, only)
+        nemesis = Nemesis(cluster, RandomStreams(5).stream("nemesis"), cluster.channel, only)
         nemesis_task = asyncio.create_task(nemesis.inject_faults())
         await asyncio.sleep(20)
-        await nemesis.calm()
+        await nemesis.end_faults()
         await nemesis_task
         return [f"{strike.number} {strike.at_s:.6f} {strike.fault}" for strike in nemesis.strikes]
 
@@ -131,12 +131,12 @@ def test_calm_heals_one_host_of_each_kind_and_may_leave_others_broken():
 
         async def main(cluster: Cluster = cluster, seed: int = seed) -> dict[str, str]:
             await start_hosts(cluster, per_kind=3)
-            nemesis = Nemesis(cluster, Chance(seed).stream("nemesis"), cluster.channel)
+            nemesis = Nemesis(cluster, RandomStreams(seed).stream("nemesis"), cluster.channel)
             nemesis_task = asyncio.create_task(nemesis.inject_faults())
             await asyncio.sleep(5)
-            await nemesis.calm()
+            await nemesis.end_faults()
             await nemesis_task
-            return nemesis.broken
+            return nemesis.broken_hosts
 
         broken = cluster.loop.run(main())
         for kind in HOST_KINDS:
@@ -161,10 +161,13 @@ def test_make_due_by_shortens_only_long_notice_backoffs():
     notices: Any = cluster.engines.notices
 
     async def main() -> list[int | None]:
-        await plan(notices, notice(1, "anna"), notice(1, "bert"))
+        await enqueue_notices(notices, notice(1, "anna"), notice(1, "bert"))
         first, second = await notices.claim(now_ms=1_000, limit=2, lease_ms=100)
         await notices.finish(
-            [result(first, NoticeStatus.PENDING, 3_600_000), result(second, NoticeStatus.PENDING, 5_000)]
+            [
+                attempt_result(first, NoticeStatus.PENDING, 3_600_000),
+                attempt_result(second, NoticeStatus.PENDING, 5_000),
+            ]
         )
         notices.make_due_by(600_000)
         return sorted(entry.due_ms for entry in notices.entries)

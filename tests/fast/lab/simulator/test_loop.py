@@ -38,7 +38,7 @@ def interleaving(seed: int) -> str:
             await asyncio.sleep(0)
 
     async def main() -> None:
-        await asyncio.gather(*(loop.spawn(loop.begin(name), work(name)) for name in "abc"))
+        await asyncio.gather(*(loop.spawn(loop.start_process(name), work(name)) for name in "abc"))
 
     loop.run(main())
     loop.dispose()
@@ -144,7 +144,7 @@ def test_crashed_process_runs_no_timers_tasks_or_finally_blocks(loop: SimulatedL
             trace.append("finally")
 
     async def main() -> bool:
-        process = loop.begin("a")
+        process = loop.start_process("a")
         task = loop.spawn(process, work())
         await asyncio.sleep(1)
         loop.crash(process)
@@ -160,15 +160,15 @@ def test_message_survives_a_sender_crash_but_not_a_receiver_crash(loop: Simulate
     received: list[str] = []
 
     async def main() -> None:
-        sender, receiver = loop.begin("sender"), loop.begin("receiver")
+        sender, receiver = loop.start_process("sender"), loop.start_process("receiver")
 
         async def send() -> None:
-            loop.later(receiver, 1, received.append, "hello")
+            loop.schedule_after(receiver, 1, received.append, "hello")
 
         await loop.spawn(sender, send())
         loop.crash(sender)
         await asyncio.sleep(2)
-        loop.later(receiver, 1, received.append, "too late")
+        loop.schedule_after(receiver, 1, received.append, "too late")
         loop.crash(receiver)
         await asyncio.sleep(2)
 
@@ -185,7 +185,7 @@ def test_paused_process_runs_its_timers_late_after_resuming(loop: SimulatedLoop)
             trace.append(loop.time())
 
     async def main() -> None:
-        process = loop.begin("a")
+        process = loop.start_process("a")
         task = loop.spawn(process, work())
         await asyncio.sleep(1.5)
         loop.pause(process)
@@ -206,7 +206,7 @@ def test_slow_process_consumes_virtual_time_without_delaying_others(loop: Simula
         return loop.time()
 
     async def main() -> tuple[float, float]:
-        slow, quick = loop.begin("slow"), loop.begin("quick")
+        slow, quick = loop.start_process("slow"), loop.start_process("quick")
         slow.step_s = 0.1  # virtual time that each callback takes
         return await asyncio.gather(loop.spawn(slow, spin()), loop.spawn(quick, spin()))
 
@@ -236,8 +236,8 @@ def test_deadlock_timeout_and_busy_loop_raise_stalled(loop: SimulatedLoop):
 def test_unhandled_callback_exception_is_recorded(loop: SimulatedLoop):
 
     async def main() -> None:
-        process = loop.begin("a")
-        loop.later(process, 1, lambda: 1 / 0)
+        process = loop.start_process("a")
+        loop.schedule_after(process, 1, lambda: 1 / 0)
         await asyncio.sleep(2)
 
     loop.run(main())
@@ -267,9 +267,9 @@ def test_async_generator_is_closed_unless_its_process_crashed(loop: SimulatedLoo
             await asyncio.sleep(100)
 
     async def main() -> None:
-        crashed = loop.begin("b")
+        crashed = loop.start_process("b")
         task = loop.spawn(crashed, hold("b"))
-        await loop.spawn(loop.begin("a"), work("a"))
+        await loop.spawn(loop.start_process("a"), work("a"))
         loop.crash(crashed)
         assert not task.done()
         await asyncio.sleep(1)

@@ -15,7 +15,7 @@ import pytest
 from tests.support.paths import SCENARIOS
 from tests.support.simulator.mutants.catalogue import MUTANTS
 from veltrix.lab.simulator.explore import run, run_plan
-from veltrix.lab.simulator.scenarios import PYTHON, Scenario, ScenarioError, from_text, to_text
+from veltrix.lab.simulator.scenarios import PYTHON_VERSION, Scenario, ScenarioError, from_text, to_text
 
 SAVED_SCENARIOS = sorted(SCENARIOS.glob("*.json"))
 SEED = 3
@@ -93,7 +93,7 @@ def test_malformed_file_raises_scenario_error(text):
 
 def test_other_python_version_is_rejected_unless_explicitly_allowed(scenario):
     """A different Python version would produce a different run."""
-    text = to_text(scenario).replace(f'"python": "{PYTHON}"', '"python": "3.99"')
+    text = to_text(scenario).replace(f'"python": "{PYTHON_VERSION}"', '"python": "3.99"')
     with pytest.raises(ScenarioError, match=r"3\.99"):
         from_text(text)
     assert from_text(text, any_python=True).plan == scenario.plan

@@ -25,7 +25,7 @@ async def test_unreachable_engines_are_reported():
     verdict = await examine(config_for_endpoint(f"127.0.0.1:{free_port()}"))
     down = {"kafka_unreachable", "postgres_unreachable", "etcd_unreachable", "mail_server"}
     assert codes(verdict.findings) >= down
-    assert not verdict.good
+    assert not verdict.is_production_ready
     assert Level.UNKNOWN in {finding.level for finding in verdict.findings}
 
 

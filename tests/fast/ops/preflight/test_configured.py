@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.preflight.valid_config import codes, describe_findings, load_valid_config
-from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer
+from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer_config
 from veltrix.config import load
 from veltrix.ops.preflight.check import examine
 from veltrix.ops.preflight.configuration import judge_backups, judge_configuration, judge_open_files
@@ -136,7 +136,7 @@ def test_low_open_file_limit_is_reported():
 def test_producer_is_always_idempotent_with_acks_all():
     settings = KafkaSettings(("kafka-1:9092",), delivery_timeout_s=1.0)
     for variant in (settings, replace(settings, security="tls", client_id="other", topic_prefix="x")):
-        producer = durable_producer(variant)
+        producer = durable_producer_config(variant)
         assert producer["acks"] == "all"
         assert producer["enable.idempotence"] is True
 

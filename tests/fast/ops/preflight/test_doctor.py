@@ -21,7 +21,7 @@ from tests.support.preflight.valid_config import load_valid_config
 from veltrix.app.telemetry import certificate_files, not_after_s
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.ops import canary
-from veltrix.ops.canary import Api, Refused, check_notice
+from veltrix.ops.canary import Api, CanaryFailed, check_notice
 from veltrix.ops.doctor import EXPIRES_SOON_S, judge_expiry, judge_owners, judge_service
 from veltrix.ops.findings import State
 
@@ -148,5 +148,5 @@ async def test_canary_polls_until_its_notice_is_accepted(monkeypatch: pytest.Mon
 
 
 async def test_closed_port_raises_refused():
-    with pytest.raises(Refused, match="does not answer"):
+    with pytest.raises(CanaryFailed, match="does not answer"):
         await asyncio.to_thread(Api("http://127.0.0.1:1", "key").request, "GET", "/readyz")

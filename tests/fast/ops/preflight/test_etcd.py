@@ -26,7 +26,7 @@ def member(number, scheme="https", **overrides):
 def cluster_of(*members, **overrides):
     """Return an inspection of these members, with `overrides` applied to its endpoint."""
     endpoint = replace(Server("etcd-1:2379", version="3.5.16", clock_ahead_s=0.0), **overrides)
-    return Inspection((endpoint,), "", members, least_lease_s=1, patroni={})
+    return Inspection((endpoint,), "", members, min_lease_ttl_s=1, patroni={})
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ import pytest
 
 from tests.payment_doubles import mollie, stripe
 from tests.payment_doubles.double import Fault
-from tests.support.payments.shop import TERMS, create_held_order, start_online_payment
+from tests.support.payments.shop import ONLINE_PAYMENT, create_held_order, start_online_payment
 from tests.support.platform import running_platform
 from tests.support.serving import served_app
 from veltrix.adapters.payment_providers.mollie import Mollie
@@ -64,7 +64,7 @@ async def examine_account(stripe_server, monkeypatch, afterwards=None, **account
 async def sell(platform, stripe_server):
     """Sell a ticket, and deliver its webhook."""
     await platform.wait_for_rules_adoption()
-    _, link = await create_held_order(platform, await platform.open_event(**TERMS))
+    _, link = await create_held_order(platform, await platform.open_event(**ONLINE_PAYMENT))
     assert stripe_server.pay((await start_online_payment(platform, link))["url"].rpartition("/")[2])
     _, headers, body = stripe_server.notices.pop()
     await platform.public.post("/payment-notices/stripe/acme", content=body, headers=headers)
@@ -138,7 +138,7 @@ async def test_invalid_mollie_payouts_token_is_refused_and_reported(monkeypatch)
 
             response = await save("access_2")
             assert response.is_client_error and "/books_secret" in response.text
-            assert (await save(mollie.BOOKS_KEY)).is_success
+            assert (await save(mollie.ACCESS_TOKEN)).is_success
             assert (await states())[1:] == [State.OK]
             mollie_server.token_permissions = frozenset()
             assert (await states())[1:] == [State.WARNING, State.WARNING]  # the balance and payouts

@@ -1,7 +1,7 @@
 """Tests for the preflight checks (of fitness for production) of PostgreSQL.
 
 No server runs. `VALID_PRIMARY` is the inspection result of a healthy primary, and `STANDBY` that of a
-standby. "ledger" names the main database, and `clock_slack_s` is the uncertainty of the clock measurement.
+standby. "ledger" names the main database, and `clock_error_s` is the uncertainty of the clock measurement.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ def test_each_server_flaw_is_reported():
     two_primaries = [VALID_PRIMARY, replace(VALID_PRIMARY, address="pg-2:5432")]
     assert codes(judge_postgres(two_primaries, "ledger")) == {"postgres_primary"}
     assert codes(postgres_findings(replace(VALID_PRIMARY, version=14))) == {"postgres_version"}
-    assert codes(postgres_findings(replace(VALID_PRIMARY, clock_ahead_s=-2.0, clock_slack_s=0.1))) == {
+    assert codes(postgres_findings(replace(VALID_PRIMARY, clock_ahead_s=-2.0, clock_error_s=0.1))) == {
         "clock_skew"
     }
-    assert codes(postgres_findings(replace(VALID_PRIMARY, clock_ahead_s=2.0, clock_slack_s=1.5))) == set()
+    assert codes(postgres_findings(replace(VALID_PRIMARY, clock_ahead_s=2.0, clock_error_s=1.5))) == set()
     assert codes(
         postgres_findings(replace(VALID_PRIMARY, weak_rules=("host all all 10.0.0.0/8 trust",)))
     ) == {"postgres_weak_login"}

@@ -56,7 +56,9 @@ async def test_a_lost_checkout_that_is_paid_later_pauses_its_event(provider):
             assert await event_status(shop, other) == "open"
             assert "paused_sales" in await shop.tasks()
             await shop.post("/v1/restore/resolve", resume_sales=[shop.event])
-            await shop.platform.service.base.stores.unaccounted.compare_again("acme", shop.clock.now_ms())
+            await shop.platform.service.foundation.stores.unaccounted.compare_again(
+                "acme", shop.clock.now_ms()
+            )
             await shop.settle()
             assert await event_status(shop, shop.event) == "open"
 

@@ -31,7 +31,10 @@ def test_planning_settings_is_idempotent_and_keeps_existing_lines(tmp_path):
 
     config = load(file, environ={}).config
     assert set(own_lines) < set(change.text.splitlines())
-    assert (change.kept, config.http.trusted_proxies) == (["http.public_url"], ("127.0.0.1/32", "::1/128"))
+    assert (change.ignored_keys, config.http.trusted_proxies) == (
+        ["http.public_url"],
+        ("127.0.0.1/32", "::1/128"),
+    )
     assert (config.smtp.port, config.smtp.password.reveal(), config.alerts.mail_to) == (
         2525,
         "secret",

@@ -14,7 +14,7 @@ from dataclasses import replace
 from python_calamine import CalamineWorkbook
 
 from tests.support.organizers.bulk_actions import PAID, register_people, run_bulk_job
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
 
 
@@ -162,7 +162,7 @@ async def register_for_workshop(platform, event, *names):
     seats = [{"category": "std", "addons": ["rust"]}]
     ids = {}
     for name in names:
-        registration = (await platform.register(event, person(name) | {"seats": seats})).json()[
+        registration = (await platform.register(event, order_body(name) | {"seats": seats})).json()[
             "registration"
         ]
         ids[name] = registration["id"]
@@ -184,7 +184,7 @@ async def test_cancelling_a_workshop_cancels_its_tickets_and_ends_its_sale():
     async with running_platform() as platform:
         event = await platform.open_event(**EVENT_WITH_WORKSHOPS)
         ids = await register_for_workshop(platform, event, "Ada", "Bob", "Cleo")
-        await platform.register(event, person("Dan"))
+        await platform.register(event, order_body("Dan"))
         job = await preview_workshop_action(platform, event, action="cancel_tickets")
         assert (job["total"], job["give_back_minor"]) == (3, 6000), "2 x €30, as Cleo is only waitlisted"
         finished_job, _ = await run_bulk_job(platform, job)
@@ -195,7 +195,7 @@ async def test_cancelling_a_workshop_cancels_its_tickets_and_ends_its_sale():
             ]["seats"]
             assert [seat["status"] for seat in seats] == ["active", "cancelled"]
         late = await platform.register(
-            event, person("Eve") | {"seats": [{"category": "std", "addons": ["rust"]}]}
+            event, order_body("Eve") | {"seats": [{"category": "std", "addons": ["rust"]}]}
         )
         assert late.status_code == 409
 

@@ -11,7 +11,7 @@ import io
 from python_calamine import CalamineWorkbook
 
 from tests.support.organizers.bulk_actions import PAID, register_people
-from tests.support.platform import lines, running_platform
+from tests.support.platform import parse_ndjson, running_platform
 from veltrix.jobs import files as job_files
 
 
@@ -30,7 +30,7 @@ async def test_export_has_the_search_results_and_is_private_to_its_organizer(mon
         await register_people(platform, event, "Ada", "Bob", "Adam")
         job = await run_export(platform, event, people={"q": "ada"}, format="ndjson")
         path = f"/v1/jobs/{job['id']}/file"
-        rows = lines((await platform.organizer.get(path)).text)
+        rows = parse_ndjson((await platform.organizer.get(path)).text)
         assert [row["contact"]["name"] for row in rows] == ["Ada", "Adam"]
         assert (job["done"], job["total"]) == (2, 2)
         assert job["order"]["people"] == {}, "the name that was searched for is forgotten"

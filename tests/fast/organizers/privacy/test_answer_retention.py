@@ -6,7 +6,7 @@ The command log is immutable, so the job re-encrypts what is kept and destroys t
 and a "permission" is a consent.
 """
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.registrations.erasure import decryptable_data, erase
 from tests.support.registrations.retention import advance_past_event, delete_answers, wait_for_event_jobs
 
@@ -25,7 +25,7 @@ async def test_retention_deletes_answers_but_keeps_names_and_consents():
             form=FORM, answers_kept_days=30, pools=[{"key": "main", "capacity": 9}]
         )
         guest = {"name": "Bo", "email": "bo@example.org"}
-        body = person("Ada", answers={"diet": "vegan", "news": True}) | {
+        body = order_body("Ada", answers={"diet": "vegan", "news": True}) | {
             "seats": [
                 {"category": "std", "answers": {"size": "XXL"}},
                 {"category": "std", "attendee": guest, "answers": {"size": "tiny"}},
@@ -64,7 +64,7 @@ async def test_notes_and_tags_are_deleted_from_a_registration_without_answers():
     """The registration's key must be rotated even if only notes and tags are deleted."""
     async with running_platform() as platform:
         event = await platform.open_event(answers_kept_days=1)
-        ada = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
+        ada = (await platform.register(event, order_body("Ada"))).json()["registration"]["id"]
         note = {"text": "wheelchair", "tags": ["press"]}
         assert (await platform.organizer.patch(f"/v1/registrations/{ada}/note", json=note)).is_success
         path, search = f"/v1/events/{event}/registrations", {"q": "wheelchair"}
@@ -78,7 +78,7 @@ async def test_notes_and_tags_are_deleted_from_a_registration_without_answers():
 async def test_answers_are_kept_by_default():
     async with running_platform() as platform:
         event = await platform.open_event(form=FORM)
-        await platform.register(event, person("Ada", answers={"diet": "vegan"}))
+        await platform.register(event, order_body("Ada", answers={"diet": "vegan"}))
         await advance_past_event(platform, days=3000)
         await platform.service.features.answer_deletion.start_due_jobs()
         assert (await platform.organizer.get("/v1/jobs")).json()["items"] == []
@@ -87,8 +87,10 @@ async def test_answers_are_kept_by_default():
 async def test_erasure_covers_addresses_from_before_a_correction():
     async with running_platform() as platform:
         event = await platform.open_event()
-        registration_id = (await platform.register(event, person("Hildegard"))).json()["registration"]["id"]
-        await platform.register(event, person("Other"))
+        registration_id = (await platform.register(event, order_body("Hildegard"))).json()["registration"][
+            "id"
+        ]
+        await platform.register(event, order_body("Other"))
         for email in ("hilde@example.org", "oma@example.org"):
             change = {"contact": {"email": email}}
             response = await platform.organizer.patch(f"/v1/registrations/{registration_id}", json=change)

@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 
-from tests.support.platform import Platform, person, running_platform, until
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.platform import Platform, order_body, running_platform, until
+from tests.support.series.bookings import book, booking_body, open_dates
 from veltrix.encoding.encryption import AddressHashes
-from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
+from veltrix.ports.notification.notices import Notice, NoticeStatus, PlannedNotices, Result
 from veltrix.ports.notification.settings import Reason, Suppression
 
 
@@ -42,12 +42,12 @@ async def create_history(platform: Platform) -> tuple[str, dict[str, Any]]:
     event = await platform.open_event(
         one_per_email=True, form={"questions": [{"key": "diet", "label": "Diet"}]}
     )
-    created = (await platform.register(event, person("Ada", answers={"diet": "vegan"}))).json()
+    created = (await platform.register(event, order_body("Ada", answers={"diet": "vegan"}))).json()
     await platform.public.patch(
         f"/v1/registrations/{created['link']}", json={"contact": {"name": "Ada King"}}
     )
-    await platform.register(event, person("Ada"))
-    await platform.register(event, person("Bob"))
+    await platform.register(event, order_body("Ada"))
+    await platform.register(event, order_body("Bob"))
     person_hash = (await export(platform, email="ada@example.org"))["events"][0]["person"]
     registration = created["registration"]["id"]
     for number, (recipient, channel) in enumerate(
@@ -66,7 +66,7 @@ async def create_history(platform: Platform) -> tuple[str, dict[str, Any]]:
             key_id="k",
             created_ms=5,
         )
-        await platform.notices.record(0, number - 1, number, Planned([notice]))
+        await platform.notices.record(0, number - 1, number, PlannedNotices([notice]))
     for claimed in await platform.notices.claim(now_ms=10**15, limit=9, lease_ms=1000):
         result = Result(
             claimed.notice.id, claimed.fence, NoticeStatus.ACCEPTED, "", at_ms=10, outcome="accepted"
@@ -113,7 +113,7 @@ async def test_export_has_all_data_of_the_person_and_nobody_else(platform: Platf
 async def test_export_covers_all_or_one_of_the_organizers_events(platform: Platform):
     events = [await platform.open_event() for _ in range(3)]
     for event in events[:2]:
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
     report = await export(platform, email="ada@example.org")
     assert {event_data["event"] for event_data in report["events"]} == set(events[:2])
     single_event = await export(platform, email="ada@example.org", event=events[1])
@@ -135,8 +135,8 @@ async def test_export_covers_all_or_one_of_the_organizers_events(platform: Platf
 async def test_a_link_shows_its_registration_only(platform: Platform):
     """Anyone can get a link by registering with another person's address."""
     event = await platform.open_event()
-    first = (await platform.register(event, person("Ada"))).json()
-    second = (await platform.register(event, person("Ada"))).json()
+    first = (await platform.register(event, order_body("Ada"))).json()
+    second = (await platform.register(event, order_body("Ada"))).json()
     report = (await platform.public.get(f"/v1/registrations/{second['link']}/export")).json()
     [event_data] = report["events"]
     assert [registration["id"] for registration in event_data["registrations"]] == [
@@ -161,7 +161,7 @@ async def test_ticket_link_exports_only_that_attendees_data(platform: Platform):
         }
         for name in ("gus", "hal")
     ]
-    body = person("Ada", answers={"firm": "Ada Ltd"}, metadata={"from": "Ada's campaign"})
+    body = order_body("Ada", answers={"firm": "Ada Ltd"}, metadata={"from": "Ada's campaign"})
     created = (await platform.register(event, body | {"seats": [{"category": "std"}, *guests]})).json()
     registration = created["registration"]["id"]
     link = platform.signer.ticket_link(registration, 2, holder=1)  # Gus's: ticket 2, first holder
@@ -185,7 +185,7 @@ async def test_ticket_link_exports_only_that_attendees_data(platform: Platform):
 
 async def test_exports_after_a_transfer_separate_old_and_new_holder(platform: Platform):
     event = await platform.open_event()
-    created = (await platform.register(event, person("Ada"))).json()
+    created = (await platform.register(event, order_body("Ada"))).json()
     transferred = await platform.public.post(
         f"/v1/registrations/{created['link']}/transfer",
         json={"contact": {"name": "Bob", "email": "bob@example.org"}},
@@ -236,9 +236,9 @@ async def test_a_link_exports_all_dates_of_its_order(platform: Platform) -> None
     """
     await platform.wait_for_rules_adoption()
     *events, other = await open_dates(platform, [5] * 4, passing_on=True)
-    links = [date["link"] for date in (await book(platform, booking(events))).json()["dates"]]
+    links = [date["link"] for date in (await book(platform, booking_body(events))).json()["dates"]]
     assert (await platform.register(other)).is_success
-    body = {"contact": person("Gus")["contact"]}
+    body = {"contact": order_body("Gus")["contact"]}
     transferred = await platform.public.post(f"/v1/registrations/{links[2]}/transfer", json=body)
     assert transferred.is_success, transferred.text
     response = await platform.public.get(f"/v1/registrations/{links[0]}/export")

@@ -12,8 +12,8 @@ import pytest
 
 from tests.support.payments.questions import StatementImporter
 from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import order_body, running_platform
 from tests.support.processing.keys import erase, vault_audit
 from tests.support.registrations.erasure import decryptable_data
 from tests.support.registrations.retention import delete_answers
@@ -28,9 +28,10 @@ BO = {"name": "Bo", "email": "bo@example.org"}
 async def paid_order(platform, **fields):
     """Return a refund client and Ada's transferable €25 registration, paid from `IBAN`."""
     refund_client = RefundFileClient(
-        platform, await platform.open_event(**TERMS, form=FORM, answers_kept_days=1, passing_on=True)
+        platform,
+        await platform.open_event(**TRANSFER_PAYMENT, form=FORM, answers_kept_days=1, passing_on=True),
     )
-    body = person("Ada", payment="transfer", answers={"diet": "vegan"}) | fields
+    body = order_body("Ada", payment="transfer", answers={"diet": "vegan"}) | fields
     ada = (await platform.register(refund_client.event, body)).json()["registration"]
     await refund_client.import_transfer(ada, IBAN, euros=25)
     return refund_client, ada
@@ -64,7 +65,7 @@ async def test_a_pending_refund_keeps_its_account_until_the_payer_is_erased(meth
         await delete_answers(platform, refund_client.event)
         await erase(platform, refund_client.event, BO["email"])
         assert "vegan" not in await decryptable_data(platform, refund_client.event)
-        assert [iban for _, _, iban, _ in await refund_client.owed()] == [IBAN]
+        assert [iban for _, _, iban, _ in await refund_client.pending_refunds()] == [IBAN]
         await erase(platform, refund_client.event, payer)
         assert (await vault_audit(platform).run()).decrypted == 0
 
@@ -77,18 +78,18 @@ async def test_every_kind_of_bank_record_survives_answer_deletion():
     """
     async with running_platform() as platform:
         refund_client, ada = await paid_order(platform)
-        importer, accounts = StatementImporter(platform), platform.service.base.stores.refund_accounts
+        importer, accounts = StatementImporter(platform), platform.service.foundation.stores.refund_accounts
         await importer.results(
             *(f"2031-01-03,{euros}.00,Ada,{IBAN},{ada['payment']['reference']}" for euros in (70, 80))
         )
         assert (await importer.answer((await importer.questions())[0], "dismiss")).is_success
         await refund_client.refund(ada)
-        refund_file_path = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
+        refund_file_path = f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}"
         await send(platform, "POST", f"{refund_file_path}/sent")
         await send(platform, "POST", f"{refund_file_path}/returned", {"transfer": 1})
         entered = {"account_holder": "Ada", "iban": OTHER_IBAN}
         await send(platform, "PUT", f"/v1/registrations/{ada['id']}/refund-account", entered)
-        file, stored = await refund_client.make(), await platform.ledger.registration(ada["id"])
+        file, stored = await refund_client.create_file(), await platform.ledger.registration(ada["id"])
         for iban in (IBAN, OTHER_IBAN):
             account = BankAccount("Ada", iban)
             await accounts.save_for_registration(
@@ -114,7 +115,7 @@ async def test_erasing_an_attendee_in_the_payers_data_keeps_the_account(monkeypa
         await refund_client.refund(ada)
         await erase(platform, refund_client.event, BO["email"])
         assert BO["email"] not in await decryptable_data(platform, refund_client.event)
-        assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
+        assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None)]
 
 
 @pytest.mark.parametrize("payer", ["ada@example.org", "lovelace@example.org"])
@@ -126,10 +127,10 @@ async def test_account_of_a_rules_10_previous_holder_is_kept_until_erasure(payer
         await send(platform, "POST", f"/v1/registrations/{ada['id']}/transfer", {"contact": BO})
         await platform.adopt_newest_rules()
         await refund_client.refund(ada)
-        assert [iban for _, _, iban, _ in await refund_client.owed()] == [IBAN]
+        assert [iban for _, _, iban, _ in await refund_client.pending_refunds()] == [IBAN]
         await delete_answers(platform, refund_client.event)
         assert "vegan" not in await decryptable_data(platform, refund_client.event)
-        assert [iban for _, _, iban, _ in await refund_client.owed()] == [IBAN]
+        assert [iban for _, _, iban, _ in await refund_client.pending_refunds()] == [IBAN]
         await erase(platform, refund_client.event, BO["email"])
         assert (await vault_audit(platform).run()).decrypted > 0
         await erase(platform, refund_client.event, payer)
@@ -143,7 +144,7 @@ async def test_record_written_just_before_key_destruction_is_kept(monkeypatch, c
     async with running_platform() as platform:
         refund_client, ada = await paid_order(platform, seats=[{"category": "std", "attendee": BO}])
         old_key = (await platform.ledger.registration(ada["id"])).box.key_id
-        accounts, destroy = platform.service.base.stores.refund_accounts, platform.vault.destroy
+        accounts, destroy = platform.service.foundation.stores.refund_accounts, platform.vault.destroy
 
         async def write_and_destroy(key_ids):
             if old_key in key_ids:

@@ -10,7 +10,7 @@ import asyncio
 
 import pytest
 
-from tests.support.platform import Platform, person, running_platform
+from tests.support.platform import Platform, order_body, running_platform
 from tests.support.registrations.erasure import decryptable_data, erase
 from veltrix.schemas import registration_requests as bodies
 
@@ -20,7 +20,7 @@ UNICODE_EMAIL, ASCII_EMAIL = "ada@straße.de", "ada@strasse.de"
 
 async def register_email(platform: Platform, event: str, email: str) -> str:
     """Register with this address and return the registration id."""
-    response = await platform.register(event, person() | {"contact": {"name": "Ada", "email": email}})
+    response = await platform.register(event, order_body() | {"contact": {"name": "Ada", "email": email}})
     assert response.status_code == 201, response.text
     return str(response.json()["registration"]["id"])
 

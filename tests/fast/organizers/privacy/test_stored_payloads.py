@@ -7,7 +7,7 @@ found without the log. `decryptable_data()` returns all that can still be read.
 
 import pytest
 
-from tests.support.platform import FastPollingLog, person, running_platform
+from tests.support.platform import FastPollingLog, order_body, running_platform
 from tests.support.registrations.erasure import decryptable_data, erase
 from tests.support.registrations.retention import delete_answers
 
@@ -32,7 +32,7 @@ async def register_with_guest(platform, event, buyer_name):
         {"category": "std", "answers": {"diet": "vegan"}},
         {"category": "std", "attendee": guest, "answers": {"diet": "kosher"}},
     ]
-    response = await platform.register(event, person(buyer_name) | {"seats": seats})
+    response = await platform.register(event, order_body(buyer_name) | {"seats": seats})
     assert response.status_code == 201, response.text
 
 

@@ -32,13 +32,13 @@ from tests.support.payments.shop import (
     start_online_payment,
     wait_for_status,
 )
-from tests.support.payments.transfers import TERMS
+from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import Platform, new_idempotency_key, running_platform
 from tests.support.series.bookings import book as book_dates
-from tests.support.series.bookings import booking
+from tests.support.series.bookings import booking_body
 from tests.support.series.courses import create_course_series
 from tests.support.series.passes import book, buy_pass, create_pass_sale, post_as_holder
-from tests.support.series.series import dates
+from tests.support.series.series import fetch_dates
 from tests.support.site.my_tickets import wait_for_ticket_mails
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.encoding.encryption import DecryptionError, decrypt_secret
@@ -52,11 +52,11 @@ from veltrix.site.tickets.wallet_updates import WalletPassSerial
 from veltrix.web.authentication import new_api_key
 
 SOURCE = Path(veltrix.__file__).parent
-ONLY_IDS = "has only ids, amounts, times and states"
-OF_ORGANIZERS = "is about organizers, their members, or what they offer"
-IN_LEDGER = "is encrypted with the keys that an erasure destroys, and exported from the ledger"
+REASON_ONLY_IDS = "has only ids, amounts, times and states"
+REASON_ORGANIZER_DATA = "is about organizers, their members, or what they offer"
+REASON_IN_LEDGER = "is encrypted with the keys that an erasure destroys, and exported from the ledger"
 EXEMPT_STORES_BY_REASON = {
-    ONLY_IDS: """
+    REASON_ONLY_IDS: """
         provider_row provider_statement account_check payment_account_ids
         another_date answers-deleted booking card_visit closed_month door_conflict event_settlement
         file-erasures invoice_check job-people job-report payment-answer payment_problem practice_payment
@@ -68,7 +68,7 @@ EXEMPT_STORES_BY_REASON = {
         ledger.partitions ledger.counters ledger.pools ledger.published outreach.revisions notices.positions
         notices.jobs notices.holds notices.mail_usage notices.targets notices.progress
     """,
-    OF_ORGANIZERS: """
+    REASON_ORGANIZER_DATA: """
         announced_problems
         attempts audit blank_form branding
         door_device door_link draft identity identity-member image invoice_details
@@ -77,7 +77,7 @@ EXEMPT_STORES_BY_REASON = {
         access.api_keys ledger.events members.members members.sign_ins members.sessions outreach.endpoints
         outreach.secrets outreach.templates vault.master_key
     """,
-    IN_LEDGER: """
+    REASON_IN_LEDGER: """
         log.records ledger.registrations ledger.seats ledger.guests ledger.decisions ledger.facts vault.keys
         ledger.decisions_by_command ledger.decisions_by_person
     """,
@@ -132,7 +132,7 @@ def tables():
 def test_every_kind_of_record_and_every_table_is_accounted_for():
     """A new record kind or table needs a `PersonalDataStore`, or an entry in `EXEMPT_STORES_BY_REASON`."""
     service = Platform().service
-    stores = personal_data_stores(service.base, service.features)
+    stores = personal_data_stores(service.foundation, service.features)
     registered = [kind for store in stores for kind in store.kinds]
     declared = " ".join(EXEMPT_STORES_BY_REASON.values()).split()
     assert sorted([*registered, *declared]) == sorted({*record_kinds(), *tables()})
@@ -228,7 +228,7 @@ async def create_personal_data(platform, provider, event):
     await successful_json(
         platform.public.put(f"/v1/registrations/{refunded_link}/refund-account", json=account)
     )
-    assert (await bank.make())["id"]
+    assert (await bank.create_file())["id"]
 
     paid = {"amount_minor": 2500, "reference": RETAINED_PAYMENT_REFERENCE}
     await successful_json(organizer.post(f"/v1/registrations/{transferred['id']}/payments", json=paid))
@@ -254,7 +254,7 @@ async def create_personal_data(platform, provider, event):
     dora, _ = await register(platform, event, "Dora", "at_door")
     await add_phone(platform, dora, "phone-of-dora")
     rows = [f"2031-01-03,7.77,Z. Q.,{PAYING_IBAN},gift of Zenobia", f"2031-01-03,8.88,Bob B,{BOB_IBAN},gift"]
-    await StatementImporter(platform).send(
+    await StatementImporter(platform).import_statement(
         statement(*rows, f"2031-01-04,9.99,Z. Q.,{PAYING_IBAN},rent of Zenobia")
     )
     rent = next(
@@ -272,9 +272,9 @@ async def create_personal_data(platform, provider, event):
 async def book_course_and_visit(platform):
     """Book a course and a pass visit. Return the course's events and the events of the pass and visit."""
     _, course = await create_course_series(platform)
-    await successful_json(book_dates(platform, booking(course, "Zenobia", payment="at_door")))
+    await successful_json(book_dates(platform, booking_body(course, "Zenobia", payment="at_door")))
     series, sale = await create_pass_sale(platform)
-    visited = (await dates(platform, series))[1]["event"]
+    visited = (await fetch_dates(platform, series))[1]["event"]
     await successful_json(book(platform, await buy_pass(platform, sale, "Zenobia"), visited))
     return course, [sale, visited]
 
@@ -309,7 +309,7 @@ async def test_all_data_of_a_person_is_exported_and_erased():
         await successful_json(
             platform.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         )
-        terms = TERMS["payment"] | {"online": {"minutes": 30}}
+        terms = TRANSFER_PAYMENT["payment"] | {"online": {"minutes": 30}}
         event = await platform.open_event(
             payment=terms, pools=[{"key": "main", "capacity": 9}], passing_on=True
         )
@@ -408,7 +408,7 @@ async def test_the_account_that_paid_is_in_both_exports(rules_version):
     """Under rules 10, the account is stored in the format of release 0.7.0."""
     async with running_platform(rules_version=rules_version) as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**TRANSFER_PAYMENT)
         registration, link = await register(platform, event, "Zenobia")
         await BankOffice(platform, event).import_transfer(registration, PAYING_IBAN, 25, "Zenobia Q")
         await BankOffice(platform, event).refund(registration)
@@ -421,14 +421,16 @@ async def test_the_account_that_paid_is_in_both_exports(rules_version):
 async def test_an_entered_iban_shows_nobody_elses_payments():
     """Anybody can type another person's IBAN as their refund account."""
     async with running_platform() as platform:
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**TRANSFER_PAYMENT)
         bank = BankOffice(platform, event)
         registration, link = await register(platform, event, "Zenobia")
         await bank.pay(registration, 2500)
         await bank.refund(registration)
         account = {"account_holder": "Zenobia", "iban": BOB_IBAN}
         await successful_json(platform.public.put(f"/v1/registrations/{link}/refund-account", json=account))
-        await StatementImporter(platform).send(statement(f"2031-01-03,8.88,Bob B,{BOB_IBAN},gift"))
+        await StatementImporter(platform).import_statement(
+            statement(f"2031-01-03,8.88,Bob B,{BOB_IBAN},gift")
+        )
         for path in (f"/v1/people/export?email={EMAIL}", f"/v1/registrations/{link}/export"):
             assert (await successful_json(platform.organizer.get(path)))["unmatched_payments"] == []
 
@@ -446,7 +448,7 @@ async def test_a_guest_is_erased_on_all_dates_of_the_booking():
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         _, course = await create_course_series(platform)
-        body = booking(course, payment="at_door")
+        body = booking_body(course, payment="at_door")
         for date in body["dates"]:
             date["seats"] = [{"category": "std", "attendee": {"name": "Zenobia", "email": EMAIL}}]
         await successful_json(book_dates(platform, body))
@@ -463,8 +465,8 @@ async def test_a_guest_is_erased_on_all_dates_of_the_booking():
 async def test_erasure_spares_a_separate_order_in_the_series_and_is_idempotent():
     async with running_platform() as platform:
         series, _ = await create_pass_sale(platform)
-        events = [date["event"] for date in (await dates(platform, series))[:3]]
-        await successful_json(book_dates(platform, booking(events[:2], "Zenobia", payment="at_door")))
+        events = [date["event"] for date in (await fetch_dates(platform, series))[:3]]
+        await successful_json(book_dates(platform, booking_body(events[:2], "Zenobia", payment="at_door")))
         await register(platform, events[2], "Zenobia", "at_door")
         path, headers = f"/v1/events/{events[0]}/erasures", {"idempotency-key": new_idempotency_key()}
         first, again = [
@@ -486,7 +488,7 @@ async def test_erasure_spares_a_separate_order_in_the_series_and_is_idempotent()
 async def test_erasure_skips_and_counts_dates_that_the_caller_cannot_access():
     async with running_platform() as platform:
         _, course = await create_course_series(platform)
-        await successful_json(book_dates(platform, booking(course, "Zenobia", payment="at_door")))
+        await successful_json(book_dates(platform, booking_body(course, "Zenobia", payment="at_door")))
         key, secret = new_api_key("acme", [Scope.READ, Scope.WRITE], platform.entropy, platform.clock)
         await platform.access.add(replace(key, events=tuple(course[:2])))
         path = f"/v1/events/{course[0]}/erasures"

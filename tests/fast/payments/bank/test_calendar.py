@@ -11,16 +11,16 @@ import pytest
 from tests.support.outages import in_simulated_time
 from tests.support.payments.questions import StatementImporter, statement
 from tests.support.payments.restores import restorable_shop
-from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import EVENT, notices_of, person
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
+from tests.support.platform import EVENT, notices_of, order_body
 from tests.support.tasks.causes import starting_in
 from tests.support.tasks.organization import advance_to_task_review, member, tasks_of_kind
 
 DAY_MINUTES = 24 * 60
-DEADLINE_SETTINGS = TERMS | {"transfers_in_time": True, "transfer_grace_days": 7}
+DEADLINE_SETTINGS = TRANSFER_PAYMENT | {"transfers_in_time": True, "transfer_grace_days": 7}
 
 
-async def _read(shop, order):
+async def _reload_order(shop, order):
     return (await shop.get(f"/v1/registrations/{order['id']}"))["registration"]
 
 
@@ -30,7 +30,7 @@ def _payment_row(order, day="2031-03-06", amount="25.00"):
 
 @pytest.mark.parametrize(
     ("hours", "settings", "is_offered"),
-    [(71, DEADLINE_SETTINGS, False), (73, DEADLINE_SETTINGS, True), (1, TERMS, True)],
+    [(71, DEADLINE_SETTINGS, False), (73, DEADLINE_SETTINGS, True), (1, TRANSFER_PAYMENT, True)],
 )
 @in_simulated_time
 async def test_a_transfer_is_offered_while_it_can_arrive(hours, settings, is_offered):
@@ -43,7 +43,7 @@ async def test_a_transfer_is_offered_while_it_can_arrive(hours, settings, is_off
         event = await shop.platform.open_event(**settings, **starting_in(shop, hours=hours))
         page = await shop.platform.public.get(f"/e/{event}?n.std=1&step=details")
         assert ('value="transfer"' in page.text) is is_offered
-        body = person(payment="transfer")
+        body = order_body(payment="transfer")
         assert (await shop.platform.register(event, body)).is_success is is_offered
         assert (await shop.platform.organizer.post(f"/v1/events/{event}/registrations", json=body)).is_success
 
@@ -61,11 +61,11 @@ async def test_the_grace_period_ends_after_a_week_or_before_the_start(days, due,
         assert due in order["hold_deadline"]
         notices = await notices_of(shop.platform)
         await advance_to_task_review(min(days - 1, 10) * DAY_MINUTES + 10)
-        overdue = await _read(shop, order)
+        overdue = await _reload_order(shop, order)
         assert overdue["overdue_since"] == order["hold_deadline"] and ends in overdue["hold_deadline"]
         assert await notices_of(shop.platform) == notices
         await advance_to_task_review(7 * DAY_MINUTES)
-        assert (await _read(shop, order))["status"] == "expired"
+        assert (await _reload_order(shop, order))["status"] == "expired"
 
 
 @pytest.mark.parametrize(
@@ -89,11 +89,11 @@ async def test_a_statement_ends_the_reservations_whose_deadline_it_covers(rows, 
         ada, bob = [await order_by_transfer(shop.platform, shop.event, name) for name in ("Ada", "Bob")]
         await advance_to_task_review(12 * DAY_MINUTES)
         importer, file = StatementImporter(shop.platform), statement(_payment_row(ada), *rows)
-        preview = await importer.send(file, "?dry_run=true")
+        preview = await importer.import_statement(file, "?dry_run=true")
         assert preview["summary"].get("released", 0) == (status == "expired")
         assert (await tasks_of_kind(shop, "transfers_overdue"))[0]["count"] == 2
-        await importer.send(file)
-        assert [(await _read(shop, order))["status"] for order in (ada, bob)] == ["confirmed", status]
+        await importer.import_statement(file)
+        assert [(await _reload_order(shop, order))["status"] for order in (ada, bob)] == ["confirmed", status]
 
 
 @in_simulated_time
@@ -104,17 +104,19 @@ async def test_a_statement_of_another_account_and_an_extension_keep_the_reservat
         bob = await order_by_transfer(shop.platform, await shop.platform.open_event(payment=other), "Bob")
         ada = await order_by_transfer(shop.platform, shop.event, "Ada")
         await advance_to_task_review(12 * DAY_MINUTES)
-        await StatementImporter(shop.platform).send(statement(_payment_row(bob, "2031-03-15")))
+        await StatementImporter(shop.platform).import_statement(statement(_payment_row(bob, "2031-03-15")))
         await shop.post(f"/v1/registrations/{ada['id']}/extend", ttl_s=3600)
-        await StatementImporter(shop.platform, shop.event).send(statement("2031-03-15,9.00,Shop,,Rent"))
-        assert (await _read(shop, ada))["status"] == "held"
+        await StatementImporter(shop.platform, shop.event).import_statement(
+            statement("2031-03-15,9.00,Shop,,Rent")
+        )
+        assert (await _reload_order(shop, ada))["status"] == "held"
 
 
 @pytest.mark.parametrize("is_taken", [False, True])
 @in_simulated_time
 async def test_money_after_a_release_gets_a_free_seat_or_becomes_a_task(is_taken):
     async with restorable_shop(**DEADLINE_SETTINGS, pools=[{"key": "main", "capacity": 1}]) as shop:
-        created = (await shop.platform.register(shop.event, person(payment="transfer"))).json()
+        created = (await shop.platform.register(shop.event, order_body(payment="transfer"))).json()
         ada = created["registration"]
         await advance_to_task_review(11 * DAY_MINUTES)
         page = (await shop.platform.public.get(f"/r/{created['link']}")).text
@@ -124,12 +126,12 @@ async def test_money_after_a_release_gets_a_free_seat_or_becomes_a_task(is_taken
         await owner.send({"action": "release_overdue"}, path)
         await owner.send({"action": "begin"})
         await shop.settle()
-        assert (await _read(shop, ada))["status"] == "expired"
+        assert (await _reload_order(shop, ada))["status"] == "expired"
         if is_taken:
             await order_by_transfer(shop.platform, shop.event, "Bob")
-        await StatementImporter(shop.platform).send(statement(_payment_row(ada)))
+        await StatementImporter(shop.platform).import_statement(statement(_payment_row(ada)))
         await advance_to_task_review()
-        assert (await _read(shop, ada))["status"] == ("expired" if is_taken else "confirmed")
+        assert (await _reload_order(shop, ada))["status"] == ("expired" if is_taken else "confirmed")
         assert len(await tasks_of_kind(shop, "refunds")) == is_taken
 
 
@@ -139,18 +141,18 @@ async def test_an_addon_has_a_grace_period_of_its_own():
     meal = {"key": "meal", "title": "Meal", "price": {"amount_minor": 900}, "addon_to": [], "pools": ["main"]}
     async with restorable_shop(**DEADLINE_SETTINGS, categories=[*EVENT["categories"], meal]) as shop:
         ada = await order_by_transfer(shop.platform, shop.event, "Ada")
-        await StatementImporter(shop.platform).send(statement(_payment_row(ada, "2031-03-04")))
+        await StatementImporter(shop.platform).import_statement(statement(_payment_row(ada, "2031-03-04")))
         await shop.post(f"/v1/registrations/{ada['id']}/addons", seat=1, category="meal")
         await advance_to_task_review(12 * DAY_MINUTES)
-        assert "overdue_since" in await _read(shop, ada)
-        await StatementImporter(shop.platform).send(statement("2031-03-15,-9.00,Shop,,Rent"))
-        order = await _read(shop, ada)
+        assert "overdue_since" in await _reload_order(shop, ada)
+        await StatementImporter(shop.platform).import_statement(statement("2031-03-15,-9.00,Shop,,Rent"))
+        order = await _reload_order(shop, ada)
         assert (order["status"], order["payment"]["due_minor"]) == ("confirmed", 0)
 
 
 @in_simulated_time
 async def test_due_transfer_is_found_behind_many_older_reservations():
-    async with restorable_shop(**TERMS, pools=[{"key": "main", "capacity": 300}]) as shop:
+    async with restorable_shop(**TRANSFER_PAYMENT, pools=[{"key": "main", "capacity": 300}]) as shop:
         for number in range(201):
             await order_by_transfer(shop.platform, shop.event, f"Guest{number}")
         change = {"payment": {"transfer": {"days": 1}}}
@@ -185,4 +187,6 @@ async def test_late_course_booking_is_due_before_the_first_day_a_transfer_can_re
         await advance_to_task_review(7 * DAY_MINUTES)
         assert "03-18T17:00" in (await order_by_transfer(shop.platform, shop.event, "Ada"))["hold_deadline"]
         await advance_to_task_review(6 * DAY_MINUTES)
-        assert (await shop.platform.register(shop.event, person("Bob", payment="transfer"))).is_client_error
+        assert (
+            await shop.platform.register(shop.event, order_body("Bob", payment="transfer"))
+        ).is_client_error

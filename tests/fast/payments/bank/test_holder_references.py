@@ -9,10 +9,10 @@ import pytest
 
 from tests.support.payments.questions import StatementImporter
 from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import person
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
+from tests.support.platform import order_body
 from tests.support.series.course_transfers import invoicing_platform, reference_on
-from tests.support.site.order_page import sums
+from tests.support.site.order_page import amounts_by_kind
 
 BUYER = {"name": "Ada", "street": "1 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
 
@@ -22,7 +22,7 @@ async def transfer_to_bo(platform, *, invoiced, paid_minor=0):
 
     Return a refund client, the original registration, and the paths of Ada's and Bo's order pages.
     """
-    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+    refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
     ada = await order_by_transfer(platform, refund_client.event, "Ada")
     path = f"/v1/registrations/{ada['id']}"
     if paid_minor:
@@ -30,7 +30,7 @@ async def transfer_to_bo(platform, *, invoiced, paid_minor=0):
     if invoiced:
         assert (await platform.organizer.post(f"{path}/invoices", json={"buyer": BUYER})).is_success
     assert (
-        await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
+        await platform.organizer.post(f"{path}/transfer", json={"contact": order_body("Bo")["contact"]})
     ).is_success
     return (
         refund_client,
@@ -62,7 +62,7 @@ async def test_payment_reference_identifies_the_payer(invoiced, payer, euros):
         for question in await importer.questions():
             assert (await importer.answer(question)).is_success
         await refund_client.refund(ada)
-        assert await refund_client.owed() == [(payer, euros * 100, IBAN, None)]
+        assert await refund_client.pending_refunds() == [(payer, euros * 100, IBAN, None)]
         shown = [f"… {IBAN[-4:]}" in await page(platform, path) for path in (adas_page, bos_page)]
         assert shown == [payer == "Ada", payer == "Bo"]
 
@@ -76,7 +76,7 @@ async def test_a_reference_that_the_organizer_types_names_the_payer():
             await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
         ).is_success
         await refund_client.refund(ada)
-        assert [name for name, *_ in await refund_client.owed()] == ["Ada"]
+        assert [name for name, *_ in await refund_client.pending_refunds()] == ["Ada"]
 
 
 async def test_reference_shared_under_rules_10_does_not_identify_the_payer():
@@ -89,7 +89,7 @@ async def test_reference_shared_under_rules_10_does_not_identify_the_payer():
         assert reference_on(await page(platform, bos_page)) == ada["payment"]["reference"]
         await refund_client.import_transfer(ada, OTHER_IBAN, 25, "Bo")
         await refund_client.refund(ada)
-        assert await refund_client.owed() == [("Bo", 2500, OTHER_IBAN, None)]
+        assert await refund_client.pending_refunds() == [("Bo", 2500, OTHER_IBAN, None)]
 
 
 @pytest.mark.parametrize("invoiced", [False, True])
@@ -101,7 +101,10 @@ async def test_each_holder_sees_own_and_others_payments_separately(invoiced):
         )
         bo = {"payment": {"reference": reference_on(await page(platform, bos_page))}}
         await refund_client.import_transfer(bo, OTHER_IBAN, 5, "Bo")
-        ada_sums, bo_sums = sums(await page(platform, adas_page)), sums(await page(platform, bos_page))
+        ada_sums, bo_sums = (
+            amounts_by_kind(await page(platform, adas_page)),
+            amounts_by_kind(await page(platform, bos_page)),
+        )
         assert (bo_sums["Paid"], bo_sums["Paid by others"], bo_sums["To pay"]) == (
             "€5.00",
             "€10.00",

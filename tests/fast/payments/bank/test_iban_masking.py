@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.payments.refund_files import IBAN, OTHER_IBAN, STATEMENT, RefundFileClient
-from tests.support.payments.transfers import TERMS
+from tests.support.payments.transfers import TRANSFER_PAYMENT
 from veltrix.formatting.formats import format_iban
 from veltrix.ports.members import Role
 from veltrix.schemas.iban_masking import mask_ibans_in
@@ -38,12 +38,15 @@ async def create_bank_data(platform):
 
     Return the ids to substitute for each path parameter of the routes.
     """
-    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-    ada, bo = await refund_client.paid("Ada", PAYER_IBAN), await refund_client.paid("Bo", PAYER_IBAN)
+    refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+    ada, bo = (
+        await refund_client.create_paid_order("Ada", PAYER_IBAN),
+        await refund_client.create_paid_order("Bo", PAYER_IBAN),
+    )
     await refund_client.refund(ada)
     account = {"account_holder": "Somebody", "iban": OTHER_IBAN}
     await platform.organizer.put(f"/v1/registrations/{ada['id']}/refund-account", json=account)
-    file = await refund_client.make()
+    file = await refund_client.create_file()
     await refund_client.refund(bo)
     statement = STATEMENT.format(
         iban=UNMATCHED_PAYMENT_IBAN, reference=f"Gift from {format_iban(IBAN_IN_PURPOSE)}"
@@ -58,7 +61,7 @@ async def create_bank_data(platform):
 async def routes_containing(client, router, values, needles):
     """Return the GET routes whose response contains one of the needles."""
     routes = set()
-    for endpoint in router.endpoints:
+    for endpoint in router.routes:
         operation, names = endpoint.operations.get("GET"), _PARAMETER.findall(endpoint.path)
         if operation is None or operation.streams or not values.keys() >= set(names):
             continue

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from tests.support.payments.refund_files import IBAN, RefundFileClient
-from tests.support.payments.transfers import OWN_IBAN, TERMS
+from tests.support.payments.transfers import OWN_IBAN, TRANSFER_PAYMENT
 from tests.support.platform import running_platform
 from veltrix.payments.bank.statements.reader import ParsedStatement, StatementParseParams, read_bank_file
 from veltrix.records.refund_accounts import BankAccount
@@ -79,22 +79,22 @@ def test_the_payers_account_is_kept(file):
 async def test_no_refund_goes_to_an_account_of_the_organizer(own, is_stored):
     """This covers the accounts of all events, even if an earlier release stored one as the payer's."""
     async with running_platform() as platform:
-        transfer = TERMS["payment"]["transfer"] | {"iban": SECOND_IBAN}
+        transfer = TRANSFER_PAYMENT["payment"]["transfer"] | {"iban": SECOND_IBAN}
         await platform.open_event(slug="second", payment={"transfer": transfer})
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await refund_client.paid("Ada", "" if is_stored else own)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada = await refund_client.create_paid_order("Ada", "" if is_stored else own)
         if is_stored:
             await store_legacy_account(platform, ada, BankAccount("Ada", own), entered=False)
         await refund_client.refund(ada)
         (refund,) = await refund_client.refunds()
         assert (refund["account"], refund["obstacle"]) == (None, "no_account")
-        assert (await refund_client.make())["type"].endswith("no_refund_by_file")
+        assert (await refund_client.create_file())["type"].endswith("no_refund_by_file")
 
 
 async def store_legacy_account(platform, registration_view, account, *, entered):
     """Store a refund account as release 0.7.0 did. `entered` means typed in, not read from a statement."""
     registration = await platform.ledger.registration(registration_view["id"])
-    accounts = platform.service.base.stores.refund_accounts
+    accounts = platform.service.foundation.stores.refund_accounts
     await accounts.save_for_registration(
         "acme", registration, account, platform.clock.now_ms(), entered=entered
     )
@@ -103,8 +103,8 @@ async def store_legacy_account(platform, registration_view, account, *, entered)
 async def test_the_account_that_pays_a_refund_cannot_receive_it():
     """Buyers sometimes copy the organizer's IBAN from the payment instructions."""
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await refund_client.paid("Ada")
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada = await refund_client.create_paid_order("Ada")
         await refund_client.refund(ada)
         response = await platform.organizer.put(
             f"/v1/registrations/{ada['id']}/refund-account", json={"account_holder": "Ada", "iban": OWN_IBAN}
@@ -113,16 +113,16 @@ async def test_the_account_that_pays_a_refund_cannot_receive_it():
         assert "organizer" in response.text
         await store_legacy_account(platform, ada, BankAccount("Ada", OWN_IBAN), entered=True)
         assert [refund["obstacle"] for refund in await refund_client.refunds()] == ["own_account"]
-        assert (await refund_client.make())["type"].endswith("no_refund_by_file")
+        assert (await refund_client.create_file())["type"].endswith("no_refund_by_file")
 
 
 async def test_a_file_is_outdated_once_it_would_pay_an_account_from_itself():
     """The event's account can change while a file is open."""
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        await refund_client.refund(await refund_client.paid("Ada", IBAN))
-        file = await refund_client.make()
-        patch = {"payment": {"transfer": TERMS["payment"]["transfer"] | {"iban": IBAN}}}
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        await refund_client.refund(await refund_client.create_paid_order("Ada", IBAN))
+        file = await refund_client.create_file()
+        patch = {"payment": {"transfer": TRANSFER_PAYMENT["payment"]["transfer"] | {"iban": IBAN}}}
         assert (await platform.organizer.patch(refund_client.path, json=patch)).is_success
         response = await platform.organizer.get(f"{refund_client.path}/refund-files/{file['id']}")
         assert response.json()["type"].endswith("refund_file_outdated")
@@ -166,7 +166,7 @@ def test_payment_with_an_unreadable_date_is_kept_in_camt_and_mt940():
 
 async def test_the_report_names_unreadable_amounts_and_dates():
     async with running_platform() as platform:
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**TRANSFER_PAYMENT)
         rows = ["2026-12-04,Ina,about 25.00", "2026-12-04,Tom,9.00", "####,Eva,8.00"]
         response = await platform.organizer.post(
             f"/v1/events/{event}/payments?dry_run=true",

@@ -11,8 +11,8 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import person
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
+from tests.support.platform import order_body
 
 STRANGER_ACCOUNT = {"account_holder": "Somebody", "iban": OTHER_IBAN}
 
@@ -26,13 +26,13 @@ async def destinations(platform, registration):
 async def test_file_with_an_entered_account_is_outdated_after_an_email_correction():
     """The person's page still shows the file's account, although a later overpayment goes to another."""
     async with running_console() as (platform, _, sign_in):
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, member = await refund_client.paid("Ada", IBAN), await sign_in()
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada, member = await refund_client.create_paid_order("Ada", IBAN), await sign_in()
         path, files = f"/v1/registrations/{ada['id']}", f"{refund_client.path}/refund-files"
         await refund_client.refund(ada)
         link = platform.signer.link(ada["id"], holder=1)
         await platform.public.put(f"/v1/registrations/{link}/refund-account", json=STRANGER_ACCOUNT)
-        file = await refund_client.make()
+        file = await refund_client.create_file()
         await refund_client.import_transfer(ada, IBAN, euros=5)
         assert file["outdated"] == []
         await platform.organizer.patch(path, json={"contact": {"email": "ada@example.com"}})
@@ -54,7 +54,7 @@ async def test_a_refund_to_two_accounts_names_both():
     """The second iteration checks the same after the refund was put into a file."""
     async with running_console() as (platform, _, sign_in):
         refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
             await sign_in(),
         )
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
@@ -69,7 +69,7 @@ async def test_a_refund_to_two_accounts_names_both():
             assert IBAN in text
             assert OTHER_IBAN in text
             assert "Not the account that paid" not in text
-            await refund_client.make()
+            await refund_client.create_file()
 
 
 @pytest.mark.parametrize("sent_under", [10, 11])
@@ -80,12 +80,15 @@ async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
     """
     async with running_console(rules_version=sent_under) as (platform, _, sign_in):
         refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
             await sign_in(),
         )
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", IBAN)
+        ada, bo = (
+            await refund_client.create_paid_order("Ada", IBAN),
+            await refund_client.create_paid_order("Bo", IBAN),
+        )
         await refund_client.refund(ada, bo)
-        file = await refund_client.make()
+        file = await refund_client.create_file()
         path = f"{refund_client.path}/refund-files/{file['id']}"
         assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 2})).status_code == 404
         await platform.organizer.post(f"{path}/sent")
@@ -99,26 +102,26 @@ async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
         await member.send({"action": "returned", "file": file["id"], "transfer": "2"})
         assert member.confirmation.startswith("Did the bank return the €25?")
         assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 3})).status_code == 404
-        assert await refund_client.owed() == [("Bo", 2500, None, None)]
+        assert await refund_client.pending_refunds() == [("Bo", 2500, None, None)]
         await platform.organizer.put(f"/v1/registrations/{bo['id']}/refund-account", json=STRANGER_ACCOUNT)
-        second = await refund_client.make()
+        second = await refund_client.create_file()
         assert await refund_client.transfers(second) == [(OTHER_IBAN, "25.00")]
         await platform.organizer.post(f"{refund_client.path}/refund-files/{second['id']}/sent")
         assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 2})).json()["returned"]
-        assert await refund_client.due(ada) == 0
-        assert await refund_client.due(bo) == 0
+        assert await refund_client.amount_due(ada) == 0
+        assert await refund_client.amount_due(bo) == 0
 
 
 async def test_the_erasure_warning_has_refunds_in_transferred_registrations():
     """Such refunds are still owed to the previous holder."""
     async with running_console() as (platform, _, sign_in):
         refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
             await sign_in(),
         )
-        ada = await refund_client.paid("Ada", IBAN)
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.pay(ada, 700)
-        body = {"contact": person("Bo")["contact"]}
+        body = {"contact": order_body("Bo")["contact"]}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
         again = await order_by_transfer(platform, refund_client.event, "Ada")
         await member.open(f"/console/events/{refund_client.event}/people/{again['id']}")
@@ -130,12 +133,12 @@ async def test_the_erasure_warning_has_refunds_in_an_unsent_file():
     """The erasure would remove the payer's account from the file."""
     async with running_console() as (platform, _, sign_in):
         refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
             await sign_in(),
         )
-        ada = await refund_client.paid("Ada", IBAN)
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
-        file = await refund_client.make()
+        file = await refund_client.create_file()
         await member.open(f"/console/events/{refund_client.event}/people/{ada['id']}")
         await member.send({"action": "erase"})
         assert member.confirmation.startswith("Erase the data of Ada, who is owed €25?")
@@ -150,10 +153,10 @@ async def test_saving_an_unchanged_address_changes_nothing():
     """The form of a cancelled registration is prefilled with the address."""
     async with running_console() as (platform, _, sign_in):
         refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
             await sign_in(),
         )
-        ada = await refund_client.paid("Ada", IBAN)
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
         await member.open(f"/console/events/{refund_client.event}/people/{ada['id']}")
         await member.send({"action": "address", "address": "ada@example.org"})
@@ -167,7 +170,7 @@ async def test_console_separates_overpayment_from_refund_awaiting_a_decision():
     """
     async with running_console() as (platform, _, sign_in):
         refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
             await sign_in(),
         )
         ada = await order_by_transfer(platform, refund_client.event, "Ada")

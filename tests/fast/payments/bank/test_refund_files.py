@@ -18,9 +18,9 @@ import xmlschema
 
 from tests.support.invoices.business import SELLER
 from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
-from tests.support.site.order_page import sums, words_on
+from tests.support.site.order_page import amounts_by_kind, main_text
 from veltrix.domain.money.orders import order_of
 from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers, sepa_text
 from veltrix.records.refund_accounts import BankAccount, EnteredAccount
@@ -110,21 +110,27 @@ def test_is_sepa_rejects_bad_check_digits_and_non_sepa_countries(iban, fits):
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_each_refund_is_sent_once_to_the_paying_or_entered_account(schema, rules_version):
     async with running_platform(rules_version=rules_version) as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo")
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada, bo = (
+            await refund_client.create_paid_order("Ada", IBAN),
+            await refund_client.create_paid_order("Bo"),
+        )
         await refund_client.refund(ada, bo)
-        assert await refund_client.owed() == [("Ada", 2500, IBAN, None), ("Bo", 2500, None, None)]
-        first = await refund_client.make()
+        assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None), ("Bo", 2500, None, None)]
+        first = await refund_client.create_file()
         assert (first["people"], first["amount_minor"], first["state"]) == (1, 2500, "open")
         account = {"account_holder": "Bo", "iban": "fr14 2004 1010 0505 0001 3M02 606"}
         path = f"/v1/registrations/{bo['id']}/refund-account"
         assert (await platform.organizer.put(path, json=account)).status_code == 204
         assert (await platform.organizer.get(path)).json()["account"]["iban"] == "FR1420041010050500013M02606"
         assert (await platform.public.get(path)).status_code == 401
-        second = await refund_client.make()
+        second = await refund_client.create_file()
         assert second["people"] == 1
-        assert (await refund_client.make())["type"].endswith("no_refund_by_file")
-        assert [file_id for *_, file_id in await refund_client.owed()] == [first["id"], second["id"]]
+        assert (await refund_client.create_file())["type"].endswith("no_refund_by_file")
+        assert [file_id for *_, file_id in await refund_client.pending_refunds()] == [
+            first["id"],
+            second["id"],
+        ]
 
         content = (await platform.organizer.get(f"{refund_client.path}/refund-files/{first['id']}")).content
         schema.validate(content.decode())
@@ -135,27 +141,27 @@ async def test_each_refund_is_sent_once_to_the_paying_or_entered_account(schema,
         responses = await asyncio.gather(*(platform.organizer.post(sent_path) for _ in range(3)))
         assert any(response.is_success for response in responses)
         assert (await platform.organizer.post(sent_path)).json()["state"] == "sent"
-        assert await refund_client.due(ada) == 0
-        assert await refund_client.due(bo) == -2500
+        assert await refund_client.amount_due(ada) == 0
+        assert await refund_client.amount_due(bo) == -2500
         assert (
             await platform.organizer.get(f"{refund_client.path}/refund-files/{first['id']}")
         ).status_code == 409
         assert (
             await platform.organizer.delete(f"{refund_client.path}/refund-files/{first['id']}")
         ).status_code == 409
-        assert [name for name, *_ in await refund_client.owed()] == ["Bo"]
+        assert [name for name, *_ in await refund_client.pending_refunds()] == ["Bo"]
 
 
 async def test_refunds_of_a_discarded_file_go_into_the_next_file():
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await refund_client.paid("Ada", IBAN)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
-        file = await refund_client.make()
+        file = await refund_client.create_file()
         path = f"{refund_client.path}/refund-files/{file['id']}"
         assert [(await platform.organizer.delete(path)).status_code for _ in range(2)] == [204, 204]
         assert (await platform.organizer.post(f"{path}/sent")).status_code == 409
-        assert (await refund_client.make())["people"] == 1
+        assert (await refund_client.create_file())["people"] == 1
 
 
 async def test_manual_refund_makes_a_rules_10_file_outdated():
@@ -164,33 +170,36 @@ async def test_manual_refund_makes_a_rules_10_file_outdated():
     If the file is sent anyway, the response lists who was refunded twice.
     """
     async with running_platform(rules_version=10) as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER_IBAN)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada, bo = (
+            await refund_client.create_paid_order("Ada", IBAN),
+            await refund_client.create_paid_order("Bo", OTHER_IBAN),
+        )
         await refund_client.refund(ada, bo)
-        path = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
+        path = f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}"
         await refund_client.pay(ada, -2500)
         refused = await platform.organizer.get(path)
         assert refused.json()["type"].endswith("refund_file_outdated")
         sent = (await platform.organizer.post(f"{path}/sent")).json()
         assert sent["refused"] == [ada["id"]]
-        assert await refund_client.due(ada) == 0
-        assert await refund_client.due(bo) == 0
+        assert await refund_client.amount_due(ada) == 0
+        assert await refund_client.amount_due(bo) == 0
 
 
 async def test_erasure_removes_the_refund_account():
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await refund_client.paid("Ada", IBAN)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
         await platform.organizer.post(f"{refund_client.path}/erasures", json={"email": "ada@example.org"})
-        assert await refund_client.owed() == [(None, 2500, None, None)]
+        assert await refund_client.pending_refunds() == [(None, 2500, None, None)]
 
 
 async def test_account_entered_on_the_order_page_is_validated_and_masked():
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await refund_client.paid("Ada")
-        link = platform.service.base.signer.link(ada["id"], holder=1)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada = await refund_client.create_paid_order("Ada")
+        link = platform.service.foundation.signer.link(ada["id"], holder=1)
         assert 'name="iban"' not in (await platform.public.get(f"/r/{link}")).text
         await refund_client.cancel(ada)
         text = (await platform.public.get(f"/r/{link}")).text
@@ -206,16 +215,16 @@ async def test_account_entered_on_the_order_page_is_validated_and_masked():
         text = (await platform.public.get(response.headers["location"])).text
         assert "Account saved." in text and "DE89 … 3000" in text and IBAN not in text
         await refund_client.waive_fee(ada)
-        assert (await refund_client.make())["people"] == 1
+        assert (await refund_client.create_file())["people"] == 1
 
 
 async def test_account_cannot_change_while_its_refund_is_in_a_file():
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await refund_client.paid("Ada", IBAN)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
-        file = await refund_client.make()
-        link = platform.service.base.signer.link(ada["id"], holder=1)
+        file = await refund_client.create_file()
+        link = platform.service.foundation.signer.link(ada["id"], holder=1)
         page = (await platform.public.get(f"/r/{link}")).text
         assert "DE89 … 3000" in page and "can’t be changed" in page and 'name="iban"' not in page
         typed = {"account_holder": "Ada", "iban": OTHER_IBAN}
@@ -228,24 +237,29 @@ async def test_account_cannot_change_while_its_refund_is_in_a_file():
         entered = EnteredAccount(
             BankAccount("Ada", OTHER_IBAN), "ada@example.org", (), by_organizer=False, in_registrations=False
         )
-        accounts = platform.service.base.stores.refund_accounts
+        accounts = platform.service.foundation.stores.refund_accounts
         await accounts.save_entered(
             "acme", order_of(stored), stored.box.key_id, entered, now_ms=1
         )  # a racing write
         assert (await platform.organizer.get(path)).json()["account"]["iban"] == IBAN
-        assert (await refund_client.owed())[0][2] == IBAN
+        assert (await refund_client.pending_refunds())[0][2] == IBAN
         await platform.organizer.delete(f"{refund_client.path}/refund-files/{file['id']}")
         assert (await platform.public.post(f"/r/{link}/refund-account", data=typed)).status_code == 303
-        assert (await refund_client.owed())[0][2] == OTHER_IBAN
+        assert (await refund_client.pending_refunds())[0][2] == OTHER_IBAN
 
 
 async def test_order_page_explains_the_refund_at_each_stage():
     async with running_platform() as platform:
         full_refund = {"returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, **full_refund))
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo")
+        refund_client = RefundFileClient(
+            platform, await platform.open_event(**TRANSFER_PAYMENT, **full_refund)
+        )
+        ada, bo = (
+            await refund_client.create_paid_order("Ada", IBAN),
+            await refund_client.create_paid_order("Bo"),
+        )
         pages = [
-            f"/r/{platform.service.base.signer.link(registration['id'], holder=1)}?lang=en"
+            f"/r/{platform.service.foundation.signer.link(registration['id'], holder=1)}?lang=en"
             for registration in (ada, bo)
         ]
 
@@ -258,24 +272,25 @@ async def test_order_page_explains_the_refund_at_each_stage():
         assert "It goes to DE89 … 3000." in known
         assert "We’ll ask for your account next." in unknown
         await refund_client.cancel(ada)
-        assert "You get €25 back By bank transfer to DE89" in words_on(await read(pages[0]))
-        file = await refund_client.make()
+        assert "You get €25 back By bank transfer to DE89" in main_text(await read(pages[0]))
+        file = await refund_client.create_file()
         await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")
         text = await read(pages[0])
         assert "€25 was refunded to your bank account on" in text
-        assert "You get back" not in sums(text)
+        assert "You get back" not in amounts_by_kind(text)
 
 
 async def test_a_refund_outside_the_eea_needs_the_organizers_address(schema):
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         await refund_client.refund(
-            await refund_client.paid("Ada", "CH9300762011623852957"), await refund_client.paid("Bob", IBAN)
+            await refund_client.create_paid_order("Ada", "CH9300762011623852957"),
+            await refund_client.create_paid_order("Bob", IBAN),
         )
         assert [refund["obstacle"] for refund in await refund_client.refunds()] == ["no_address", None]
-        assert await refund_client.transfers(await refund_client.make()) == [(IBAN, "25.00")]
+        assert await refund_client.transfers(await refund_client.create_file()) == [(IBAN, "25.00")]
         assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success
-        file = await refund_client.make()
+        file = await refund_client.create_file()
         content = (await platform.organizer.get(f"{refund_client.path}/refund-files/{file['id']}")).text
         schema.validate(content)
         address = ElementTree.fromstring(content).find(".//Dbtr/PstlAdr", NAMESPACES)
@@ -288,7 +303,7 @@ async def test_a_refund_outside_the_eea_needs_the_organizers_address(schema):
 async def test_every_refund_in_a_file_has_a_name():
     """If the bank statement has no name, the buyer's is used. An entered name must contain letters."""
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
         await refund_client.import_transfer(ada, IBAN, euros=25, payer="")
         await refund_client.refund(ada)
@@ -297,7 +312,7 @@ async def test_every_refund_in_a_file_has_a_name():
         assert response.status_code == 422
         content = (
             await platform.organizer.get(
-                f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
+                f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}"
             )
         ).text
         assert transfers_in(content)[0][:2] == ((await refund_client.refunds())[0]["name"], IBAN)

@@ -11,12 +11,12 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import EVENT, person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
+from tests.support.platform import EVENT, order_body, running_platform
 from tests.support.series import courses
-from tests.support.series.bookings import book, booking
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.date_changes import create_rebookable_series, notice_kinds, submit_date_change
-from tests.support.series.date_changes import registration as shown
+from tests.support.series.date_changes import fetch_registration as shown
 from veltrix.domain.commands import BeginRefund, EndRefund
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.statement import statement_of
@@ -29,7 +29,7 @@ THIRD_IBAN = "DE02120300000000202051"
 
 
 async def open_event_with_refund_client(platform):
-    return RefundFileClient(platform, await platform.open_event(**TERMS))
+    return RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
 
 
 async def link_of(platform, registration):
@@ -68,20 +68,20 @@ async def upgrade_to_rules_11(platform):
 async def test_refund_is_listed_only_after_the_fee_is_decided(rules_version):
     async with running_platform(rules_version=rules_version) as platform:
         refund_client = await open_event_with_refund_client(platform)
-        ada = await refund_client.paid("Ada", IBAN)
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.cancel(ada)
-        assert await refund_client.owed() == []
-        assert (await refund_client.make())["type"].endswith("no_refund_by_file")
+        assert await refund_client.pending_refunds() == []
+        assert (await refund_client.create_file())["type"].endswith("no_refund_by_file")
         await refund_client.waive_fee(ada)
-        assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
+        assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None)]
 
 
 async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
     async with running_platform() as platform:
         refund_client = await open_event_with_refund_client(platform)
-        ada = await refund_client.paid("Ada", IBAN)
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
-        file = await refund_client.make()
+        file = await refund_client.create_file()
         assert await refund_balances(platform, ada) == {"sending": 2500}
         by_hand = await platform.organizer.post(
             f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": -2500}
@@ -90,7 +90,7 @@ async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
         await platform.organizer.delete(f"{refund_client.path}/refund-files/{file['id']}")
         assert await refund_balances(platform, ada) == {"owed": 2500}
         await platform.organizer.post(
-            f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}/sent"
+            f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}/sent"
         )
         assert await refund_balances(platform, ada) == {"refunded": 2500}
 
@@ -109,13 +109,13 @@ async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step,
     async with running_platform() as platform:
         refund_client, gateway = (
             await open_event_with_refund_client(platform),
-            platform.service.base.submitter.gateway,
+            platform.service.foundation.submitter.gateway,
         )
-        ada = await refund_client.paid("Ada", IBAN)
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
         files = path = f"{refund_client.path}/refund-files"
         if step != "make":
-            path += f"/{(await refund_client.make())['id']}" + "/sent" * (step == "sent")
+            path += f"/{(await refund_client.create_file())['id']}" + "/sent" * (step == "sent")
         append = gateway.append_and_wait
 
         async def interrupted(envelope, *arguments):
@@ -128,7 +128,7 @@ async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step,
             patch.setattr(gateway, "append_and_wait", interrupted)
             response = await platform.organizer.request("DELETE" if step == "discard" else "POST", path)
         assert response.status_code == 503
-        await platform.service.features.bank_refunds.files.schedule_old_files()
+        await platform.service.features.bank_refunds.files.schedule_unreserved_files()
         await platform.service.features.bank_refunds.files.work.run_round()
         assert await refund_balances(platform, ada) == expected
         assert [file["state"] for file in (await platform.organizer.get(files)).json()["items"]] == states
@@ -138,9 +138,12 @@ async def test_new_file_omits_money_refunded_concurrently(monkeypatch):
     async with running_platform() as platform:
         refund_client, records = (
             await open_event_with_refund_client(platform),
-            platform.service.base.stores.refund_files.records,
+            platform.service.foundation.stores.refund_files.records,
         )
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER_IBAN)
+        ada, bo = (
+            await refund_client.create_paid_order("Ada", IBAN),
+            await refund_client.create_paid_order("Bo", OTHER_IBAN),
+        )
         await refund_client.refund(ada, bo)
         add = records.add
 
@@ -149,7 +152,7 @@ async def test_new_file_omits_money_refunded_concurrently(monkeypatch):
             return await add(record)
 
         monkeypatch.setattr(records, "add", add_late)
-        assert await refund_client.transfers(await refund_client.make()) == [(OTHER_IBAN, "25.00")]
+        assert await refund_client.transfers(await refund_client.create_file()) == [(OTHER_IBAN, "25.00")]
 
 
 @pytest.mark.parametrize("is_sent", [True, False])
@@ -158,8 +161,11 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
     discarded.
     """
     async with running_platform(rules_version=10) as platform:
-        refund_client, stores = await open_event_with_refund_client(platform), platform.service.base.stores
-        ada = await refund_client.paid("Ada", IBAN)
+        refund_client, stores = (
+            await open_event_with_refund_client(platform),
+            platform.service.foundation.stores,
+        )
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.cancel(ada)
         legacy_files = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-file", dict)
         accounts = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-account", dict)
@@ -168,9 +174,9 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
         await legacy_files.add(
             legacy_files.new("acme", "refund-1", {"entries": [entry]}, 1, event=refund_client.event)
         )
-        assert await refund_client.owed() == [("Ada", 2500, IBAN, "refund-1")]
+        assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, "refund-1")]
         await upgrade_to_rules_11(platform)
-        await platform.service.features.bank_refunds.files.schedule_old_files()
+        await platform.service.features.bank_refunds.files.schedule_unreserved_files()
         await platform.service.features.bank_refunds.files.work.run_round()
         assert await refund_balances(platform, ada) == {"sending": 2500}
         assert await refund_client.transfers({"id": "refund-1"}) == [(IBAN, "25.00")]
@@ -185,7 +191,7 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
 async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
     async with running_platform(rules_version=10) as platform:
         refund_client = await open_event_with_refund_client(platform)
-        ada = await refund_client.paid("Ada", IBAN)
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
         await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
         accounts = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-account", dict)
@@ -210,10 +216,13 @@ async def test_two_accounts_get_their_own_money(rules_version, sizes):
         await refund_client.import_transfer(ada, IBAN, euros=10)
         await refund_client.import_transfer(ada, OTHER_IBAN, 15, "Her Mother")
         await refund_client.refund(ada)
-        assert await refund_client.owed() == [("Ada", 1000, IBAN, None), ("Ada", 1500, OTHER_IBAN, None)]
+        assert await refund_client.pending_refunds() == [
+            ("Ada", 1000, IBAN, None),
+            ("Ada", 1500, OTHER_IBAN, None),
+        ]
         files = []
-        while await refund_client.owed():
-            file = await refund_client.make()
+        while await refund_client.pending_refunds():
+            file = await refund_client.create_file()
             files.append(await refund_client.transfers(file))
             assert not (
                 await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")
@@ -234,11 +243,14 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
         path = f"/v1/registrations/{ada['id']}"
         await platform.organizer.post(f"{path}/cancel", json={"seat": ada["seats"][1]["number"]})
         await refund_client.waive_fee(ada)
-        await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
+        await platform.organizer.post(f"{path}/transfer", json={"contact": order_body("Bo")["contact"]})
         bo = await link_of(platform, ada)
         assert (await enter_account(platform, bo, OTHER_IBAN)).status_code == 204
         (refund,) = await refund_client.refunds()
-        assert (await refund_client.owed(), refund["previous_holder"]) == ([("Ada", 2500, IBAN, None)], True)
+        assert (await refund_client.pending_refunds(), refund["previous_holder"]) == (
+            [("Ada", 2500, IBAN, None)],
+            True,
+        )
         assert "DE89 … 3000" not in (await platform.public.get(f"/r/{bo}")).text
         body = {"account_holder": "Bo", "iban": OTHER_IBAN}
         for_ada = await platform.public.put(
@@ -249,7 +261,7 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
             await enter_account(platform, platform.signer.order_link(ada["id"], holder=1), THIRD_IBAN)
         ).status_code == 204
         await refund_client.refund(ada)
-        assert await refund_client.transfers(await refund_client.make()) == [(THIRD_IBAN, "50.00")]
+        assert await refund_client.transfers(await refund_client.create_file()) == [(THIRD_IBAN, "50.00")]
 
 
 @pytest.mark.parametrize(
@@ -265,15 +277,15 @@ async def test_a_transfer_that_is_not_due_is_refunded_to_its_sender(iban, accoun
     """Without a reference, the account or name identifies the sender. The fallback is the previous payer."""
     async with running_platform() as platform:
         refund_client = await open_event_with_refund_client(platform)
-        ada = await refund_client.paid("Ada", IBAN)
-        body = {"contact": person("Bo")["contact"]}
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        body = {"contact": order_body("Bo")["contact"]}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
         bo = await link_of(platform, ada)
         await enter_account(platform, bo, OTHER_IBAN)
         await refund_client.import_transfer(
             ada | {"payment": {"reference": "tickets"}}, iban, 10, account_holder
         )
-        assert await refund_client.owed() == [(payer, 1000, iban, None)]
+        assert await refund_client.pending_refunds() == [(payer, 1000, iban, None)]
         assert (f"… {iban[-4:]}" in (await platform.public.get(f"/r/{bo}")).text) == (payer == "Bo")
 
 
@@ -282,18 +294,18 @@ async def test_payment_with_the_buyers_reference_after_a_ticket_transfer_is_the_
     async with running_platform() as platform:
         refund_client = await open_event_with_refund_client(platform)
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
-        contact = person("Bo")["contact"] | {"name": new_holder}
+        contact = order_body("Bo")["contact"] | {"name": new_holder}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json={"contact": contact})
         await refund_client.import_transfer(ada, IBAN, 25, "Ada Bo")
         await refund_client.refund(ada)
         await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
-        assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
+        assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None)]
 
 
 async def test_refund_to_a_different_account_is_flagged_until_erasure():
     async with running_console() as (platform, _, sign_in):
         refund_client = await open_event_with_refund_client(platform)
-        ada = await refund_client.paid("Ada", IBAN)
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
         member, history = await sign_in(), f"/v1/registrations/{ada['id']}/history"
         page = f"/console/events/{refund_client.event}/payments/refunds"
@@ -312,18 +324,18 @@ async def test_refund_to_a_different_account_is_flagged_until_erasure():
             ("registrant", OTHER_IBAN, [IBAN])
         ]
         await platform.organizer.post(f"{refund_client.path}/erasures", json={"email": "ada@example.org"})
-        accounts = platform.service.base.stores.refund_accounts
+        accounts = platform.service.foundation.stores.refund_accounts
         assert await accounts.entered("acme", [refund["order"]]) == {}
         assert IBAN not in (await platform.organizer.get(history)).text
 
 
 async def file_refund_for_cancelled_date(platform):
-    _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
+    _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TRANSFER_PAYMENT)
     refund_client = RefundFileClient(platform, events[0])
-    ada = await refund_client.paid("Ada", IBAN)
+    ada = await refund_client.create_paid_order("Ada", IBAN)
     await platform.organizer.post(f"{refund_client.path}/cancel")
     await refund_client.waive_fee(ada)
-    return refund_client, ada, await refund_client.make(), events[1]
+    return refund_client, ada, await refund_client.create_file(), events[1]
 
 
 @pytest.mark.parametrize("made_under", [10, 11])
@@ -339,7 +351,7 @@ async def test_money_in_a_refund_file_cannot_pay_for_a_rebooking(made_under):
             await submit_date_change(platform, await link_of(platform, ada), other_date)
         ).status_code == 303
         (new,) = (await platform.organizer.get(f"/v1/events/{other_date}/registrations")).json()["items"]
-        assert await RefundFileClient(platform, other_date).due(new) == 2500
+        assert await RefundFileClient(platform, other_date).amount_due(new) == 2500
         assert not (
             await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")
         ).json()["refused"]
@@ -348,9 +360,11 @@ async def test_money_in_a_refund_file_cannot_pay_for_a_rebooking(made_under):
 
 async def test_paying_and_entered_accounts_follow_a_rebooking():
     async with running_platform() as platform:
-        _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
+        _, events = await create_rebookable_series(
+            platform, categories=EVENT["categories"], **TRANSFER_PAYMENT
+        )
         ada, refund_client = (
-            await RefundFileClient(platform, events[0]).paid("Ada", IBAN),
+            await RefundFileClient(platform, events[0]).create_paid_order("Ada", IBAN),
             RefundFileClient(platform, events[1]),
         )
         await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
@@ -365,8 +379,10 @@ async def test_paying_and_entered_accounts_follow_a_rebooking():
 async def test_two_registrations_on_one_date_are_listed_once():
     """One date of the booking is rebooked to the booking's other date."""
     async with running_platform() as platform:
-        _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
-        dates = (await book(platform, booking(events[:2], payment="at_door"))).json()["dates"]
+        _, events = await create_rebookable_series(
+            platform, categories=EVENT["categories"], **TRANSFER_PAYMENT
+        )
+        dates = (await book(platform, booking_body(events[:2], payment="at_door"))).json()["dates"]
         first, second = ({"id": platform.signer.read_link(date["link"]).registration} for date in dates)
         refund_client = RefundFileClient(platform, events[1])
         for registration in (first, second):
@@ -376,7 +392,7 @@ async def test_two_registrations_on_one_date_are_listed_once():
         assert (await submit_date_change(platform, dates[0]["link"], events[1])).status_code == 303
         registrations = (await platform.organizer.get(f"{refund_client.path}/registrations")).json()["items"]
         await refund_client.refund(*(other for other in registrations if other["id"] != second["id"]))
-        assert await refund_client.owed() == [("Ada", 5000, None, None)]
+        assert await refund_client.pending_refunds() == [("Ada", 5000, None, None)]
         path = f"{refund_client.path}/transfer-refunds"
         cursor = (await platform.organizer.get(path, params={"limit": 1})).json()["next_cursor"]
         assert (await platform.organizer.get(path, params={"cursor": cursor})).json()["items"] == []
@@ -385,15 +401,18 @@ async def test_two_registrations_on_one_date_are_listed_once():
 async def test_rules_10_file_is_outdated_only_for_money_refunded_otherwise():
     async with running_platform(rules_version=10) as platform:
         refund_client = await open_event_with_refund_client(platform)
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER_IBAN)
+        ada, bo = (
+            await refund_client.create_paid_order("Ada", IBAN),
+            await refund_client.create_paid_order("Bo", OTHER_IBAN),
+        )
         await refund_client.refund(ada, bo)
-        await refund_client.make()
+        await refund_client.create_file()
         await refund_client.pay(bo, -2500)
         await upgrade_to_rules_11(platform)
         for _ in range(2):
             (file,) = (await platform.organizer.get(f"{refund_client.path}/refund-files")).json()["items"]
             assert file["outdated"] == [bo["id"]]
-            await platform.service.features.bank_refunds.files.schedule_old_files()
+            await platform.service.features.bank_refunds.files.schedule_unreserved_files()
             await platform.service.features.bank_refunds.files.work.run_round()
 
 
@@ -403,11 +422,11 @@ async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(pai
     """If the paying account is unknown, the holder's account is used and flagged."""
     async with running_console(rules_version=10) as (platform, _, sign_in):
         refund_client = await open_event_with_refund_client(platform)
-        ada = await refund_client.paid("Ada", paid_from)
+        ada = await refund_client.create_paid_order("Ada", paid_from)
         path = f"/v1/registrations/{ada['id']}"
         for document in await platform.documents.documents(Selection("acme", "paying-account"), limit=10):
             await platform.documents.remove("acme", document.kind, document.id)
-        await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
+        await platform.organizer.post(f"{path}/transfer", json={"contact": order_body("Bo")["contact"]})
         if entered_under == 10:
             await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
         await upgrade_to_rules_11(platform)
@@ -425,7 +444,7 @@ async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(pai
         text = (await platform.public.get(f"/r/{bo}")).text
         assert "… 3000" not in text
         assert ("is refunded to them" in text) == bool(paid_from)
-        assert await refund_client.transfers(await refund_client.make()) == [
+        assert await refund_client.transfers(await refund_client.create_file()) == [
             (paid_from or OTHER_IBAN, "25.00")
         ]
 
@@ -434,13 +453,13 @@ async def test_the_refund_of_a_transferred_ticket_has_its_payers_reference():
     """The payer has never seen the new holder's reference."""
     async with running_platform() as platform:
         refund_client = await open_event_with_refund_client(platform)
-        ada = await refund_client.paid("Ada", IBAN)
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         ticket_number = ada["seats"][0]["number"]
-        body = {"contact": person("Bo")["contact"], "seat": ticket_number}
+        body = {"contact": order_body("Bo")["contact"], "seat": ticket_number}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
         await refund_client.refund({"id": received_id(ada["id"], ticket_number)})
         file = await platform.organizer.get(
-            f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
+            f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}"
         )
         assert f"<Ustrd>{ada['payment']['reference']} " in file.text
 
@@ -449,11 +468,11 @@ async def test_a_new_holder_is_not_notified_of_a_payment_for_the_buyers_other_oc
     """The buyer's reference is that of the first occurrence, which they have transferred unpaid."""
     async with running_platform() as platform:
         _, events = await courses.create_course_series(
-            platform, **TERMS | {"categories": EVENT["categories"]}
+            platform, **TRANSFER_PAYMENT | {"categories": EVENT["categories"]}
         )
-        created = (await book(platform, booking(events, payment="transfer"))).json()
+        created = (await book(platform, booking_body(events, payment="transfer"))).json()
         first, *kept = [await shown(platform, date["link"]) for date in created["dates"]]
-        body = {"contact": person("Bo")["contact"]}
+        body = {"contact": order_body("Bo")["contact"]}
         assert (
             await platform.organizer.post(f"/v1/registrations/{first['id']}/transfer", json=body)
         ).is_success

@@ -10,22 +10,22 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.payments.questions import StatementImporter
 from tests.support.payments.refund_files import IBAN, OTHER_IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
 from tests.support.site.passing_on import transfer_harness
 
 
 async def send_file(refund_client):
     """Create a SEPA refund file, mark it as sent, and return its API path."""
-    path = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
+    path = f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}"
     assert (await refund_client.platform.organizer.post(f"{path}/sent")).is_success
     return path
 
 
 async def send_refund(platform):
     """Refund Ada's €25 ticket. Return the client, her registration and the refund file's path."""
-    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-    ada = await refund_client.paid("Ada", IBAN)
+    refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+    ada = await refund_client.create_paid_order("Ada", IBAN)
     await refund_client.refund(ada)
     return refund_client, ada, await send_file(refund_client)
 
@@ -62,7 +62,7 @@ async def test_a_returned_refund_is_owed_once(marked, has_reference):
         await member.send({"action": "record", "payment": question["id"]})
         if marked == "after":
             await mark_returned(platform, file)
-        assert await refund_client.owed() == [("Ada", 2500, None, None)]
+        assert await refund_client.pending_refunds() == [("Ada", 2500, None, None)]
         assert (await platform.organizer.get(f"{file}/transfers")).json()["items"][0]["returned"]
         assert await importer.results(row) == ["known"]
         assert await importer.questions() == []
@@ -79,7 +79,7 @@ async def test_each_credit_returns_its_own_refund():
         for day, due_minor in (("2031-02-03", 0), ("2031-02-20", -2500)):
             assert await importer.results(credit(ada, "", day)) == ["returned_refund"]
             assert (await importer.answer(*await importer.questions())).is_success
-            assert await refund_client.due(ada) == due_minor
+            assert await refund_client.amount_due(ada) == due_minor
 
 
 async def test_other_credits_from_the_account_are_payments():
@@ -93,7 +93,7 @@ async def test_other_credits_from_the_account_are_payments():
         (question,) = [item for item in await importer.questions() if item["reason"] == "returned_refund"]
         await importer.answer(question, parts=[{"registration": cy["id"], "amount_minor": 2500}])
         assert await importer.paid(bo, cy) == [2500, 2500]
-        assert await refund_client.owed() == []
+        assert await refund_client.pending_refunds() == []
 
 
 async def test_the_account_of_a_returned_refund_must_be_entered_anew():
@@ -102,13 +102,13 @@ async def test_the_account_of_a_returned_refund_must_be_entered_anew():
         refund_client, ada, file = await send_refund(platform)
         for _ in range(2):
             await mark_returned(platform, file)
-            assert (await refund_client.make())["type"].endswith("no_refund_by_file")
+            assert (await refund_client.create_file())["type"].endswith("no_refund_by_file")
             page = (await platform.public.get(f"/r/{platform.signer.link(ada['id'], holder=1)}?lang=en")).text
             assert 'name="iban"' in page
             assert "DE89 … 3000" not in page
             await enter_account(platform, ada, IBAN)
             await mark_returned(platform, file)
-            assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
+            assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None)]
             file = await send_file(refund_client)
 
 

@@ -8,9 +8,9 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.payments.questions import EventPaymentsClient, StatementImporter
 from tests.support.payments.refund_files import IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import EVENT, new_idempotency_key, running_platform
-from tests.support.series.bookings import book, booking
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.date_changes import create_rebookable_series
 from veltrix.domain import limits
 from veltrix.domain.commands import ReversePayment
@@ -25,14 +25,15 @@ async def assign(importer, registration):
     assert (await importer.answer(question, parts=parts)).is_success
 
 
-async def wrongly_assigned(platform):
+async def create_wrong_assignment(platform):
     """Create €25 orders for Ada and Bo, and assign Kim's transfer to Ada.
 
     Return the importer and both orders.
     """
     importer = StatementImporter(platform)
     ada, bo = [
-        await order_by_transfer(platform, await platform.open_event(**TERMS), name) for name in ("Ada", "Bo")
+        await order_by_transfer(platform, await platform.open_event(**TRANSFER_PAYMENT), name)
+        for name in ("Ada", "Bo")
     ]
     assert await importer.results(ROW_WITHOUT_REFERENCE) == ["no_reference"]
     await assign(importer, ada)
@@ -54,7 +55,7 @@ async def payments_of(platform, registration):
 
 async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
     async with running_platform() as platform:
-        importer, ada, bo = await wrongly_assigned(platform)
+        importer, ada, bo = await create_wrong_assignment(platform)
         for wrong, right in ((ada, bo), (bo, ada), (ada, bo)):
             key = new_idempotency_key()
             assert [(await reverse(platform, wrong, key)).status_code for _ in range(2)] == [200, 200]
@@ -72,12 +73,12 @@ async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
             assert await importer.paid(wrong, right) == [0, 2500]
         refund_client = RefundFileClient(platform, bo["event"])
         await refund_client.refund(bo)
-        assert await refund_client.owed() == [("Bo", 2500, IBAN, None)]
+        assert await refund_client.pending_refunds() == [("Bo", 2500, IBAN, None)]
 
 
 async def test_an_older_payment_is_reversed_by_its_id():
     async with running_platform() as platform:
-        importer, ada, _ = await wrongly_assigned(platform)
+        importer, ada, _ = await create_wrong_assignment(platform)
         await RefundFileClient(platform, ada["event"]).pay(ada, 1000)
         transfer, by_hand = await payments_of(platform, ada)
         for refused in ({"payment": by_hand["id"]}, {"payment": "pay_unknown"}, {}):
@@ -93,8 +94,8 @@ async def test_an_older_payment_is_reversed_by_its_id():
 async def test_an_interrupted_reversal_counts_the_money_once(monkeypatch, appended):
     """The money is either still recorded or unmatched, never both."""
     async with running_platform() as platform:
-        importer, ada, _ = await wrongly_assigned(platform)
-        submitter = platform.service.base.submitter
+        importer, ada, _ = await create_wrong_assignment(platform)
+        submitter = platform.service.foundation.submitter
         submit = submitter.submit
 
         async def interrupted(request, identity, envelope, *arguments):
@@ -112,7 +113,7 @@ async def test_an_interrupted_reversal_counts_the_money_once(monkeypatch, append
 async def test_a_transfer_is_not_reversed_while_a_rollback_is_possible(monkeypatch):
     """Release 0.7.0 could not read the resulting unmatched payment."""
     async with running_platform(rules_version=10) as platform:
-        importer, ada, _ = await wrongly_assigned(platform)
+        importer, ada, _ = await create_wrong_assignment(platform)
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
         assert (await reverse(platform, ada)).json()["type"].endswith("upgrade_in_progress")
         assert await importer.paid(ada) == [2500]
@@ -121,8 +122,10 @@ async def test_a_transfer_is_not_reversed_while_a_rollback_is_possible(monkeypat
 
 async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
     async with running_console() as (platform, _, sign_in):
-        _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
-        dates = (await book(platform, booking(events[:2], payment="at_door"))).json()["dates"]
+        _, events = await create_rebookable_series(
+            platform, categories=EVENT["categories"], **TRANSFER_PAYMENT
+        )
+        dates = (await book(platform, booking_body(events[:2], payment="at_door"))).json()["dates"]
         first, second = ({"id": platform.signer.read_link(date["link"]).registration} for date in dates)
         importer, member = StatementImporter(platform), await sign_in()
         await importer.results(ROW_WITHOUT_REFERENCE.replace("25.00", "50.00"))
@@ -143,7 +146,7 @@ async def test_dismissed_transfer_is_reported_as_dismissed_on_reimport(was_rever
     async with running_platform() as platform:
         importer = StatementImporter(platform)
         if was_reversed:
-            await reverse(platform, (await wrongly_assigned(platform))[1])
+            await reverse(platform, (await create_wrong_assignment(platform))[1])
         await importer.results(ROW_WITHOUT_REFERENCE)
         (question,) = await importer.questions()
         await importer.answer(question, "dismiss")
@@ -154,7 +157,7 @@ async def test_dismissed_transfer_is_reported_as_dismissed_on_reimport(was_rever
 async def test_a_reversed_transfer_names_whom_it_was_taken_from():
     """For a transfer imported by release 0.7.0, the only other known details are amount and day."""
     async with running_console() as (platform, _, sign_in):
-        importer, ada, _ = await wrongly_assigned(platform)
+        importer, ada, _ = await create_wrong_assignment(platform)
         await reverse(platform, ada)
         (question,) = await importer.questions()
         assert (question["taken_from"]["registration"], question["taken_from"]["name"]) == (ada["id"], "Ada")
@@ -168,8 +171,8 @@ async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed)
     async with running_console() as (platform, _, sign_in):
         importer, member = StatementImporter(platform), await sign_in()
         if was_reversed:
-            await reverse(platform, (await wrongly_assigned(platform))[1])
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+            await reverse(platform, (await create_wrong_assignment(platform))[1])
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         await importer.results(ROW_WITHOUT_REFERENCE)
         (question,) = await importer.questions()
         await importer.answer(question, "dismiss")
@@ -182,12 +185,14 @@ async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed)
         assert (await importer.answer(question, "reopen")).status_code == 404
         assert await importer.results(ROW_WITHOUT_REFERENCE) == ["known"]
         await refund_client.refund(cy)
-        assert await refund_client.owed() == [("Cy", 2500, IBAN, None)]
+        assert await refund_client.pending_refunds() == [("Cy", 2500, IBAN, None)]
 
 
 async def test_reopened_transfer_recorded_for_another_event_is_flagged():
     async with running_platform() as platform:
-        first, second = [StatementImporter(platform, await platform.open_event(**TERMS)) for _ in range(2)]
+        first, second = [
+            StatementImporter(platform, await platform.open_event(**TRANSFER_PAYMENT)) for _ in range(2)
+        ]
         await first.results(ROW_WITHOUT_REFERENCE)
         (question,) = await first.questions()
         await first.answer(question, "dismiss")
@@ -199,10 +204,10 @@ async def test_reopened_transfer_recorded_for_another_event_is_flagged():
 
 async def test_reversal_is_refused_if_a_refund_file_is_open_or_sent():
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await refund_client.paid("Ada", IBAN)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
-        file = await refund_client.make()
+        file = await refund_client.create_file()
         for _ in range(2):
             assert (await reverse(platform, ada)).json()["type"].endswith("refund_in_progress")
             await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")

@@ -15,8 +15,8 @@ import pytest
 
 from tests.support.payments.questions import CSV, StatementImporter, statement
 from tests.support.payments.refund_files import RefundFileClient
-from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
+from tests.support.platform import order_body, running_platform
 from tests.support.series.course_transfers import book_course_by_transfer, invoicing_platform, reference_on
 from tests.support.series.date_changes import create_rebookable_series
 from tests.support.series.priced_dates import PRICED, balances
@@ -38,7 +38,7 @@ async def platform():
 
 async def create_order(platform, name="Ada", seats=2):
     """Return an unpaid registration for a new event, at 25 euros a ticket, and its payment reference."""
-    event = await platform.open_event(**TERMS, slug=f"event-{name.lower()}")
+    event = await platform.open_event(**TRANSFER_PAYMENT, slug=f"event-{name.lower()}")
     registration = await order_by_transfer(platform, event, name, seats)
     return registration, registration["payment"]["reference"]
 
@@ -63,10 +63,10 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(plat
         f"2026-04-20,about 25,{ADA},{ada_reference}",
     )
     importer = StatementImporter(platform)
-    dry_run = await importer.send(file, "?dry_run=true")
+    dry_run = await importer.import_statement(file, "?dry_run=true")
     assert await importer.paid(ada, bob) == [0, 0]
     assert await importer.questions() == []
-    report = await importer.send(file)
+    report = await importer.import_statement(file)
     assert [(row["row"], row["result"], row.get("event", {}).get("id")) for row in report["payments"]] == [
         (2, "recorded", ada["event"]),
         (3, "recorded", bob["event"]),
@@ -76,9 +76,9 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(plat
     assert [(row["row"], row["reason"]) for row in report["ignored"]] == [(6, "outgoing"), (7, "unreadable")]
     counts = [report["summary"][name] for name in ("recorded", "questions", "skipped", "not_incoming")]
     assert (counts, report["summary"]) == ([2, 2, 1, 1], dry_run["summary"])
-    again = await importer.send(file)
+    again = await importer.import_statement(file)
     assert [row["result"] for row in again["payments"]] == ["known", "known", "unmatched", "unmatched"]
-    event_report = await StatementImporter(platform, bob["event"]).send(file)
+    event_report = await StatementImporter(platform, bob["event"]).import_statement(file)
     assert [row["result"] for row in event_report["payments"]][:2] == ["other_event", "known"]
 
     questions = {question["payer"]: question for question in await importer.questions()}
@@ -88,7 +88,7 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(plat
     assert await importer.paid(ada, bob, cleo) == [5000] * 3
     assert await importer.questions() == [], "the per-event questions must be closed too"
     for event in ("", cleo["event"]):
-        payments = (await StatementImporter(platform, event).send(file))["payments"]
+        payments = (await StatementImporter(platform, event).import_statement(file))["payments"]
         assert [row["result"] for row in payments][2:] == ["known", "dismissed"]
 
 
@@ -147,7 +147,7 @@ async def test_the_files_of_an_archive_may_overlap(platform):
     with zipfile.ZipFile(archive, "w") as files:
         for number, payer in enumerate((ADA, ADA, "A. Example,")):
             files.writestr(f"{number}.csv", statement(f"2026-04-20,25.00,{payer},{reference}"))
-    report = await StatementImporter(platform).send(archive.getvalue())
+    report = await StatementImporter(platform).import_statement(archive.getvalue())
     assert [row["result"] for row in report["payments"]] == ["recorded", "question"]
     assert [row["reason"] for row in report["ignored"]] == ["repeated"]
     assert await StatementImporter(platform).paid(ada) == [2500]
@@ -205,7 +205,7 @@ async def test_reimport_stores_the_account_that_an_interrupted_import_missed(pla
     assert await StatementImporter(platform).results(row) == ["known"]
     refund_client = RefundFileClient(platform, ada["event"])
     await refund_client.refund(ada)
-    assert await refund_client.transfers(await refund_client.make()) == [(ADA.split(",")[1], "50.00")]
+    assert await refund_client.transfers(await refund_client.create_file()) == [(ADA.split(",")[1], "50.00")]
 
 
 @pytest.mark.parametrize("rules_version", [10, limits.NEWEST_RULES])
@@ -223,7 +223,7 @@ async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, r
             if not was_stored:
                 patch.setattr(RefundAccountStore, "save_paying", skip)
             assert await StatementImporter(platform).results(row) == ["recorded"]
-        body = {"contact": person("Bo")["contact"]}
+        body = {"contact": order_body("Bo")["contact"]}
         assert (
             await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
         ).is_success
@@ -232,7 +232,10 @@ async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, r
         assert await StatementImporter(platform).results(row) == ["known"]
         stored = await platform.ledger.registration(ada["id"])
         (payment,) = statement_of((await platform.ledger.event(stored.event)).event, stored).arrivals
-        assert await platform.service.base.stores.refund_accounts.transfers("acme", [payment.reference]) == {}
+        assert (
+            await platform.service.foundation.stores.refund_accounts.transfers("acme", [payment.reference])
+            == {}
+        )
 
 
 @pytest.mark.parametrize("sent_to", [None, 0, 2])
@@ -304,7 +307,7 @@ async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(
     """If a file has no currency column, each row takes the currency of its reference's event."""
     categories = [{"key": "std", "title": "Seat", "price": {"amount_minor": 2500, "currency": "CHF"}}]
     swiss = await order_by_transfer(
-        platform, await platform.open_event(**TERMS, categories=categories), "Urs"
+        platform, await platform.open_event(**TRANSFER_PAYMENT, categories=categories), "Urs"
     )
     ada, ada_reference = await create_order(platform)
     importer = StatementImporter(platform)
@@ -312,7 +315,7 @@ async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(
         f"Date,Amount,Purpose\n2026-04-20,10.00,{swiss['payment']['reference']}\n"
         f"2026-04-20,10.00,{ada_reference}\n"
     )
-    rows = (await importer.send(file))["payments"]
+    rows = (await importer.import_statement(file))["payments"]
     assert [(row["result"], row["currency"]) for row in rows] == [("recorded", "CHF"), ("recorded", "EUR")]
     await importer.results("2026-04-20,7.00,Dora,,a gift")
     (question,) = await importer.questions()
@@ -351,9 +354,9 @@ async def test_questions_beyond_the_limit_are_created_by_a_later_import(platform
         StatementImporter(platform),
         statement("2026-04-20,7.00,Dora,,gift", "2026-04-20,8.00,Emil,,gift"),
     )
-    assert ["question" in row for row in (await importer.send(file))["payments"]] == [True, False]
+    assert ["question" in row for row in (await importer.import_statement(file))["payments"]] == [True, False]
     await importer.answer((await importer.questions())[0], "dismiss")
-    await importer.send(file)
+    await importer.import_statement(file)
     assert [question["payer"] for question in await importer.questions()] == ["Emil"]
 
 
@@ -373,12 +376,12 @@ async def test_reads_grow_with_events_plus_rows(platform, monkeypatch):
 
     count_calls(platform.ledger, "registrations")
     count_calls(platform.ledger, "decision")
-    await platform.service.base.journal.catch_up()  # its observers read documents too
+    await platform.service.foundation.journal.catch_up()  # its observers read documents too
     count_calls(platform.documents, "documents")
     rows = [
         f"2026-04-20,{euros}.00,,,{text}" for _, text in [*orders, (None, "gift")] for euros in range(1, 9)
     ]
-    await StatementImporter(platform).send(statement(*rows), "?dry_run=true")
+    await StatementImporter(platform).import_statement(statement(*rows), "?dry_run=true")
     assert 0 < reads["registrations"] <= 4 * len(orders)
     assert 0 < reads["decision"] <= 2 * len(rows) + 1
     assert 0 < reads["documents"] <= 5

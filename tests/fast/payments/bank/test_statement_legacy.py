@@ -14,7 +14,7 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.payments.questions import StatementImporter
-from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import local_today, running_platform
 from veltrix.domain import limits
 from veltrix.payments.bank.statement_ids import IdAllocator, IdGroup
@@ -32,7 +32,7 @@ BOB = "Bob Sample,DE02120300000000202051"
 async def event_importer():
     """Yield a client that imports statements for one event with 25-euro tickets."""
     async with running_platform() as platform:
-        yield StatementImporter(platform, await platform.open_event(**TERMS))
+        yield StatementImporter(platform, await platform.open_event(**TRANSFER_PAYMENT))
 
 
 async def downgrade_records_to_0_7(platform):
@@ -47,7 +47,7 @@ async def downgrade_records_to_0_7(platform):
     answers = RecordStore(platform.documents, platform.signer, platform.entropy, "payment-answer", bytes)
     for record in await answers.page("acme", limit=100):
         await answers.change(record, b"")
-    accounts = platform.service.base.stores.refund_accounts
+    accounts = platform.service.foundation.stores.refund_accounts
     for event in await platform.ledger.event_ids("acme"):
         for registration in await platform.ledger.registrations(Filter(event), after=-1, limit=100):
             payments = registration.account.payments if registration.account else ()
@@ -70,7 +70,7 @@ async def test_payment_ids_match_release_0_7(event_importer):
         [],
         QuestionIndex(open={}, answers={}, legacy_events=set(), reopened={}, dismissed_reversals=set()),
     )
-    assert [await ids.reserve(IdGroup.of(payment, event, "reg_1")) for payment in payments] == [
+    assert [await ids.reserve(IdGroup.for_payment(payment, event, "reg_1")) for payment in payments] == [
         ("cmd_604fcb4b7cfc237c0a4f81c911793c3c", "pay_dba314d0d57a1d4b382a80075b51df93"),
         ("cmd_54fb3e85743c80c7b54dc67bb5e65e38", "pay_48b745e2ba94679abbf137a7d3f7bf89"),
         ("cmd_958afd3bc81e9645594e6d186515fa14", "pay_47c799f0e255f5f811b841bd1c281335"),
@@ -122,7 +122,7 @@ async def test_open_questions_of_0_7_are_not_asked_twice(event_importer):
         await order_by_transfer(platform, event_importer.event, "Ada"),
         StatementImporter(platform),
     )
-    other = StatementImporter(platform, await platform.open_event(**TERMS, slug="spring"))
+    other = StatementImporter(platform, await platform.open_event(**TRANSFER_PAYMENT, slug="spring"))
     for importer in (event_importer, other):
         await importer.results(row)
     await downgrade_records_to_0_7(platform)
@@ -166,7 +166,8 @@ async def test_payment_recorded_for_one_event_is_known_for_all(event_importer, a
         StatementImporter(platform),
     )
     other, later = [
-        StatementImporter(platform, await platform.open_event(**TERMS, slug=slug)) for slug in ("may", "june")
+        StatementImporter(platform, await platform.open_event(**TRANSFER_PAYMENT, slug=slug))
+        for slug in ("may", "june")
     ]
     for importer in (event_importer, other):
         await importer.results(row)
@@ -188,7 +189,7 @@ async def test_payment_recorded_for_one_event_is_known_for_all(event_importer, a
 async def test_payment_dismissed_or_reversed_in_0_7_stays_open_for_other_events(is_reversed):
     async with running_platform(rules_version=10) as platform:
         event_importer, other = [
-            StatementImporter(platform, await platform.open_event(**TERMS)) for _ in range(2)
+            StatementImporter(platform, await platform.open_event(**TRANSFER_PAYMENT)) for _ in range(2)
         ]
         ada = await order_by_transfer(platform, event_importer.event, "Ada")
         for importer in (event_importer, other):

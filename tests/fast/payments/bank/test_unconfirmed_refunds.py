@@ -12,13 +12,13 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.invoices.business import SELLER, invoicing_platform
 from tests.support.payments.refund_files import IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import notices_of, person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
+from tests.support.platform import notices_of, order_body, running_platform
 from tests.support.restores import simulate_restore
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import buyer_notices
 
-TWO_DAYS_TO_PAY = {"payment": {"transfer": TERMS["payment"]["transfer"] | {"days": 2}}}
+TWO_DAYS_TO_PAY = {"payment": {"transfer": TRANSFER_PAYMENT["payment"]["transfer"] | {"days": 2}}}
 
 
 async def confirm(refund_client, *registrations, sent):
@@ -45,25 +45,28 @@ async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
     """
     async with running_platform(rules_version=rules_version) as platform:
         await platform.wait_for_rules_adoption()
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", IBAN)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada, bo = (
+            await refund_client.create_paid_order("Ada", IBAN),
+            await refund_client.create_paid_order("Bo", IBAN),
+        )
         await refund_client.refund(ada, bo)
         assert await count_unconfirmed(refund_client) == 0
         await simulate_restore(platform, rules_version)
         assert await count_unconfirmed(refund_client) == 2
-        cy = await refund_client.paid("Cy", IBAN)
+        cy = await refund_client.create_paid_order("Cy", IBAN)
         await refund_client.refund(cy)
-        assert (await refund_client.make())["people"] == 1
+        assert (await refund_client.create_file())["people"] == 1
         for _ in range(2):
             await confirm(refund_client, ada, sent=True)
-        assert await refund_client.due(ada) == 0
-        assert await refund_client.due(bo) == -2500
+        assert await refund_client.amount_due(ada) == 0
+        assert await refund_client.amount_due(bo) == -2500
         assert await count_unconfirmed(refund_client) == 1
         await confirm(refund_client, sent=False)
         await confirm(refund_client, sent=True)
-        assert await refund_client.due(bo) == -2500
+        assert await refund_client.amount_due(bo) == -2500
         assert await count_unconfirmed(refund_client) == 0
-        assert await refund_client.transfers(await refund_client.make()) == [(IBAN, "25.00")]
+        assert await refund_client.transfers(await refund_client.create_file()) == [(IBAN, "25.00")]
         assert (await notices_of(platform))[NoticeKind.REFUNDED] == 0
 
 
@@ -72,10 +75,10 @@ async def test_an_open_file_is_not_downloaded_again(rules_version):
     """If the file is discarded, its refunds stay unconfirmed, because a lost file may have included them."""
     async with running_platform(rules_version=rules_version) as platform:
         await platform.wait_for_rules_adoption()
-        refund_client, paths = RefundFileClient(platform, await platform.open_event(**TERMS)), []
+        refund_client, paths = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)), []
         for name in ("Ada", "Bo"):
-            await refund_client.refund(await refund_client.paid(name, IBAN))
-            paths.append(f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}")
+            await refund_client.refund(await refund_client.create_paid_order(name, IBAN))
+            paths.append(f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}")
         await simulate_restore(platform, rules_version)
         assert await count_unconfirmed(refund_client) == 2
         assert (await platform.organizer.get(paths[0])).json()["type"].endswith("refunds_unconfirmed")
@@ -90,8 +93,8 @@ async def test_an_open_file_is_not_downloaded_again(rules_version):
 async def test_another_restore_asks_again():
     """The refund may have been sent after the answer."""
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        await refund_client.refund(await refund_client.paid("Ada", IBAN))
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        await refund_client.refund(await refund_client.create_paid_order("Ada", IBAN))
         await simulate_restore(platform)
         await confirm(refund_client, sent=False)
         await simulate_restore(platform)
@@ -103,10 +106,10 @@ async def test_a_previous_holder_gets_no_second_mail():
     separately.
     """
     async with running_platform() as platform:
-        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await refund_client.paid("Ada", IBAN)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        ada = await refund_client.create_paid_order("Ada", IBAN)
         path = f"/v1/registrations/{ada['id']}/transfer"
-        assert (await platform.organizer.post(path, json={"contact": person("Bo")["contact"]})).is_success
+        assert (await platform.organizer.post(path, json={"contact": order_body("Bo")["contact"]})).is_success
         await refund_client.refund(ada)
         await simulate_restore(platform)
         await confirm(refund_client, sent=True)
@@ -122,7 +125,7 @@ async def test_a_short_hold_is_extended_without_a_mail():
         ada = await order_by_transfer(platform, await platform.open_event(**TWO_DAYS_TO_PAY), "Ada")
         await simulate_restore(platform)
         deadline_ms = (await platform.ledger.registration(ada["id"])).hold_deadline_ms
-        assert deadline_ms >= (await platform.service.base.stores.restores.last()).holds_until_ms
+        assert deadline_ms >= (await platform.service.foundation.stores.restores.last()).holds_until_ms
         assert (await notices_of(platform))[NoticeKind.HOLD_EXTENDED] == 0
 
 
@@ -131,10 +134,10 @@ async def test_a_bank_transfer_is_matched_by_an_invoice_number_with_a_range():
 
     The plain PARTY-0003 would be an invoice lost in the restore, and must not match Cy's.
     """
-    async with invoicing_platform(**TERMS) as (platform, event):
+    async with invoicing_platform(**TRANSFER_PAYMENT) as (platform, event):
         await simulate_restore(platform)
         for name in ("Ada", "Bo", "Cy"):
-            response = await platform.register(event, person(name, payment="transfer", invoice={}))
+            response = await platform.register(event, order_body(name, payment="transfer", invoice={}))
         cy = response.json()["registration"]["id"]
         (invoice,) = (await platform.organizer.get(f"/v1/registrations/{cy}/invoices")).json()["items"]
         rows = f"Date,Amount,Payer,Purpose\n2031-01-02,119.00,X,{invoice['number']}\n"
@@ -147,8 +150,14 @@ async def test_a_bank_transfer_is_matched_by_an_invoice_number_with_a_range():
 
 async def test_organizer_confirms_refunds_in_the_console():
     async with running_console() as (platform, _, sign_in):
-        refund_client, owner = RefundFileClient(platform, await platform.open_event(**TERMS)), await sign_in()
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", IBAN)
+        refund_client, owner = (
+            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
+            await sign_in(),
+        )
+        ada, bo = (
+            await refund_client.create_paid_order("Ada", IBAN),
+            await refund_client.create_paid_order("Bo", IBAN),
+        )
         await refund_client.refund(ada, bo)
         await simulate_restore(platform)
         overview = await owner.open(f"/console/events/{refund_client.event}")
@@ -164,13 +173,13 @@ async def test_organizer_confirms_refunds_in_the_console():
         assert "Were these refunds already sent?" not in page
         assert "Create refund file" in page
         assert "Refunds to send" in page
-        assert await refund_client.owed() == [("Bo", 2500, IBAN, None)]
+        assert await refund_client.pending_refunds() == [("Bo", 2500, IBAN, None)]
 
 
 async def test_the_task_to_upload_statements_ends_with_an_upload():
     """An upload for one event does not cover another, and a new restore reopens the task."""
     async with running_platform() as platform:
-        events = [await platform.open_event(**TERMS | {"slug": slug}) for slug in ("gala", "ball")]
+        events = [await platform.open_event(**TRANSFER_PAYMENT | {"slug": slug}) for slug in ("gala", "ball")]
         rows, headers = "Date,Amount,Payer,Purpose\n2031-01-02,7.00,X,Rent\n", {"content-type": "text/csv"}
 
         async def due_after(path=""):
@@ -190,7 +199,7 @@ async def test_the_task_to_upload_statements_ends_with_an_upload():
 
 async def test_organizer_with_invoice_details_is_warned_of_duplicate_invoices():
     async with running_console() as (platform, _, sign_in):
-        page, owner = f"/console/events/{await platform.open_event(**TERMS)}", await sign_in()
+        page, owner = f"/console/events/{await platform.open_event(**TRANSFER_PAYMENT)}", await sign_in()
         await simulate_restore(platform)
         assert "creates duplicates" not in await owner.open(page)
         assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success

@@ -11,7 +11,7 @@ import pytest
 from tests.support.invoices.business import SELLER
 from tests.support.payments.questions import CSV, EventPaymentsClient
 from tests.support.payments.shop import buy_in_test_mode, create_held_order, start_online_payment
-from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from tests.support.platform import running_platform
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
@@ -21,7 +21,7 @@ async def payments_client():
     """Yield a client for an open event with 25-euro tickets paid by bank transfer."""
     async with running_platform() as platform:
         yield EventPaymentsClient(
-            platform, await platform.open_event(**TERMS, pools=[{"key": "main", "capacity": 50}])
+            platform, await platform.open_event(**TRANSFER_PAYMENT, pools=[{"key": "main", "capacity": 50}])
         )
 
 
@@ -32,13 +32,13 @@ async def test_manually_recorded_payment_is_not_recorded_again(payments_client: 
     await payments_client.platform.organizer.post(
         path, json={"amount_minor": 2500, "reference": "seen at the bank"}
     )
-    report = await payments_client.send(f"{ada['payment']['reference']};25,00")
+    report = await payments_client.import_statement(f"{ada['payment']['reference']};25,00")
     assert [(row["result"], row["reason"]) for row in report["payments"]] == [("question", "recorded_before")]
     assert await payments_client.balance(ada) == ("confirmed", 2500, 0)
     (question,) = await payments_client.questions()
     assert (await payments_client.answer(question, "dismiss")).status_code == 200
     assert await payments_client.questions() == []
-    again = await payments_client.send(f"{ada['payment']['reference']};25,00")
+    again = await payments_client.import_statement(f"{ada['payment']['reference']};25,00")
     assert [row["result"] for row in again["payments"]] == ["known"]
     assert await payments_client.balance(ada) == ("confirmed", 2500, 0)
 
@@ -46,12 +46,12 @@ async def test_manually_recorded_payment_is_not_recorded_again(payments_client: 
 async def test_dry_run_changes_nothing_and_has_the_same_summary(payments_client: EventPaymentsClient):
     ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
     rows = (f"{ada['payment']['reference']};25,00", "Spende;10,00", f"{ada['payment']['reference']};25,00")
-    dry_run = await payments_client.send(*rows, query="?dry_run=true")
+    dry_run = await payments_client.import_statement(*rows, query="?dry_run=true")
     assert [row["result"] for row in dry_run["payments"]] == ["would_record", "unmatched", "question"]
     assert dry_run["dry_run"] is True
     assert await payments_client.questions() == []
     assert await payments_client.balance(ada) == ("held", 0, 2500)
-    real = await payments_client.send(*rows)
+    real = await payments_client.import_statement(*rows)
     assert [row["result"] for row in real["payments"]] == ["recorded", "unmatched", "question"]
     assert (
         real["summary"]
@@ -76,7 +76,7 @@ async def test_underpayment_is_accepted_or_leaves_the_rest_due(payments_client: 
         await order_by_transfer(payments_client.platform, payments_client.event, name)
         for name in ("Ada", "Bo")
     ]
-    report = await payments_client.send(
+    report = await payments_client.import_statement(
         *(f"{registration['payment']['reference']};24,00" for registration in (ada, bo))
     )
     assert {row["reason"] for row in report["payments"]} == {"too_little"}
@@ -97,7 +97,7 @@ async def test_transfer_for_two_registrations_is_split(payments_client: EventPay
         for name in ("Ada", "Bo")
     ]
     both = " und ".join(registration["payment"]["reference"] for registration in (ada, bo))
-    await payments_client.send(f"{both};50,00")
+    await payments_client.import_statement(f"{both};50,00")
     (question,) = await payments_client.questions()
     assert (question["reason"], question["suggested_by"]) == ("several_references", "reference")
     parts = [{"registration": registration["id"], "amount_minor": 2500} for registration in (ada, bo)]
@@ -112,7 +112,9 @@ async def test_transfer_for_two_registrations_is_split(payments_client: EventPay
         for name in ("Cleo", "Dora")
     ]
     emil = await order_by_transfer(payments_client.platform, payments_client.event, "Emil")
-    await payments_client.send("conference 2 persons;50,00", f"{emil['payment']['reference']};25,00")
+    await payments_client.import_statement(
+        "conference 2 persons;50,00", f"{emil['payment']['reference']};25,00"
+    )
     (question,) = await payments_client.questions()
     assert (question["reason"], question["suggested_by"]) == ("no_reference", "amount")
     assert {part["registration"] for part in question["suggestion"]} == {cleo["id"], dora["id"]}
@@ -120,8 +122,8 @@ async def test_transfer_for_two_registrations_is_split(payments_client: EventPay
 
 async def test_registration_is_suggested_by_transliterated_name(payments_client: EventPaymentsClient):
     for name in ("Ada Löwe", "Bo Berg", "Günther Jäger"):
-        registration = await payments_client.registered(name)
-    await payments_client.send("JAEGER, GUENTHER Ticket;25,00")
+        registration = await payments_client.create_held_order(name)
+    await payments_client.import_statement("JAEGER, GUENTHER Ticket;25,00")
     (question,) = await payments_client.questions()
     assert (question["suggested_by"], question["suggestion"][0]["registration"]) == (
         "name",
@@ -136,11 +138,11 @@ async def test_registration_is_suggested_by_invoice_number(payments_client: Even
     await organizer.put("/v1/invoice-details", json=SELLER)
     await organizer.put(f"/v1/events/{payments_client.event}/invoice-prefix", json={"prefix": "HC27-"})
     registrations = [
-        await payments_client.registered(name) for name in ("Ada Löwe", "Bo Berg", "Günther Jäger")
+        await payments_client.create_held_order(name) for name in ("Ada Löwe", "Bo Berg", "Günther Jäger")
     ]
     for registration in registrations:
         await organizer.post(f"/v1/registrations/{registration['id']}/invoices", json={})
-    await payments_client.send(f"{text};25,00")
+    await payments_client.import_statement(f"{text};25,00")
     (question,) = await payments_client.questions()
     assert [part["registration"] for part in question["suggestion"]] == [registrations[1]["id"]]
 
@@ -150,8 +152,8 @@ async def test_erasure_removes_payer_and_text_from_a_question(payments_client: E
 
     The test client derives the address 8@example.org from the length of the name.
     """
-    await payments_client.registered("Ada Löwe")
-    await payments_client.send("Ada Löwe;20,00")
+    await payments_client.create_held_order("Ada Löwe")
+    await payments_client.import_statement("Ada Löwe;20,00")
     (question,) = await payments_client.questions()
     assert "Löwe" in question["text"]
     erasures = f"/v1/events/{payments_client.event}/erasures"
@@ -169,7 +171,7 @@ async def test_payment_that_covers_a_transferred_ticket_is_not_an_overpayment(
     gift = {"seat": ada["seats"][1]["number"], "contact": {"name": "Cleo", "email": "cleo@example.org"}}
     response = await payments_client.platform.organizer.post(path, json=gift)
     assert response.status_code == 200, response.text
-    report = await payments_client.send(f"{ada['payment']['reference']};50,00")
+    report = await payments_client.import_statement(f"{ada['payment']['reference']};50,00")
     assert [row["result"] for row in report["payments"]] == ["recorded"]
     listed = (
         await payments_client.platform.organizer.get(f"/v1/events/{payments_client.event}/registrations")
@@ -180,27 +182,29 @@ async def test_payment_that_covers_a_transferred_ticket_is_not_an_overpayment(
 async def test_transfer_for_another_event_creates_no_question(payments_client: EventPaymentsClient):
     """Both events use one bank account, so each statement contains the other event's payments."""
     other = EventPaymentsClient(
-        payments_client.platform, await payments_client.platform.open_event(**TERMS, slug="spring")
+        payments_client.platform, await payments_client.platform.open_event(**TRANSFER_PAYMENT, slug="spring")
     )
     ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
     bo = await order_by_transfer(payments_client.platform, other.event, "Bo")
-    report = await payments_client.send(f"Ticket {bo['payment']['reference']};25,00")
+    report = await payments_client.import_statement(f"Ticket {bo['payment']['reference']};25,00")
     assert [row["result"] for row in report["payments"]] == ["other_event"]
     assert (report["summary"]["other_events"], report["payments"][0]["other_event"]["id"]) == (1, other.event)
     assert await payments_client.questions() == []
     assert await payments_client.balance(ada) == ("held", 0, 2500)
-    report = await other.send(f"Ticket {bo['payment']['reference']};25,00")
+    report = await other.import_statement(f"Ticket {bo['payment']['reference']};25,00")
     assert [row["result"] for row in report["payments"]] == ["recorded"]
 
 
 async def test_one_transfer_for_two_events_is_recorded_in_parts(payments_client: EventPaymentsClient):
     other = EventPaymentsClient(
-        payments_client.platform, await payments_client.platform.open_event(**TERMS, slug="spring")
+        payments_client.platform, await payments_client.platform.open_event(**TRANSFER_PAYMENT, slug="spring")
     )
     ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
     bo = await order_by_transfer(payments_client.platform, other.event, "Bo", seats=2)
     for event_client, registration, owed_minor in ((payments_client, ada, 2500), (other, bo, 5000)):
-        await event_client.send(f"{ada['payment']['reference']} {bo['payment']['reference']};75,00")
+        await event_client.import_statement(
+            f"{ada['payment']['reference']} {bo['payment']['reference']};75,00"
+        )
         (question,) = await event_client.questions()
         assert (question["reason"], question["amount_minor"]) == ("several_references", 7500)
         assert [part["amount_minor"] for part in question["suggestion"]] == [owed_minor]
@@ -221,10 +225,10 @@ async def test_foreign_currency_is_listed_but_excluded_from_totals(payments_clie
 
 async def test_suggestion_is_withdrawn_once_the_registration_is_paid(payments_client: EventPaymentsClient):
     ada = await order_by_transfer(payments_client.platform, payments_client.event, "Ada")
-    await payments_client.send("Gift;25,00")
+    await payments_client.import_statement("Gift;25,00")
     (question,) = await payments_client.questions()
     assert question["suggested_by"] == "amount"
-    await payments_client.send(f"{ada['payment']['reference']};25,00")
+    await payments_client.import_statement(f"{ada['payment']['reference']};25,00")
     (question,) = await payments_client.questions()
     assert (question["suggested_by"], question["suggestion"]) == ("", [])
     refused = await payments_client.answer(question)
@@ -239,7 +243,7 @@ async def test_transfer_after_an_online_payment_is_a_question_and_can_be_recorde
         account = {"provider": provider} | ({"secret": "rk_live_1"} if provider == "stripe" else {})
         await platform.organizer.put("/v1/payment-account", json=account)
         payments = EventPaymentsClient(
-            platform, await platform.open_event(payment=TERMS["payment"] | {"online": {}})
+            platform, await platform.open_event(payment=TRANSFER_PAYMENT["payment"] | {"online": {}})
         )
         registration, link = await create_held_order(platform, payments.event)
         payment = (await start_online_payment(platform, link))["id"]
@@ -250,7 +254,7 @@ async def test_transfer_after_an_online_payment_is_a_question_and_can_be_recorde
         await platform.public.get(f"/r/{link}/paid")
         view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
         assert view["status"] == "confirmed"
-        await payments.send(f"{view['payment']['reference']};25,00")
+        await payments.import_statement(f"{view['payment']['reference']};25,00")
         (question,) = await payments.questions()
         assert question["reason"] == "too_much"
         part = {"registration": registration, "amount_minor": 2500}
@@ -265,12 +269,12 @@ async def test_real_payment_for_test_mode_tickets_is_refused_until_cancellation(
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         payments = EventPaymentsClient(
-            platform, await platform.open_event(payment=TERMS["payment"] | {"online": {}})
+            platform, await platform.open_event(payment=TRANSFER_PAYMENT["payment"] | {"online": {}})
         )
         registration, *_ = await buy_in_test_mode(platform, payments.event)
         path = f"/v1/registrations/{registration}"
         reference = (await platform.organizer.get(path)).json()["registration"]["payment"]["reference"]
-        await payments.send(f"{reference};0,01")
+        await payments.import_statement(f"{reference};0,01")
         (question,) = await payments.questions()
         refused = await payments.answer(question)
         assert refused.status_code == 422

@@ -28,7 +28,7 @@ async def test_a_second_account_has_its_own_balance_and_refunds(unreadable):
         await shop.books(MARCH)
         first_provider = await shop.connect("rk_live_2", unreadable_resources=unreadable)
         shop.double.record_transaction("charge", 10_000)
-        shop.double.moved[0].at_s = 1
+        shop.double.balance_transactions[0].at_s = 1
         await shop.buy("Bo", 2)
         await shop.cancel(ada)
         first_provider.refund_in_dashboard(ada.page, 100)
@@ -87,7 +87,7 @@ async def test_saving_a_stripe_key_registers_the_webhook_once(may_register):
             account = await shop.save_account(notice_secret="")
         assert account["notice_secret_set"] == (shop.double.endpoint == account["notice_url"]) == may_register
         if may_register:
-            assert sum("url" in request.sent for request in shop.double.asked) == 1
+            assert sum("url" in request.sent for request in shop.double.received_requests) == 1
             await shop.buy("Ada")
             assert (await shop.get("/v1/payment-account"))["notice_secret_check"] == "accepted"
 
@@ -109,7 +109,7 @@ async def test_payouts_of_an_earlier_account_stay_readable():
     async with restorable_shop() as shop:
         await shop.buy("Ada")
         first_provider = await shop.connect("rk_live_2")
-        first_provider.listed = 2
+        first_provider.page_size = 2
         payouts = [
             double.pay_out("eur").id
             for double in (first_provider, first_provider, first_provider, shop.double)

@@ -30,18 +30,18 @@ FAULTS = [
     ("stripe", {"unreadable_resources": ["disputes"]}, "disputes", "Disputes (Read)"),
     ("stripe", {"unreadable_resources": ["balance"]}, "balance", "Balance (Read)"),
     ("stripe", {"unreadable_resources": ["payouts"]}, "payouts", "Payouts (Read)"),
-    ("stripe", {"activated": {"card": stripe.DIGITS}}, "method/paypal", "Activate it"),
+    ("stripe", {"activated": {"card": stripe.DECIMALS_BY_CURRENCY}}, "method/paypal", "Activate it"),
     ("stripe", {"endpoint": ""}, "webhook", "not set up"),
     ("stripe", {"endpoint_status": "disabled"}, "webhook", "Enable it"),
     ("stripe", {"endpoint_events": ["checkout.session.completed"]}, "webhook", "lacks the following events"),
     ("mollie", {"token_permissions": MOLLIE_PERMISSIONS - {"balances.read"}}, "balance", "balances.read"),
     ("mollie", {"token_permissions": MOLLIE_PERMISSIONS - {"refunds.read"}}, "payouts", "refunds.read"),
-    ("mollie", {"activated": {"paypal": mollie.DIGITS}}, "method/creditcard", "Activate it"),
+    ("mollie", {"activated": {"paypal": mollie.DECIMALS_BY_CURRENCY}}, "method/creditcard", "Activate it"),
 ]
 """Cases of (provider, attributes to set on the fake, steps that fail, text expected in the advice)."""
 
 
-async def set_up(shop):
+async def save_account_with_methods(shop):
     card_method = "card" if shop.provider == "stripe" else "creditcard"
     await shop.save_account(notice_secret="", methods=[card_method, "paypal"])
 
@@ -76,7 +76,7 @@ async def follow_instructions(shop):
 async def test_a_planted_fault_is_named_with_its_fix(provider, fault, failed, fix):
     """No other step fails, and the report replays to the same result."""
     async with restorable_shop(provider) as shop:
-        await set_up(shop)
+        await save_account_with_methods(shop)
         vars(shop.double).update(fault)
         report = await shop.post(CHECK_PATH)
         assert (report["state"], list(reasons_by_unpassed_step(report))) == ("failed", failed.split())
@@ -89,7 +89,7 @@ async def test_a_planted_fault_is_named_with_its_fix(provider, fault, failed, fi
 async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provider):
     """The account has a buyer's payment and a payout, which the check reads."""
     async with restorable_shop(provider) as shop:
-        await set_up(shop)
+        await save_account_with_methods(shop)
         ada = await shop.buy("Ada")
         if provider == "mollie":
             shop.double.sell_in_other_shop({"id": "ada@example.org", "Ada": 1})
@@ -109,7 +109,7 @@ async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provid
         ) == before
         text = json.dumps(report)
         assert ada.page in text
-        private = (shop.secret, mollie.BOOKS_KEY, "whsec", ada.link, "Ada", "@", "Card Holder", "+31")
+        private = (shop.secret, mollie.ACCESS_TOKEN, "whsec", ada.link, "Ada", "@", "Card Holder", "+31")
         assert [value for value in private if value in text] == []
         assert await replay(report) == states(report)
 
@@ -120,7 +120,7 @@ async def test_a_test_key_goes_through_payment_refund_dispute_and_balance(provid
     """The check's payments appear neither in the books nor in the reconciliation."""
     async with restorable_shop(provider) as shop:
         await shop.connect(TEST_KEYS[provider], listed=2)
-        await set_up(shop)
+        await save_account_with_methods(shop)
         report = await follow_instructions(shop)
         assert (reasons_by_unpassed_step(report), report["steps"][-1]["name"]) == ({}, "test_balance")
         assert [transaction.kind for transaction in shop.double.moved] == [
@@ -143,7 +143,7 @@ async def test_test_payments_reveal_a_wrong_signing_secret_and_an_unlisted_fee(m
     """A read-only check cannot detect either fault."""
     async with restorable_shop() as shop:
         await shop.connect("rk_test_1")
-        await set_up(shop)
+        await save_account_with_methods(shop)
         shop.double.signing_secret = "whsec_rolled"
         original_transaction = shop.double._expanded_transaction
         monkeypatch.setattr(
@@ -161,7 +161,7 @@ async def test_test_payments_reveal_a_wrong_signing_secret_and_an_unlisted_fee(m
 async def test_the_console_shows_the_check_until_the_account_changes():
     """An outage is not blamed on the key."""
     async with restorable_shop() as shop:
-        await set_up(shop)
+        await save_account_with_methods(shop)
         owner, page = await signed_in(shop.platform, shop._members), "/console/payment-account"
         assert "Check this account" in await owner.open(page)
         shop.reachable = False
@@ -171,5 +171,5 @@ async def test_the_console_shows_the_check_until_the_account_changes():
         assert (await owner.client.get(f"{page}/check/file")).json() == await shop.get(CHECK_PATH)
         assert "found no problem" in await owner.open(page)
         await shop.settle()
-        await set_up(shop)
+        await save_account_with_methods(shop)
         assert "found no problem" not in await owner.open(page)

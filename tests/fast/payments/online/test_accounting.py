@@ -15,7 +15,7 @@ import msgspec
 import pytest
 from python_calamine import CalamineWorkbook
 
-from tests.support.platform import new_idempotency_key, person, running_platform
+from tests.support.platform import new_idempotency_key, order_body, running_platform
 from veltrix.lab.simulator.payment_provider import Page, SimulatedProvider
 from veltrix.ports.payment_provider import ProviderPaymentState, ProviderRefund, RefundOrder, RefundState
 
@@ -31,7 +31,7 @@ class Shop:
 
     async def sell(self, name, fee_minor=None):
         """Sell a ticket and return the payment id and the registration id."""
-        created = (await self.platform.register(self.event, person(name))).json()
+        created = (await self.platform.register(self.event, order_body(name))).json()
         path = f"/v1/registrations/{created['link']}/online-payments"
         response = await self.platform.public.post(
             path, json={}, headers={"idempotency-key": new_idempotency_key()}

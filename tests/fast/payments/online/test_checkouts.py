@@ -11,12 +11,12 @@ import pytest
 
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import Buyer, restorable_shop
-from tests.support.payments.shop import status
-from tests.support.platform import new_idempotency_key, person
+from tests.support.payments.shop import fetch_status
+from tests.support.platform import new_idempotency_key, order_body
 from veltrix.domain.limits import NEWEST_RULES
 
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
-RULES = pytest.mark.parametrize("rules_version", [NEWEST_RULES, 10])
+BOTH_RULES_VERSIONS = pytest.mark.parametrize("rules_version", [NEWEST_RULES, 10])
 ONE_SEAT = {"pools": [{"key": "main", "capacity": 1}], "payment": {"online": {"minutes": 5}}}
 HOLD_OVER_S = 5 * 60 + 10
 
@@ -33,7 +33,7 @@ async def new_checkout(shop, buyer):
 
 
 @PROVIDERS
-@RULES
+@BOTH_RULES_VERSIONS
 @in_simulated_time
 async def test_outdated_checkout_is_never_offered(provider, rules_version):
     async with restorable_shop(provider, rules_version) as shop:
@@ -68,7 +68,7 @@ async def test_hold_does_not_expire_during_a_provider_outage(provider):
     """The buyer may already have paid."""
     async with restorable_shop(provider, **ONE_SEAT) as shop:
         ada = await shop.check_out(await shop.order("Ada"))
-        await shop.platform.register(shop.event, person("Bo"))
+        await shop.platform.register(shop.event, order_body("Bo"))
         shop.reachable = False
         await shop.pay(ada)
         await asyncio.sleep(HOLD_OVER_S)
@@ -93,15 +93,15 @@ async def test_overpayment_through_an_outdated_checkout_is_refunded(pays_both):
 
 
 @PROVIDERS
-@RULES
+@BOTH_RULES_VERSIONS
 @in_simulated_time
 async def test_a_hold_ends_on_time_while_its_page_is_open(provider, rules_version):
     """The seat goes to the waitlist. A payment that Mollie accepts afterwards is refunded."""
     async with restorable_shop(provider, rules_version, **ONE_SEAT) as shop:
         ada = await shop.check_out(await shop.order("Ada"))
-        waiting = (await shop.platform.register(shop.event, person("Bo"))).json()["registration"]["id"]
+        waiting = (await shop.platform.register(shop.event, order_body("Bo"))).json()["registration"]["id"]
         await asyncio.sleep(HOLD_OVER_S)
-        assert [await status(shop.platform, ada.id), await status(shop.platform, waiting)] == [
+        assert [await fetch_status(shop.platform, ada.id), await fetch_status(shop.platform, waiting)] == [
             "expired",
             "held",
         ]
@@ -117,11 +117,11 @@ async def test_a_late_payment_gets_a_free_seat_even_without_a_webhook():
     async with restorable_shop("mollie", **ONE_SEAT) as shop:
         ada = await shop.check_out(await shop.order("Ada"))
         await asyncio.sleep(HOLD_OVER_S + 60)
-        assert await status(shop.platform, ada.id) == "expired"
+        assert await fetch_status(shop.platform, ada.id) == "expired"
         assert shop.double.pay(ada.page)
         await asyncio.sleep(200)
         assert await shop.balance(ada) == ("confirmed", 2500)
-        assert len(shop.double.asked) < 10
+        assert len(shop.double.received_requests) < 10
 
 
 @in_simulated_time
@@ -132,9 +132,9 @@ async def test_second_equal_refund_waits_an_hour_without_polling():
         await shop.cancel(ada, last_seat=True)
         await shop.cancel(ada)
         await asyncio.sleep(120)
-        requests = len(shop.double.asked)
+        requests = len(shop.double.received_requests)
         await asyncio.sleep(120)
-        assert (shop.refunds(ada), len(shop.double.asked)) == ([2000], requests)
+        assert (shop.refunds(ada), len(shop.double.received_requests)) == ([2000], requests)
         asyncio.get_running_loop().now_s += 3600
         await shop.settle()
         assert shop.refunds(ada) == await shop.reported_refunds(ada) == [2000, 2000]

@@ -63,14 +63,14 @@ class Purchase:
         assert (await cancel_as_attendee(self.platform, self.link, seat)).is_success
         await wait_for_refund_state(self.platform, self.events[0], f"{self.payment}-1", "on_its_way", "done")
 
-    async def fail(self):
+    async def fail_refund(self):
         """Make the provider report the first refund as failed."""
         await fail_first_refund(self.platform, self.provider, self.events[0], self.payment)
 
     async def wait_for_worker(self):
         """Wait until the worker has checked the payment again, and has nothing left to do."""
         payments = self.platform.service.features.online_payments
-        await payments.due_now("acme", self.payment, {})
+        await payments.make_due("acme", self.payment, {})
 
         async def is_idle():
             record = await payments.records.get("acme", self.payment)
@@ -158,7 +158,7 @@ async def test_a_rejected_refund_waits_for_the_organizers_retry(rules, monkeypat
 async def test_new_refund_does_not_resend_a_failed_one(rules):
     async with paid_purchase(rules) as ada:
         await ada.refund_ticket()
-        await ada.fail()
+        await ada.fail_refund()
         await cancel_as_attendee(ada.platform, ada.link)
         await wait_for_refund(ada.provider, ada.payment, 4000)
         await ada.wait_for_worker()
@@ -180,11 +180,11 @@ async def test_failed_refund_is_not_resent_after_a_write_conflict(rules, monkeyp
         async def lose_first_failure(record, value, **fields):
             if not lost and value.refunds[0].state == "failed":
                 lost.append(value)
-                await payments.due_now("acme", ada.payment, {})
+                await payments.make_due("acme", ada.payment, {})
             return await change(record, value, **fields)
 
         monkeypatch.setattr(payments.records, "change", lose_first_failure)
-        await ada.fail()
+        await ada.fail_refund()
         await ada.wait_for_worker()
         assert len(lost) == 1
         assert await ada.owed_amounts() == [4000]
@@ -195,7 +195,7 @@ async def test_failed_refund_is_not_resent_after_a_write_conflict(rules, monkeyp
 async def test_a_failed_refund_shrinks_when_it_pays_for_an_addon(rules):
     async with paid_purchase(rules) as ada:
         await ada.refund_ticket()
-        await ada.fail()
+        await ada.fail_refund()
         await ada.post("addons", {"seat": 1, "category": "meal"}, ada.link)
         assert await ada.owed_amounts() == [2500]
         await ada.platform.organizer.post(
@@ -212,7 +212,7 @@ async def test_a_failed_refund_that_was_made_by_hand_is_not_paid_twice(rules):
     """Manual refunds reduce the listed amount, and a later "returned in another way" records nothing."""
     async with paid_purchase(rules) as ada:
         await ada.refund_ticket()
-        await ada.fail()
+        await ada.fail_refund()
         await ada.post("payments", {"amount_minor": -1000})
         assert await ada.owed_amounts() == [3000]
         await ada.post("payments", {"amount_minor": -3000})
@@ -234,7 +234,7 @@ async def test_a_failed_refund_of_undecided_money_is_owed(rules):
     async with paid_purchase(rules, refund_steps=[], returning=True) as ada:
         await cancel_as_attendee(ada.platform, ada.link, seat=2)
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 4000})
-        await ada.fail()
+        await ada.fail_refund()
         await ada.wait_for_worker()
         assert await ada.owed_amounts() == [4000]
         assert ada.page.refunded_minor == 0
@@ -250,7 +250,7 @@ async def test_a_failed_refund_that_pays_the_price_again_is_listed_but_not_owed(
     async with paid_purchase(rules) as ada:
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 500})
         assert await ada.balance() == (7500, 500)
-        await ada.fail()
+        await ada.fail_refund()
         await ada.wait_for_worker()
         (problem,) = (await ada.platform.organizer.get(ada.problems_path)).json()["items"]
         assert [(refund["unsettled"], refund["owed"]) for refund in problem["refunds"]] == [(True, False)]
@@ -265,7 +265,7 @@ async def test_failed_refund_is_not_resent_if_the_payment_record_is_stale(rules)
         await ada.refund_ticket()
         await ada.wait_for_worker()
         before = await records.get("acme", ada.payment)
-        await ada.fail()
+        await ada.fail_refund()
         await ada.wait_for_worker()
         while await records.change(await records.get("acme", ada.payment), before.value) is None:
             pass
@@ -279,7 +279,7 @@ async def test_only_what_is_owed_counts_as_returned_in_another_way():
     async with paid_purchase(NEWEST_RULES) as ada:
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 500})
         await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
-        await ada.fail()
+        await ada.fail_refund()
         await ada.wait_for_worker()
         await cancel_as_attendee(ada.platform, ada.link, seat=2)
         await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-2", "on_its_way", "done")
@@ -334,7 +334,7 @@ async def test_a_late_payment_for_a_transferred_ticket_of_a_cancelled_event_is_r
 async def test_a_failed_refund_is_not_sent_again_after_rebooking(rules, upgrade_rules):
     async with paid_purchase(rules, series=True) as ada:
         await ada.refund_ticket()
-        await ada.fail()
+        await ada.fail_refund()
         await ada.rebook()
         if upgrade_rules:
             await ada.platform.adopt_newest_rules()
@@ -356,7 +356,7 @@ async def test_a_failed_refund_of_a_cancelled_occurrence_pays_for_another(rules)
         await ada.platform.organizer.post(f"/v1/events/{ada.events[0]}/cancel")
         await ada.post("money-returns", {})
         await wait_for_refund_state(ada.platform, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
-        await ada.fail()
+        await ada.fail_refund()
         new = (await ada.rebook())["registration"]
         await ada.wait_for_worker()
         assert await ada.balance(new) == (4000, 0)
@@ -426,7 +426,7 @@ async def test_an_old_failure_enters_the_account_after_the_update():
     """Only the amount still owed is entered, without a mail. It does not move with a transferred ticket."""
     async with paid_purchase(10) as ada:
         await ada.refund_ticket()
-        await ada.fail()
+        await ada.fail_refund()
         await ada.post("payments", {"amount_minor": -1000})
         await ada.post("transfer", BO | {"seat": 1})
         await ada.wait_for_worker()
@@ -448,7 +448,7 @@ async def test_rules_10_refund_that_fails_after_the_upgrade_is_owed():
     async with paid_purchase(10) as ada:
         await ada.refund_ticket()
         await ada.platform.adopt_newest_rules()
-        await ada.fail()
+        await ada.fail_refund()
         await ada.wait_for_worker()
         assert await ada.owed_amounts() == [4000]
         assert ada.page.refunded_minor == 0
@@ -462,7 +462,7 @@ async def test_an_old_refund_that_fails_is_not_mistaken_for_a_new_one():
         await ada.platform.adopt_newest_rules()
         await cancel_as_attendee(ada.platform, ada.link)
         await wait_for_recorded_refund(ada.platform, ada.provider, ada.payment, 8000)
-        await ada.fail()
+        await ada.fail_refund()
         refunds = (await ada.platform.ledger.registration(ada.registration)).account.refunds
         assert {refund.id.rpartition("-")[0]: refund.status for refund in refunds} == {
             f"{ada.payment}-1": RefundStatus.FAILED,
@@ -495,12 +495,12 @@ async def test_failure_in_rules_10_format_is_recorded_once_under_new_rules(monke
     """The commands were built for rules 10 just before the upgrade, but decided after it."""
 
     async with paid_purchase(NEWEST_RULES) as ada:
-        progress = ada.platform.service.base.submitter.gateway.progress[0]
+        progress = ada.platform.service.foundation.submitter.gateway.progress[0]
         with monkeypatch.context() as patch:
             patch.setattr(progress, "rules_version", 10)
             patch.setattr(type(progress), "record_rules_version", lambda _self, _version: None)
             await ada.refund_ticket()
-            await ada.fail()
+            await ada.fail_refund()
         await cancel_as_attendee(ada.platform, ada.link)
         await wait_for_refund(ada.provider, ada.payment, 4000)
         await ada.wait_for_worker()

@@ -11,18 +11,18 @@ import pytest
 
 from tests.support.payments.refunds import wait_for_recorded_refund
 from tests.support.payments.shop import (
-    TERMS,
+    ONLINE_PAYMENT,
     buy_in_test_mode,
     create_held_order,
     eventually,
+    fetch_status,
     online_shop,
     send_payment_webhook,
     start_online_payment,
-    status,
     wait_for_refund_state,
     wait_for_status,
 )
-from tests.support.platform import new_idempotency_key, person, running_platform
+from tests.support.platform import new_idempotency_key, order_body, running_platform
 from tests.support.printing import pages_of, text_of
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
@@ -46,7 +46,7 @@ async def test_payment_confirms_the_ticket_by_webhook_or_browser_return():
         provider.pay((await start_online_payment(platform, link))["id"])
         redirect = await platform.public.get(f"/r/{link}/paid")
         assert redirect.headers["location"].endswith("done=paid")
-        assert await status(platform, second) == "confirmed"
+        assert await fetch_status(platform, second) == "confirmed"
         listed = (await platform.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
         assert [item["state"] for item in listed] == ["paid", "paid"]
 
@@ -80,7 +80,7 @@ async def test_return_page_promises_no_tickets_for_a_cancelled_event():
 async def test_return_without_payment_does_not_claim_a_payment():
     """Tickets paid at the door are confirmed without a payment."""
     async with online_shop(payment={"online": {}, "at_door": True}) as (platform, _, event):
-        link = (await platform.register(event, person("Ada") | {"payment": "at_door"})).json()["link"]
+        link = (await platform.register(event, order_body("Ada") | {"payment": "at_door"})).json()["link"]
         redirect = (await platform.public.get(f"/r/{link}/paid")).headers["location"]
         assert "Payment received." not in (await platform.public.get(redirect)).text
 
@@ -245,7 +245,7 @@ async def test_payment_is_refused_without_a_valid_account():
             "/v1/payment-account", json={"provider": "stripe", "secret": "wrong"}
         )
         assert wrong.json()["errors"][0]["field"] == "/secret"
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**ONLINE_PAYMENT)
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         _, link = await create_held_order(platform, event)
         await platform.organizer.delete("/v1/payment-account")
@@ -356,7 +356,7 @@ async def test_refund_uses_the_original_provider_and_key_after_a_switch(monkeypa
     monkeypatch.setattr(first, "refund", recording_refund)
     async with running_platform(payment_providers={"stripe": first, "mollie": second}) as platform:
         await platform.wait_for_rules_adoption()
-        event = await platform.open_event(**TERMS)
+        event = await platform.open_event(**ONLINE_PAYMENT)
         for provider, secret in (("stripe", "rk_live_1"), ("mollie", "live_1")):
             account = {"provider": provider, "secret": secret}
             assert (await platform.organizer.put("/v1/payment-account", json=account)).status_code == 200
@@ -385,7 +385,7 @@ async def test_refund_uses_the_original_provider_and_key_after_a_switch(monkeypa
 async def test_page_of_a_registration_not_yet_in_the_ledger_reloads_automatically():
     async with running_platform() as platform:
         registration = (await platform.register(await platform.open_event())).json()["registration"]["id"]
-        link = platform.service.base.signer.link(registration[:-4] + "0000", holder=1)
+        link = platform.service.foundation.signer.link(registration[:-4] + "0000", holder=1)
         page = await platform.public.get(f"/r/{link}")
         assert page.status_code == 503
         assert "This page will reload automatically.<" in page.text
@@ -398,12 +398,12 @@ async def test_bank_transfer_details_precede_the_online_alternative():
         transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
         event = await platform.open_event(payment={"online": {}, "transfer": transfer})
         for method, offers_online in (("transfer", True), ("online", False)):
-            registration = (await platform.register(event, person(method) | {"payment": method})).json()[
+            registration = (await platform.register(event, order_body(method) | {"payment": method})).json()[
                 "registration"
             ]
             text = (
                 await platform.public.get(
-                    f"/r/{platform.service.base.signer.link(registration['id'], holder=1)}"
+                    f"/r/{platform.service.foundation.signer.link(registration['id'], holder=1)}"
                 )
             ).text
             assert ("Pay online" in text) is offers_online
@@ -469,7 +469,7 @@ async def test_ending_test_mode_deletes_only_registrations_paid_in_test_mode(aft
         ).is_success
         unpaid, unpaid_link = await create_held_order(platform, event, "Dan")
         old_checkout = await start_online_payment(platform, unpaid_link)
-        at_door = (await platform.register(event, person("Eve") | {"payment": "at_door"})).json()
+        at_door = (await platform.register(event, order_body("Eve") | {"payment": "at_door"})).json()
         door = platform.client(await platform.new_key("door"))
         listed = (await door.get(f"/v1/events/{event}/check-ins")).json()["tickets"]
         assert {row["status"] for row in listed if row["registration"] == registration} == {"practice"}
@@ -536,13 +536,13 @@ async def test_online_orders_are_refused_without_an_account_but_other_methods_wo
         text = (await platform.public.get(f"/e/{online_only}?step=details")).text
         assert "Buy now" not in text
         assert "because online payment isn’t set up" in text
-        assert problem_type(await platform.register(online_only, person("Ada"))) == "no_payment_account"
+        assert problem_type(await platform.register(online_only, order_body("Ada"))) == "no_payment_account"
         text = (await platform.public.get(f"/e/{online_or_door}?step=details")).text
         assert "Buy now" in text
         assert "Card or online" not in text
-        online = person("Ada") | {"payment": "online"}
+        online = order_body("Ada") | {"payment": "online"}
         assert problem_type(await platform.register(online_or_door, online)) == "no_payment_account"
-        registration = (await platform.register(online_or_door, person("Ada"))).json()["registration"]
+        registration = (await platform.register(online_or_door, order_body("Ada"))).json()["registration"]
         assert (registration["status"], registration["payment"]["method"]) == ("confirmed", "at_door")
 
 

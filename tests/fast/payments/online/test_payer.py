@@ -33,7 +33,7 @@ from tests.support.payments.shop import (
 from tests.support.platform import running_platform
 from tests.support.series.changes import series_mails
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
-from tests.support.site.order_page import read, sums
+from tests.support.site.order_page import amounts_by_kind, fetch_page_text
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.notification.mail.ticket_lines import balance_of
@@ -120,12 +120,12 @@ async def test_payers_page_shows_the_refund_without_naming_the_holder():
         await wait_for_recorded_refund(platform, provider, payment, 1250)  # 50% under the refund terms
         text = html.unescape((await platform.public.get(page)).text)
         assert "What you passed on" in text
-        assert sums(text)["Not decided yet"] == "€12.50"
+        assert amounts_by_kind(text)["Not decided yet"] == "€12.50"
         returned = await platform.organizer.post(f"/v1/registrations/{holder}/money-returns", json={})
         assert returned.status_code == 200, returned.text
         await wait_for_recorded_refund(platform, provider, payment, 2500)
         text = html.unescape((await platform.public.get(page)).text)
-        assert sums(text)["Refunded"] == "€25.00"
+        assert amounts_by_kind(text)["Refunded"] == "€25.00"
         assert "Bo" not in re.sub(r"<[^>]*>", "", text)
 
 
@@ -133,7 +133,7 @@ async def transfer_and_buy_dinner(platform, provider, event):
     """Transfer Ada's paid ticket to Bo, who buys a dinner. Return Bo's link and both payment ids."""
     registration, _, ada_payment = await buy_online(platform, provider, event)
     await platform.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
-    base = platform.service.base
+    base = platform.service.foundation
     stored = await base.ports.queries.registration(registration)
     link = base.signer.link(stored.id, stored.holder)
     body = {"seat": stored.seats[0].number, "category": "dinner"}
@@ -151,7 +151,7 @@ async def test_addon_is_refunded_to_the_holder_who_paid_for_it():
         link, ada_payment, bo_payment = await transfer_and_buy_dinner(platform, provider, event)
         page = (await platform.public.get(f"/r/{link}?lang=en")).text
         assert "Someone else paid for this ticket" not in page
-        dialog = await read(platform, f"/r/{link}/cancel")
+        dialog = await fetch_page_text(platform, f"/r/{link}/cancel")
         assert "You get €5 back To your card" in dialog
         assert TO_OTHER_PAYER in dialog
         assert "€12.50" not in page + dialog
@@ -163,7 +163,7 @@ async def test_addon_is_refunded_to_the_holder_who_paid_for_it():
             record.fact for record in await platform.ledger.facts(partition=0, after_seq=-1, limit=1_000)
         ]
         (after,) = [fact.registration for fact in facts if fact.kind == "registration.seat_cancelled"]
-        event_state = (await platform.service.base.event_cache.latest(event)).event
+        event_state = (await platform.service.foundation.event_cache.latest(event)).event
         balance = balance_of(after, event_state, platform.clock.now_ms())
         assert balance.sums()["refund"] == 500
 
@@ -184,13 +184,13 @@ async def test_payers_page_follows_the_ticket_through_a_rebooking():
     async with online_shop() as (platform, provider, _):
         _, events = await create_rebookable_series(platform, payment={"online": {}}, **WITH_DINNER)
         registration, link, payment = await buy_online(platform, provider, events[0])
-        base = platform.service.base
+        base = platform.service.foundation
         await platform.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO | {"seat": 1})
         (bo,) = await follow_transfers(
             base.ports.queries, await base.ports.queries.registration(registration)
         )
         moved = await submit_date_change(platform, base.signer.link(bo.id, bo.holder), events[1])
-        assert "You get" not in await read(platform, f"/r/{link}")
+        assert "You get" not in await fetch_page_text(platform, f"/r/{link}")
         await cancel_as_attendee(platform, re.findall(r"/r/(\w+)", moved.headers["location"])[0])
         await wait_for_recorded_refund(platform, provider, payment, 1250)
         assert "€12.50 was refunded" in (await platform.public.get(f"/r/{link}?lang=en")).text
@@ -257,7 +257,9 @@ async def test_refund_deadline_is_not_after_an_event_that_moved_earlier():
         body = {"starts_at": "2029-01-02T18:00", "ends_at": "2029-01-02T20:00", "full_refund_until": None}
         moved = await platform.organizer.patch(f"/v1/events/{event}", json=body)
         assert moved.status_code == 200, moved.text
-        assert "50% refund until 2 January 2029, 20:00" in await read(platform, f"/r/{link}/cancel")
+        assert "50% refund until 2 January 2029, 20:00" in await fetch_page_text(
+            platform, f"/r/{link}/cancel"
+        )
 
 
 async def test_mail_about_a_cancelled_date_does_not_suggest_asking_for_a_refund():
@@ -267,7 +269,7 @@ async def test_mail_about_a_cancelled_date_does_not_suggest_asking_for_a_refund(
         registration, _, _ = await buy_online(platform, provider, events[0])
         await platform.organizer.post(f"/v1/events/{events[0]}/cancel")
         stored = await platform.ledger.registration(registration)
-        cancelled = (await platform.service.base.event_cache.latest(events[0])).event
+        cancelled = (await platform.service.foundation.event_cache.latest(events[0])).event
         text = mail_text(NoticeKind.EVENT_CANCELLED, stored, cancelled, platform.clock.now_ms())
         assert "ask for a refund" not in text
         assert "you can also see there how you get your refund" in text
@@ -307,8 +309,8 @@ async def test_event_change_mail_promises_the_refund_to_the_payer():
         response = await platform.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
         assert response.status_code == 200, response.text
         await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
-        stored = await platform.service.base.ports.queries.registration(registration)
-        moved = (await platform.service.base.event_cache.latest(event)).event
+        stored = await platform.service.foundation.ports.queries.registration(registration)
+        moved = (await platform.service.foundation.event_cache.latest(event)).event
         text = mail_text(NoticeKind.EVENT_CHANGED, stored, moved, platform.clock.now_ms())
         assert re.search("a full refund until .* What someone else paid is refunded to them.", text)
         assert "you get" not in text
@@ -317,8 +319,8 @@ async def test_event_change_mail_promises_the_refund_to_the_payer():
 async def test_mails_after_the_event_omit_the_refund_terms():
     async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         registration, _, _ = await buy_online(platform, provider, event)
-        stored = await platform.service.base.ports.queries.registration(registration)
-        event_state = (await platform.service.base.event_cache.latest(event)).event
+        stored = await platform.service.foundation.ports.queries.registration(registration)
+        event_state = (await platform.service.foundation.event_cache.latest(event)).event
         before, after = (
             mail_text(NoticeKind.INVOICE, stored, event_state, at_ms, "{{ seats }}")
             for at_ms in (platform.clock.now_ms(), event_state.spec.ends_ms())

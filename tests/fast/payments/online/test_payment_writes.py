@@ -10,11 +10,11 @@ import pytest
 
 from tests.support.outages import in_simulated_time, simulated_platform
 from tests.support.payments.shop import (
-    TERMS,
+    ONLINE_PAYMENT,
     create_held_order,
+    fetch_status,
     send_payment_webhook,
     start_online_payment,
-    status,
 )
 from veltrix.domain import limits
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -75,7 +75,7 @@ async def running_purchase(crash_at=None):
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         registration, link = await create_held_order(
-            platform, await platform.open_event(**TERMS | REFUNDABLE)
+            platform, await platform.open_event(**ONLINE_PAYMENT | REFUNDABLE)
         )
         purchase = Purchase(platform, provider, link, crash_at)
         restart = asyncio.create_task(purchase.restart_after_crash())
@@ -94,7 +94,7 @@ async def test_an_ordinary_payment_is_written_four_times():
     async with running_purchase() as (purchase, registration, payment):
         await purchase.send(send_payment_webhook, payment)
         await asyncio.sleep(5)
-        assert await status(purchase.platform, registration) == "confirmed"
+        assert await fetch_status(purchase.platform, registration) == "confirmed"
         assert purchase.stages == STAGES
         record = await purchase.payments.records.get("acme", payment)
         assert 1 <= (record.document.due_ms - record.value.paid_ms) / limits.DAY_MS <= 2
@@ -108,7 +108,7 @@ async def test_a_crash_at_any_write_records_the_payment_once(number, is_stored):
         await purchase.send(send_payment_webhook, payment)
         await asyncio.sleep(limits.WORK_LEASE_S + 5)
         assert purchase.crashed.is_set()
-        order = await purchase.platform.service.base.ports.queries.registration(registration)
+        order = await purchase.platform.service.foundation.ports.queries.registration(registration)
         assert order.status == "confirmed"
         assert [received.arrived_minor for received in order.account.payments] == [2500]
         assert len(purchase.provider.pages) == 1
@@ -124,7 +124,7 @@ async def test_money_that_became_owed_during_a_crash_is_refunded():
     async with running_purchase((STAGES.index("paid"), False)) as (purchase, _, payment):
         await purchase.send(send_payment_webhook, payment)
         await purchase.crashed.wait()
-        purchase.payments.due_now = lambda *_: asyncio.sleep(0)
+        purchase.payments.make_due = lambda *_: asyncio.sleep(0)
         cancelled = await purchase.platform.public.post(f"/v1/registrations/{purchase.link}/cancel")
         assert cancelled.status_code == 200, cancelled.text
         await asyncio.sleep(limits.WORK_LEASE_S + 10)

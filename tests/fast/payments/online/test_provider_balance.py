@@ -74,7 +74,7 @@ async def settle_in_euros(shop, currency, price_minor, rate):
     terms = EVENT | {"slug": "abroad", "categories": [{"key": "std", "price": price}]}
     shop.event = await shop.platform.open_event(**terms)
     if shop.provider == "mollie":
-        account = {"provider": "mollie", "secret": shop.secret, "books_secret": mollie.BOOKS_KEY}
+        account = {"provider": "mollie", "secret": shop.secret, "books_secret": mollie.ACCESS_TOKEN}
         assert (await shop.platform.organizer.put("/v1/payment-account", json=account)).is_success
 
 
@@ -447,13 +447,13 @@ async def test_polling_of_old_payments_backs_off(provider):
     """Stripe allows 10,000 reads in a month without sales. The account's statement takes four a day."""
     async with restorable_shop(provider) as shop:
         buyers = [await shop.buy(name) for name in ("Ada", "Bo", "Cleo")]
-        shop.double.asked.clear()
+        shop.double.received_requests.clear()
         reads_by_month = []
         for month in range(14):
-            before = len(shop.double.asked)
+            before = len(shop.double.received_requests)
             for _ in range(30 if month < 2 else 3):
                 await skip_days(1 if month < 2 else 10)
-            reads = shop.double.asked[before:]
+            reads = shop.double.received_requests[before:]
             account_reads = sum(read.path_segments[0].startswith(("balance", "disputes")) for read in reads)
             assert account_reads <= 4 * 31
             reads_by_month.append(len(reads) - account_reads)

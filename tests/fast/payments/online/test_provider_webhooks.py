@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.clock import wall_clock
 from tests.support.payments.shop import (
-    TERMS,
+    ONLINE_PAYMENT,
     create_held_order,
     eventually,
     online_shop,
@@ -26,7 +26,7 @@ from veltrix.payments.online.throttle import ProviderThrottle
 
 async def until_disputed(platform, payment):
     async def is_disputed():
-        return (await platform.service.base.stores.payments.get("acme", payment)).value.disputed
+        return (await platform.service.foundation.stores.payments.get("acme", payment)).value.disputed
 
     await eventually(is_disputed)
 
@@ -95,7 +95,7 @@ async def test_webhook_skips_verification_only_for_the_known_mollie_id(name, suf
     async with running_platform(payment_providers={name: provider}) as platform:
         secret = {"mollie": "live_1", "stripe": "rk_live_1"}[name]
         await platform.organizer.put("/v1/payment-account", json={"provider": name, "secret": secret})
-        registration, link = await create_held_order(platform, await platform.open_event(**TERMS))
+        registration, link = await create_held_order(platform, await platform.open_event(**ONLINE_PAYMENT))
         payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
         provider.noticed = AsyncMock(return_value=payment)

@@ -24,14 +24,14 @@ from tests.support.payments.refund_files import RefundFileClient
 from tests.support.payments.refunds import cancel_as_attendee
 from tests.support.payments.restores import ALL_STORES, EVENT, RECORD_STORES, Buyer, restorable_shop
 from tests.support.platform import EVENT as PLAIN_EVENT
-from tests.support.platform import notices_of, person
-from tests.support.series.bookings import book, booking, paid_dates
+from tests.support.platform import notices_of, order_body
+from tests.support.series.bookings import book, booking_body, paid_dates
 from tests.support.series.courses import create_course_series
-from veltrix.domain.limits import INVOICE_QUIET_S, NEWEST_RULES
+from veltrix.domain.limits import INVOICE_DEBOUNCE_S, NEWEST_RULES
 from veltrix.payments.online.purchases import Purchases
 from veltrix.payments.online.refunds import OnlineRefundProcessor
 
-RULES = pytest.mark.parametrize("rules_version", [NEWEST_RULES, 10])
+BOTH_RULES_VERSIONS = pytest.mark.parametrize("rules_version", [NEWEST_RULES, 10])
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
 RESTORE_SCOPES = pytest.mark.parametrize("parts", [ALL_STORES, RECORD_STORES], ids=["everything", "records"])
 
@@ -48,7 +48,7 @@ def open_payment_items(report):
 @in_simulated_time
 async def test_restore_records_provider_activity_since_the_backup(provider, rules_version):
     async with restorable_shop(provider, rules_version) as shop:
-        shop.double.listed = 2
+        shop.double.page_size = 2
         ada, bo, eve, fay = [await shop.buy(name) for name in ("Ada", "Bo", "Eve", "Fay")]
         cleo, dan = await shop.order("Cleo"), await shop.check_out(await shop.order("Dan"))
         backup = await shop.back_up()
@@ -97,7 +97,7 @@ async def test_restore_records_provider_activity_since_the_backup(provider, rule
         assert report.passed or rules_version == 10  # old rules are an open item too
 
 
-@RULES
+@BOTH_RULES_VERSIONS
 @in_simulated_time
 async def test_records_that_are_older_than_the_log_are_completed(rules_version):
     """A cluster's log still has every command, so nothing is booked twice or reported as open."""
@@ -145,7 +145,7 @@ async def test_a_refund_that_only_the_log_knows_is_sent(provider):
         assert await shop.balance(ada) == ("cancelled", 500)
 
 
-@RULES
+@BOTH_RULES_VERSIONS
 @in_simulated_time
 async def test_reconciliation_waits_for_an_unreachable_provider_without_double_refunds(rules_version):
     """If the organizer unknowingly repeats a lost refund, it is not sent and is reported as a problem."""
@@ -206,13 +206,13 @@ async def test_a_forgotten_checkout_may_be_paid_after_the_restore(provider):
         assert await shop.differences() == []
 
 
-@RULES
+@BOTH_RULES_VERSIONS
 @in_simulated_time
 async def test_a_hold_ends_although_only_the_log_knows_its_checkout(rules_version):
     """Money that arrives after the expiry is treated as a late payment."""
     async with restorable_shop(rules_version=rules_version) as shop:
         ada = await shop.order("Ada")
-        response = await book(shop.platform, booking(await paid_dates(shop.platform, [5, 5])))
+        response = await book(shop.platform, booking_body(await paid_dates(shop.platform, [5, 5])))
         links = [date["link"] for date in response.json()["dates"]]
         dates = [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
         backup = await shop.back_up()
@@ -253,7 +253,7 @@ async def test_a_hold_with_a_forgotten_checkout_waits_for_the_provider(outage_s)
 @in_simulated_time
 async def test_a_payment_for_several_dates_is_divided_again(provider, parts):
     async with restorable_shop(provider) as shop:
-        response = await book(shop.platform, booking(await paid_dates(shop.platform, [5, 5])))
+        response = await book(shop.platform, booking_body(await paid_dates(shop.platform, [5, 5])))
         links = [date["link"] for date in response.json()["dates"]]
         dates = [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
         backup = await shop.back_up()
@@ -267,7 +267,8 @@ async def paid_booking(shop, **overrides):
     """Return three dates paid with one payment, each refundable by 2000 minor units."""
     events = await paid_dates(shop.platform, [5] * 3, refund_steps=EVENT["refund_steps"])
     links = [
-        date["link"] for date in (await book(shop.platform, booking(events, **overrides))).json()["dates"]
+        date["link"]
+        for date in (await book(shop.platform, booking_body(events, **overrides))).json()["dates"]
     ]
     dates = [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
     await shop.pay(await shop.check_out(dates[0]))
@@ -338,11 +339,11 @@ async def test_a_refund_in_the_dashboard_corrects_the_invoice_of_a_booking():
     async with restorable_shop() as shop:
         await shop.platform.organizer.put("/v1/invoice-details", json=SELLER)
         dates = await paid_booking(shop, invoice=COMPANY)
-        await advance_hours(INVOICE_QUIET_S + 10)
+        await advance_hours(INVOICE_DEBOUNCE_S + 10)
         assert await invoices(shop.platform, dates[0].id) == [(False, 7500)]
         shop.double.refund_in_dashboard(dates[0].page, 3000)
         await shop.settle()
-        await advance_hours(INVOICE_QUIET_S + 10)
+        await advance_hours(INVOICE_DEBOUNCE_S + 10)
         assert sum([(await shop.balance(date))[1] for date in dates]) == 4500
         assert await invoices(shop.platform, dates[0].id) == [(False, 7500), (True, 7500), (False, 4500)]
 
@@ -350,7 +351,7 @@ async def test_a_refund_in_the_dashboard_corrects_the_invoice_of_a_booking():
 @in_simulated_time
 async def test_a_payment_is_divided_if_the_backup_has_the_checkout_of_only_one_date(monkeypatch):
     async with restorable_shop() as shop:
-        response = await book(shop.platform, booking(await paid_dates(shop.platform, [5, 5])))
+        response = await book(shop.platform, booking_body(await paid_dates(shop.platform, [5, 5])))
         links = [date["link"] for date in response.json()["dates"]]
         dates = [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
         open_checkout = Purchases._open
@@ -442,7 +443,7 @@ async def test_restore_works_with_a_narrow_key_and_skips_other_installations():
         assert json.dumps(report.to_json())
 
 
-@RULES
+@BOTH_RULES_VERSIONS
 @PROVIDERS
 @in_simulated_time
 async def test_a_refund_in_the_dashboard_is_not_made_again(provider, rules_version):
@@ -462,7 +463,7 @@ async def test_a_refund_in_the_dashboard_is_not_made_again(provider, rules_versi
         assert await shop.differences() == []
 
 
-@RULES
+@BOTH_RULES_VERSIONS
 @in_simulated_time
 async def test_a_refund_that_the_organizer_has_recorded_is_not_booked_again(rules_version):
     """Earlier releases asked organizers to record refunds from the dashboard by hand."""
@@ -502,12 +503,12 @@ async def test_an_unknown_payer_is_exported_and_erased():
         assert open_payment_items(await shop.restore()) == [("unknown_payment", None, 2500)]
 
 
-@RULES
+@BOTH_RULES_VERSIONS
 @in_simulated_time
 async def test_the_payer_is_named_for_a_refunded_ticket_that_was_transferred(rules_version):
     async with restorable_shop(rules_version=rules_version) as shop:
         cyd = await shop.buy("Cyd")
-        await shop.post(f"/v1/registrations/{cyd.id}/transfer", contact=person("Gus")["contact"])
+        await shop.post(f"/v1/registrations/{cyd.id}/transfer", contact=order_body("Gus")["contact"])
         backup = await shop.back_up()
         shop.double.refund_in_dashboard(cyd.page, 2500)
         assert open_payment_items(await shop.restore(backup)) == [
@@ -519,7 +520,7 @@ async def test_the_payer_is_named_for_a_refunded_ticket_that_was_transferred(rul
 async def test_the_refunded_dates_of_one_payment_are_one_item():
     async with restorable_shop() as shop:
         events = await paid_dates(shop.platform, [5] * 3)
-        link = (await book(shop.platform, booking(events))).json()["dates"][0]["link"]
+        link = (await book(shop.platform, booking_body(events))).json()["dates"][0]["link"]
         ada = await shop.pay(
             await shop.check_out(Buyer(shop.platform.signer.read_link(link).registration, link))
         )
@@ -545,7 +546,9 @@ async def test_a_lost_booking_is_paid_again_by_assignment():
         events = await paid_dates(shop.platform, [5] * 3)
 
         async def book_dates():
-            links = [date["link"] for date in (await book(shop.platform, booking(events))).json()["dates"]]
+            links = [
+                date["link"] for date in (await book(shop.platform, booking_body(events))).json()["dates"]
+            ]
             return [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
 
         backup = await shop.back_up()
@@ -588,7 +591,7 @@ async def test_the_bank_refund_of_a_booking_is_one_open_item():
         _, events = await create_course_series(
             shop.platform, payment=terms, categories=PLAIN_EVENT["categories"]
         )
-        response = await book(shop.platform, booking(events, payment="transfer"))
+        response = await book(shop.platform, booking_body(events, payment="transfer"))
         links = [date["link"] for date in response.json()["dates"]]
         dates = [Buyer(shop.platform.signer.read_link(link).registration, link) for link in links]
         for date in dates:

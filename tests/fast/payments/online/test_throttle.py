@@ -12,12 +12,12 @@ from tests.support.manual_clock import ManualClock
 from tests.support.money_stories.in_process import VirtualClock
 from tests.support.outages import in_simulated_time, simulated_platform
 from tests.support.payments.shop import (
-    TERMS,
+    ONLINE_PAYMENT,
     create_held_order,
+    fetch_status,
     online_shop,
     send_payment_webhook,
     start_online_payment,
-    status,
 )
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.payments.online.throttle import Endpoint, ProviderThrottle
@@ -92,13 +92,13 @@ async def test_processes_converge_to_fair_shares_with_few_refusals(processes):
 def test_simultaneous_refusals_slow_down_once_and_recover_within_a_minute():
     clock = ManualClock()
     throttle = ProviderThrottle(clock)
-    full = throttle.per_s
+    full = throttle.requests_per_s
     throttle.slow_down()
-    slowed = throttle.per_s
+    slowed = throttle.requests_per_s
     throttle.slow_down()
-    assert throttle.per_s == slowed < full
+    assert throttle.requests_per_s == slowed < full
     clock.ms += 60_000
-    assert throttle.per_s == full
+    assert throttle.requests_per_s == full
 
 
 @in_simulated_time
@@ -108,7 +108,7 @@ async def test_a_buyer_who_has_paid_does_not_wait_behind_checkouts():
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
-        event = await platform.open_event(**TERMS | {"pools": [{"key": "main", "capacity": 200}]})
+        event = await platform.open_event(**ONLINE_PAYMENT | {"pools": [{"key": "main", "capacity": 200}]})
         (first, link), *others = [
             await create_held_order(platform, event, f"Buyer{number}") for number in range(150)
         ]
@@ -121,7 +121,7 @@ async def test_a_buyer_who_has_paid_does_not_wait_behind_checkouts():
         await send_payment_webhook(platform, payment)
         redirect = await platform.public.get(f"/r/{link}/paid")
         assert redirect.headers["location"].endswith("done=paid")
-        assert await status(platform, first) == "confirmed"
+        assert await fetch_status(platform, first) == "confirmed"
         records = platform.service.features.online_payments.records
         assert sum([not (await records.get("acme", record.id)).value.url for record in waiting]) > 50
 
@@ -181,7 +181,7 @@ async def test_simultaneous_buyers_need_one_request_each():
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
-        event = await platform.open_event(**TERMS | {"pools": [{"key": "main", "capacity": 200}]})
+        event = await platform.open_event(**ONLINE_PAYMENT | {"pools": [{"key": "main", "capacity": 200}]})
         links = [(await create_held_order(platform, event, f"Buyer{number}"))[1] for number in range(100)]
         provider.open = open_slowly
         await asyncio.gather(*(start_online_payment(platform, link) for link in links))

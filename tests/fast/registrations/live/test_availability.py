@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 
-from tests.support.platform import fast_settings, person, running_platform, until
+from tests.support.platform import fast_settings, order_body, running_platform, until
 from tests.support.registrations.streams import StreamClient
 from veltrix.domain.identifiers import partition_of
 from veltrix.web.event_streams import is_disconnected
@@ -23,7 +23,7 @@ async def test_seats_are_pushed_as_they_change():
         watcher = StreamClient(platform, f"/v1/events/{event}/seats/stream")
         await watcher.until(lambda: len(watcher.events) == 1)
         assert watcher.status == 200
-        await platform.register(event, person("Ada", 2))
+        await platform.register(event, order_body("Ada", 2))
         await watcher.until(lambda: len(watcher.events) == 2)
         name, _, seats = watcher.events[1]
         assert name == "seats"
@@ -33,7 +33,7 @@ async def test_seats_are_pushed_as_they_change():
         watcher.disconnect()
         async with asyncio.timeout(30):
             await watcher.task  # the next heartbeat detects the disconnect
-        assert len(platform.service.base.hub) == 0
+        assert len(platform.service.foundation.stream_hub) == 0
 
 
 async def test_resumed_stream_does_not_repeat_unchanged_counts():
@@ -109,7 +109,7 @@ async def test_slow_watcher_skips_to_the_latest_state_without_blocking_others():
         slow.reading.clear()
         for number in range(5):
             count = len(fast.events)
-            await platform.register(event, person(f"P{number}"))
+            await platform.register(event, order_body(f"P{number}"))
             await fast.until(lambda count=count: len(fast.events) > count)
         slow.reading.set()
         await slow.until(lambda: slow.events[-1][2] == fast.events[-1][2])
@@ -128,7 +128,7 @@ async def test_watcher_that_stops_reading_is_dropped():
         async with asyncio.timeout(30):
             await asyncio.wait([stuck.task])
         assert stuck.task.cancelled()
-        assert len(platform.service.base.hub) == 0
+        assert len(platform.service.foundation.stream_hub) == 0
 
 
 async def test_pending_request_streams_its_position_and_then_its_decision():
@@ -136,7 +136,7 @@ async def test_pending_request_streams_its_position_and_then_its_decision():
         event = await platform.open_event()
         await platform.stop_processing()
         responses = [
-            await platform.register(event, person(f"P{n}"), prefer="respond-async") for n in range(3)
+            await platform.register(event, order_body(f"P{n}"), prefer="respond-async") for n in range(3)
         ]
         location = responses[2].headers["location"]
         watcher = StreamClient(platform, f"{location}/stream")
@@ -160,7 +160,7 @@ async def test_pending_request_streams_its_position_and_then_its_decision():
 async def test_a_refusal_is_streamed_as_its_problem():
     async with running_platform(FAST_STREAMS) as platform:
         event = await platform.open_event()
-        response = await platform.register(event, person(seats=11), prefer="respond-async")
+        response = await platform.register(event, order_body(seats=11), prefer="respond-async")
         watcher = StreamClient(platform, f"{response.headers['location']}/stream")
         await watcher.task
         assert watcher.events[-1][2]["refusal"] == "party_too_large"
@@ -217,7 +217,7 @@ async def test_head_request_does_not_keep_a_stream_open():
         async with asyncio.timeout(30):
             await watcher.task
         assert (watcher.status, watcher.text) == (200, "")
-        await until(lambda: not len(platform.service.base.hub))
+        await until(lambda: not len(platform.service.foundation.stream_hub))
 
 
 async def test_stream_retries_a_failed_ledger_read():
@@ -297,7 +297,7 @@ async def test_only_organizers_watch_the_pool_of_a_hidden_ticket():
         organizer.scope["headers"].append((b"authorization", f"Bearer {platform.key}".encode()))
         await visitor.until(lambda: visitor.events)
         await organizer.until(lambda: organizer.events)
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         for watcher, keys in (visitor, {"main"}), (organizer, {"main", "press"}):
             await watcher.until(lambda watcher=watcher: len(watcher.events) == 2)
             assert {pool["key"] for pool in watcher.events[1][2]["pools"]} == keys

@@ -13,12 +13,12 @@ from typing import Any
 
 import pytest
 
-from tests.support.platform import EVENT, Platform, fast_settings, person, running_platform, until
+from tests.support.platform import EVENT, Platform, fast_settings, order_body, running_platform, until
 from tests.support.registrations.streams import StreamClient
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
+from veltrix.ports.notification.notices import Notice, NoticeStatus, PlannedNotices, Result
 from veltrix.registrations.live.changes import EventFactCache, EventFactSource
 
 FAST_STREAMS = fast_settings(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
@@ -51,8 +51,8 @@ async def test_stream_delivers_its_events_facts_in_order_without_personal_data()
         await stream.until(lambda: stream.events)
         assert (stream.events[0][0], stream.events[0][2]["missed"]) == ("begin", False)
         await platform.register(other)
-        await platform.register(event, person("Ada"))
-        await platform.register(event, person("Bob", 9))
+        await platform.register(event, order_body("Ada"))
+        await platform.register(event, order_body("Bob", 9))
         await stream.until(lambda: len(kinds(stream)) == 2)
         assert kinds(stream) == ["veltrix.registration.confirmed.v1", "veltrix.registration.refused.v1"]
         ids = [event_id for _, event_id, _ in stream.events]
@@ -70,17 +70,17 @@ async def test_resumed_stream_gets_missed_facts_from_the_cache_or_the_ledger():
         await stream.until(lambda: len(kinds(stream)) == 1)
         last_id = stream.events[-1][1]
         for number in range(4):
-            await platform.register(event, person(f"P{number}"))
+            await platform.register(event, order_body(f"P{number}"))
         await stream.until(lambda: len(kinds(stream)) == 5)
         resumed = OrganizerListener(platform, f"/v1/events/{event}/stream", last_id)
         await resumed.until(lambda: len(kinds(resumed)) == 4)
         assert resumed.events == stream.events[-4:]
         await disconnect(stream, resumed)
-        await platform.register(event, person("late"))
+        await platform.register(event, order_body("late"))
         late = OrganizerListener(platform, f"/v1/events/{event}/stream", last_id)  # the cache was dropped
         await late.until(lambda: len(kinds(late)) == 5)
         assert late.events[:4] == resumed.events
-        await platform.register(event, person("later"))
+        await platform.register(event, order_body("later"))
         await late.until(lambda: len(kinds(late)) == 6)
         assert len({event_id for _, event_id, _ in late.events}) == 6
         await disconnect(late)
@@ -92,7 +92,7 @@ async def test_resume_id_accepts_padded_and_plain_sequence_numbers():
         stream = OrganizerListener(platform, f"/v1/events/{event}/stream")
         await stream.until(lambda: stream.events)
         for name in ("Ada", "Bob"):
-            await platform.register(event, person(name))
+            await platform.register(event, order_body(name))
         await stream.until(lambda: len(kinds(stream)) == 2)
         first = stream.events[1][2]
         partition = first["id"].partition("-")[0]
@@ -111,9 +111,9 @@ async def test_facts_missing_from_the_feed_are_read_from_the_ledger():
         await stream.until(lambda: stream.events)
         apply = platform.service._facts._apply
         platform.service._facts._apply = lambda _: None  # drop published facts
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         platform.service._facts._apply = apply
-        await platform.register(event, person("Bob"))
+        await platform.register(event, order_body("Bob"))
         await stream.until(lambda: len(kinds(stream)) == 2)
         assert [data["data"]["registration"]["version"] for _, _, data in stream.events[1:]] == [1, 1]
         assert len({event_id for _, event_id, _ in stream.events[1:]}) == 2
@@ -125,7 +125,7 @@ async def test_outdated_or_invalid_resume_id_is_reported_as_missed(monkeypatch: 
     async with running_platform(FAST_STREAMS) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 50}])
         for number in range(5):
-            await platform.register(event, person(f"P{number}"))
+            await platform.register(event, order_body(f"P{number}"))
         for last_id in ("0-1", "0-999999", "7-1", "nonsense", "0-" + "9" * 90):
             stream = OrganizerListener(platform, f"/v1/events/{event}/stream", last_id)
             await stream.until(lambda stream=stream: stream.events)
@@ -142,13 +142,15 @@ async def test_stream_resumes_with_an_id_from_another_process():
         first = OrganizerListener(platform, path)
         await first.until(lambda: first.events)
         for name in ("Ada", "Bob"):
-            await platform.register(other, person(name))
+            await platform.register(other, order_body(name))
         newer = EventFactSource(
-            platform.service.base.ports.queries,
-            platform.service.base.settings,
-            EventFactCache(platform.service.base.ports.queries, platform.service.base.settings, event),
+            platform.service.foundation.ports.queries,
+            platform.service.foundation.settings,
+            EventFactCache(
+                platform.service.foundation.ports.queries, platform.service.foundation.settings, event
+            ),
         )
-        first_update = await newer.news("")  # like a process with an empty cache
+        first_update = await newer.next_event("")  # like a process with an empty cache
         assert first_update is not None
         resumed = OrganizerListener(platform, path, first_update[1])
         await resumed.until(lambda: ": beat" in resumed.text)
@@ -237,7 +239,7 @@ async def test_organizer_and_holder_streams_share_one_limit():
 
 async def register(platform: Platform, event: str, name: str = "Ada") -> dict[str, Any]:
     """Register a person and return the response body."""
-    response = await platform.register(event, person(name))
+    response = await platform.register(event, order_body(name))
     assert response.status_code == 201, response.text
     body: dict[str, Any] = response.json()
     return body
@@ -262,8 +264,8 @@ async def test_a_holder_sees_the_registration_as_it_changes():
         await resumed.until(lambda: ": beat" in resumed.text)
         assert resumed.events == []
         await disconnect(holder, resumed)
-        assert platform.service.features.registrations.changes._by_registration == {}
-        assert platform.service.features.registrations.changes._by_event == {}
+        assert platform.service.features.registrations.changes._clients_by_registration == {}
+        assert platform.service.features.registrations.changes._clients_by_event == {}
 
 
 async def test_holder_sees_the_delivery_status_of_their_own_notices(monkeypatch: pytest.MonkeyPatch):
@@ -283,8 +285,8 @@ async def test_holder_sees_the_delivery_status_of_their_own_notices(monkeypatch:
         holder = StreamClient(platform, f"/v1/registrations/{created['link']}/stream")
         await holder.until(lambda: len(holder.events) == 2)
         assert holder.events[1][2]["items"] == []
-        await platform.notices.record(0, 0, 1, Planned([former_holders_notice, notice]))
-        await platform.register(event, person("Other"))
+        await platform.notices.record(0, 0, 1, PlannedNotices([former_holders_notice, notice]))
+        await platform.register(event, order_body("Other"))
         await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "Elsewhere"})  # wakes the holder
         await holder.until(lambda: holder.events[-1][2].get("items"))
         [item] = holder.events[-1][2]["items"]

@@ -14,7 +14,7 @@ from tests.support.console.browsing import mails, running_console
 from tests.support.invoices.business import sheets_of_month, text_of_pdf
 from tests.support.payments.shop import eventually
 from tests.support.platform import new_idempotency_key, running_platform
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.course_transfers import (
     ACCOUNT,
     book_course_by_transfer,
@@ -23,7 +23,7 @@ from tests.support.series.course_transfers import (
 )
 from tests.support.series.courses import create_course_series
 from tests.support.series.priced_dates import PRICED, TIMES, balances
-from tests.support.site.order_page import sums
+from tests.support.site.order_page import amounts_by_kind
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import instant_ms
 
@@ -38,7 +38,9 @@ async def test_page_mail_and_invoice_ask_for_the_same_transfer():
         reference = reference_on(page)
         assert "Scan with your banking app" in page
         assert re.findall(r"Please transfer (\S+)", page) == ["€150"]
-        last_date_url = platform.service.base.links.page(platform.service.base.signer.link(ids[-1], 1))
+        last_date_url = platform.service.foundation.links.page(
+            platform.service.foundation.signer.link(ids[-1], 1)
+        )
         assert (
             reference_on((await platform.public.get(last_date_url[last_date_url.index("/r/") :])).text)
             == reference
@@ -69,12 +71,16 @@ async def test_bank_statement_pays_all_dates_and_reimport_records_nothing():
         page_path, ids, payments = await book_course_by_transfer(platform)
         reference = reference_on((await platform.public.get(page_path)).text)
         first, second = f"{reference} first;60,00", f"{reference} rest;90,00"
-        assert [item["result"] for item in (await payments.send(first))["payments"]] == ["recorded"]
+        assert [item["result"] for item in (await payments.import_statement(first))["payments"]] == [
+            "recorded"
+        ]
         assert await balances(platform, ids) == [2500, 2500, 1000, 0, 0, 0]
         assert "Please transfer €90 " in (await platform.public.get(page_path)).text
         assert "To pay: €90" in mails(platform)[-1][1].get_body(("plain",)).get_content()
         for results in (["known", "recorded"], ["known", "known"]):
-            assert [item["result"] for item in (await payments.send(first, second))["payments"]] == results
+            assert [
+                item["result"] for item in (await payments.import_statement(first, second))["payments"]
+            ] == results
         assert await balances(platform, ids) == [2500] * 6
         assert [mail["subject"].split(":")[0] for _, mail in mails(platform)[1:]] == ["Payment received"] * 2
         second_mail = mails(platform)[-1][1].get_body(("plain",)).get_content()
@@ -89,7 +95,7 @@ async def test_import_skips_course_payments_already_recorded_manually(manual_eur
         for euros in manual_euros:
             await member.open(f"/console/events/{payments.event}/people/{ids[0]}")
             await member.send({"action": "paid_all", "amount": str(euros), "source": "transfer"})
-        report = await payments.send(*(f"{reference};{euros},00" for euros in manual_euros))
+        report = await payments.import_statement(*(f"{reference};{euros},00" for euros in manual_euros))
         assert [item.get("reason") for item in report["payments"]] == ["recorded_before"] * len(manual_euros)
         assert sum(await balances(platform, ids)) == sum(manual_euros) * 100
 
@@ -99,11 +105,11 @@ async def test_cancelled_course_has_one_refund_total_and_one_refund_account():
     async with invoicing_platform() as platform:
         refund_terms = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
         page_path, ids, payments = await book_course_by_transfer(platform, refund_terms)
-        await payments.send(f"{reference_on((await platform.public.get(page_path)).text)};85,00")
+        await payments.import_statement(f"{reference_on((await platform.public.get(page_path)).text)};85,00")
         page_path = page_path.partition("?")[0]
         await platform.public.post(f"{page_path}/dates/cancel", data={"key": new_idempotency_key()})
         page = (await platform.public.get(page_path)).text
-        assert sums(page) == {"Fee": "€75.00", "Paid": "€85.00", "You get back": "€10.00"}
+        assert amounts_by_kind(page) == {"Fee": "€75.00", "Paid": "€85.00", "You get back": "€10.00"}
 
         account = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
         assert (await platform.public.post(f"{page_path}/refund-account", data=account)).status_code == 303
@@ -116,7 +122,10 @@ async def test_cancelled_course_has_one_refund_total_and_one_refund_account():
         assert "can’t be changed" in (await platform.public.get(page_path)).text
         assert (await platform.organizer.post(f"{files}/{file}/sent")).is_success
         page = (await platform.public.get(page_path)).text
-        assert (sums(page)["Refunded"], sums(page).get("You get back")) == ("€10.00", None)
+        assert (amounts_by_kind(page)["Refunded"], amounts_by_kind(page).get("You get back")) == (
+            "€10.00",
+            None,
+        )
 
 
 async def test_page_shows_the_part_of_a_refund_sent_by_bank_transfer():
@@ -124,7 +133,7 @@ async def test_page_shows_the_part_of_a_refund_sent_by_bank_transfer():
     async with invoicing_platform() as platform:
         refund_terms = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
         _, events = await create_course_series(platform, **refund_terms)
-        link = (await book(platform, booking(events, payment="at_door"))).json()["dates"][-1]["link"]
+        link = (await book(platform, booking_body(events, payment="at_door"))).json()["dates"][-1]["link"]
         dates = (await platform.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
         for item, source in zip(dates, ["transfer"] * 2 + ["at_door"] * 4, strict=True):
             paid = await platform.organizer.post(
@@ -135,7 +144,7 @@ async def test_page_shows_the_part_of_a_refund_sent_by_bank_transfer():
         page_path = f"/r/{link}"
         await platform.public.post(f"{page_path}/dates/cancel", data={"key": new_idempotency_key()})
         page = (await platform.public.get(page_path)).text
-        assert sums(page)["You get back"] == "€150.00"
+        assert amounts_by_kind(page)["You get back"] == "€150.00"
         assert "€50 by bank transfer." in page
         assert "Which account should a refund by bank transfer go to?" in page
 
@@ -144,7 +153,7 @@ async def test_a_payment_without_a_reference_is_suggested_for_all_dates():
     """The payment is matched by its amount, which is the total of all dates."""
     async with invoicing_platform() as platform:
         _, ids, payments = await book_course_by_transfer(platform)
-        await payments.send("pottery;150,00")
+        await payments.import_statement("pottery;150,00")
         path = f"/v1/events/{payments.event}/payment-questions"
         (question,) = (await platform.organizer.get(path)).json()["items"]
         assert [(item["registration"], item["due_minor"]) for item in question["suggestion"]] == [
@@ -160,7 +169,7 @@ async def test_a_payment_without_a_reference_is_suggested_for_all_dates():
 async def test_console_assigns_an_unmatched_payment_to_the_whole_course():
     async with running_console() as (platform, _, sign_in):
         _, ids, payments = await book_course_by_transfer(platform)
-        await payments.send("pottery;150,00")
+        await payments.import_statement("pottery;150,00")
         (question,) = await payments.questions()
         member = await sign_in()
         page = await member.open(f"/console/events/{payments.event}/payments?payment={question['id']}")
@@ -178,7 +187,7 @@ async def test_imported_transfer_keeps_the_bank_statement_date(text):
     async with invoicing_platform() as platform:
         page_path, ids, payments = await book_course_by_transfer(platform)
         wall_clock.move_to("2031-02-02T12:00")
-        await payments.send(
+        await payments.import_statement(
             text.format(reference=reference_on((await platform.public.get(page_path)).text)) + ";150,00"
         )
         for question in await payments.questions():
@@ -193,7 +202,7 @@ async def test_imported_transfer_keeps_the_bank_statement_date(text):
 async def test_accounting_export_links_the_course_payment_to_its_invoice():
     async with invoicing_platform() as platform:
         page_path, _, payments = await book_course_by_transfer(platform, invoice="true")
-        await payments.send(f"{reference_on((await platform.public.get(page_path)).text)};150,00")
+        await payments.import_statement(f"{reference_on((await platform.public.get(page_path)).text)};150,00")
         (invoice,), money_rows, _, _ = await sheets_of_month(platform)
         assert [row[3] for row in money_rows] == [invoice[0]]
 
@@ -220,7 +229,7 @@ async def test_rules_12_refuse_one_transfer_for_individually_sold_dates():
     """Under version 12 of the decision rules, the dates would be confirmed before they are paid."""
     async with running_platform(rules_version=12) as platform:
         refused = await book(
-            platform, booking(await open_dates(platform, [3, 3], **PRICED), payment="transfer")
+            platform, booking_body(await open_dates(platform, [3, 3], **PRICED), payment="transfer")
         )
         assert refused.json()["type"].endswith("dates_refused")
 

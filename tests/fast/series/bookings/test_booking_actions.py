@@ -7,12 +7,12 @@ A booking has one registration per date, and a course is a series that can only 
 import re
 
 from tests.support.console.browsing import mails, running_console
-from tests.support.platform import new_idempotency_key, person, running_platform
-from tests.support.series.bookings import book, booking
-from tests.support.series.date_changes import registration, submit_date_change
+from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.series.bookings import book, booking_body
+from tests.support.series.date_changes import fetch_registration, submit_date_change
 from tests.support.series.priced_dates import PRICED, TIMES, balances, book_priced_dates
 from tests.support.series.series import create_weekly_series
-from tests.support.series.series import dates as dates_of
+from tests.support.series.series import fetch_dates as dates_of
 
 
 async def test_one_payment_is_split_across_all_dates_with_one_mail():
@@ -104,7 +104,7 @@ async def test_page_and_console_link_to_the_other_dates_after_a_rebooking():
         event = await platform.open_event(**TIMES, **PRICED)
         series = await create_weekly_series(platform, event=event, changeable_until=24)
         events = [date["event"] for date in await dates_of(platform, series)]
-        created = (await book(platform, booking(events[:3], payment="at_door"))).json()["dates"]
+        created = (await book(platform, booking_body(events[:3], payment="at_door"))).json()["dates"]
         rebooked = await submit_date_change(platform, created[1]["link"], events[4])
         rebooked_link = rebooked.headers["location"].split("/r/")[1].partition("?")[0]
         links = [created[0]["link"], created[2]["link"], rebooked_link]
@@ -115,7 +115,7 @@ async def test_page_and_console_link_to_the_other_dates_after_a_rebooking():
                 other_link for other_link in links if other_link != link
             ]
             assert "€75<" in dates_section
-        ids = [(await registration(platform, link))["id"] for link in links]
+        ids = [(await fetch_registration(platform, link))["id"] for link in links]
         path = f"/console/events/{events[0]}/people/{ids[0]}"
         page = await member.open(path)
         assert re.findall(r'<li>\s*<div>\s*<a href="/console/events/\w+/people/(\w+)"', page) == ids[1:]
@@ -138,7 +138,7 @@ async def test_public_can_book_and_cancel_a_course_only_as_a_whole():
             409,
             "only_together",
         )
-        assert (await book(platform, booking(events[1:], payment="at_door"))).status_code == 409
+        assert (await book(platform, booking_body(events[1:], payment="at_door"))).status_code == 409
         date_page = (await platform.public.get(f"/e/{events[1]}")).text
         assert "All dates are booked together." in date_page
         assert "See the whole course" in date_page
@@ -164,6 +164,6 @@ async def test_public_can_book_and_cancel_a_course_only_as_a_whole():
         cancelled = await platform.public.post(f"/r/{link}/dates/cancel", data={"key": new_idempotency_key()})
         assert "Your dates are cancelled." in (await platform.public.get(cancelled.headers["location"])).text
         assert (
-            await platform.organizer.post(f"/v1/events/{events[0]}/registrations", json=person())
+            await platform.organizer.post(f"/v1/events/{events[0]}/registrations", json=order_body())
         ).is_success
         assert (await platform.public.get(f"/e/acme/{series}")).status_code == 200

@@ -14,20 +14,20 @@ import pytest
 from tests.support.console.browsing import mails
 from tests.support.payments.shop import (
     eventually,
+    fetch_status,
     online_shop,
     send_payment_webhook,
     start_online_payment,
-    status,
     wait_for_status,
 )
-from tests.support.payments.transfers import TERMS as BY_TRANSFER
-from tests.support.platform import EVENT, new_idempotency_key, person, running_platform
-from tests.support.series.bookings import FREE, book, booking, open_dates, paid_dates
+from tests.support.payments.transfers import TRANSFER_PAYMENT as BY_TRANSFER
+from tests.support.platform import EVENT, new_idempotency_key, order_body, running_platform
+from tests.support.series.bookings import FREE, book, booking_body, open_dates, paid_dates
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.processes import simulate
 from tests.support.series.series import create_weekly_series
-from tests.support.series.series import dates as dates_of
-from tests.support.site.order_page import read
+from tests.support.series.series import fetch_dates as dates_of
+from tests.support.site.order_page import fetch_page_text
 
 
 async def free_seats(platform, event):
@@ -38,11 +38,11 @@ async def free_seats(platform, event):
 async def test_booking_confirms_all_dates_across_partitions_and_is_idempotent():
     async with running_platform(partitions=4) as platform:
         events, key = await open_dates(platform, [3, 3, 3]), new_idempotency_key()
-        created = await book(platform, booking(events), key)
+        created = await book(platform, booking_body(events), key)
         assert created.status_code == 200, created.text
         assert (created.json()["state"], created.json()["amount_minor"]) == ("confirmed", 0)
         assert [item["status"] for item in created.json()["dates"]] == ["confirmed"] * 3
-        assert (await book(platform, booking(events), key)).json() == created.json()
+        assert (await book(platform, booking_body(events), key)).json() == created.json()
         assert [await free_seats(platform, event) for event in events] == [2, 2, 2]
 
 
@@ -54,7 +54,7 @@ def test_payment_request_is_mailed_once_if_unpaid_after_five_minutes(pays_after_
         account = {"provider": "stripe", "secret": "rk_live_1"}
         assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
         events = await open_dates(platform, [1] * 3, **(PRICED | {"payment": {"online": {"minutes": 30}}}))
-        first = (await book(platform, booking(events, payment="online"))).json()["dates"][0]
+        first = (await book(platform, booking_body(events, payment="online"))).json()["dates"][0]
         await asyncio.sleep(pays_after_s)
         requests = [mail.get_body(("plain",)).get_content() for _, mail in mails(platform)]
         assert len(requests) == (pays_after_s > 300)
@@ -72,7 +72,7 @@ def test_payment_request_is_mailed_once_if_unpaid_after_five_minutes(pays_after_
 
 async def test_one_confirmation_mail_links_to_all_dates():
     async with online_shop() as (platform, provider, _):
-        created = (await book(platform, booking(await paid_dates(platform, [3, 3, 3])))).json()
+        created = (await book(platform, booking_body(await paid_dates(platform, [3, 3, 3])))).json()
         payment = await start_online_payment(platform, created["dates"][0]["link"])
         assert provider.pay(payment["id"])
         await send_payment_webhook(platform, payment["id"])
@@ -89,15 +89,17 @@ async def test_one_confirmation_mail_links_to_all_dates():
         assert text.count("/r/") == 1
         assert html.count('<a class="fill"') == 1
         assert "Paid: €75" in text
-        single = (await book(platform, booking(await open_dates(platform, [3], slug="single"), "Bo"))).json()
+        single = (
+            await book(platform, booking_body(await open_dates(platform, [3], slug="single"), "Bo"))
+        ).json()
         assert (single["state"], len(mails(platform))) == ("confirmed", 1)
 
 
 async def test_one_full_date_refuses_the_booking_and_releases_the_others():
     async with running_platform(partitions=4) as platform:
         events = await open_dates(platform, [3, 1, 3])
-        assert (await book(platform, booking(events[1:2], "Bo"))).status_code == 200
-        created = await book(platform, booking(events))
+        assert (await book(platform, booking_body(events[1:2], "Bo"))).status_code == 200
+        created = await book(platform, booking_body(events))
         assert (created.status_code, created.json()["type"]) == (409, "urn:veltrix:problem:dates_refused")
         (fault,) = created.json()["errors"]
         assert (fault["field"], fault["fault"]) == (
@@ -115,15 +117,15 @@ async def test_retry_finishes_a_booking_interrupted_after_its_first_hold():
     async with running_platform() as platform:
         events = await open_dates(platform, [3, 3])
         await platform.stop_processing()
-        appended = await platform.appended()
-        request = asyncio.create_task(book(platform, booking(events), key := new_idempotency_key()))
+        appended = await platform.log_length()
+        request = asyncio.create_task(book(platform, booking_body(events), key := new_idempotency_key()))
         await platform.until_appended(appended + 1)
         request.cancel()
         await asyncio.gather(request, return_exceptions=True)
         await platform.start_processing()
 
         async def confirmed():
-            created = await book(platform, booking(events), key)
+            created = await book(platform, booking_body(events), key)
             return created.status_code == 200 and created.json()["state"] == "confirmed"
 
         await eventually(confirmed)
@@ -133,9 +135,9 @@ async def test_retry_finishes_a_booking_interrupted_after_its_first_hold():
 async def test_booking_with_a_duplicate_or_unknown_event_is_refused():
     async with running_platform() as platform:
         (event,) = await open_dates(platform, [3])
-        twice = await book(platform, booking([event, event]))
+        twice = await book(platform, booking_body([event, event]))
         assert (twice.status_code, twice.json()["errors"][0]["field"]) == (422, "/dates/1/event")
-        assert (await book(platform, booking([event, "evt_" + "0" * 32]))).status_code == 404
+        assert (await book(platform, booking_body([event, "evt_" + "0" * 32]))).status_code == 404
 
 
 async def date_statuses(platform, created):
@@ -147,7 +149,7 @@ async def test_one_payment_confirms_all_dates():
     """All dates share one payment, and cancelling a date refunds its share."""
     async with online_shop() as (platform, provider, _):
         events = await paid_dates(platform, [3, 3, 3])
-        created = (await book(platform, booking(events))).json()
+        created = (await book(platform, booking_body(events))).json()
         assert (created["state"], created["amount_minor"]) == ("held", 7500)
         payment = await start_online_payment(platform, created["dates"][1]["link"])
         assert (payment["state"], payment["amount_minor"]) == ("open", 7500)
@@ -177,12 +179,12 @@ async def test_one_payment_confirms_all_dates():
 async def test_a_date_that_is_transferred_unpaid_is_paid_separately(page_is_open):
     """The buyer's payment covers only the remaining dates, and the new holder gets a separate payment."""
     async with online_shop() as (platform, provider, _):
-        created = (await book(platform, booking(await paid_dates(platform, [3, 3, 3])))).json()
+        created = (await book(platform, booking_body(await paid_dates(platform, [3, 3, 3])))).json()
         links = [date["link"] for date in created["dates"]]
         if page_is_open:
             await start_online_payment(platform, links[0])
         transferred = platform.signer.read_link(links[1]).registration
-        body = {"contact": person("Bo")["contact"]}
+        body = {"contact": order_body("Bo")["contact"]}
         assert (
             await platform.organizer.post(f"/v1/registrations/{transferred}/transfer", json=body)
         ).is_success
@@ -198,7 +200,7 @@ async def test_a_date_that_is_transferred_unpaid_is_paid_separately(page_is_open
             return [to for to, mail in mails(platform) if "2 dates" in mail["subject"]]
 
         assert await eventually(confirmation) == ["ada@example.org"]
-        assert await status(platform, transferred) == "held"
+        assert await fetch_status(platform, transferred) == "held"
         assert provider.pay(bo_payment["id"])
         await send_payment_webhook(platform, bo_payment["id"])
         await wait_for_status(platform, transferred, "confirmed")
@@ -207,7 +209,7 @@ async def test_a_date_that_is_transferred_unpaid_is_paid_separately(page_is_open
 async def test_cancelling_a_date_replaces_the_open_payment_with_a_smaller_one():
     async with online_shop() as (platform, provider, _):
         events = await paid_dates(platform, [3, 3])
-        created = (await book(platform, booking(events))).json()
+        created = (await book(platform, booking_body(events))).json()
         payment = await start_online_payment(platform, created["dates"][0]["link"])
         await platform.public.post(f"/v1/registrations/{created['dates'][0]['link']}/cancel", json={})
         await send_payment_webhook(platform, payment["id"])
@@ -228,7 +230,7 @@ async def test_cancelling_a_date_replaces_the_open_payment_with_a_smaller_one():
 async def test_a_date_that_is_cancelled_before_the_payment_is_not_confirmed(payment_started):
     async with online_shop() as (platform, provider, _):
         events = await paid_dates(platform, [3, 3])
-        links = [item["link"] for item in (await book(platform, booking(events))).json()["dates"]]
+        links = [item["link"] for item in (await book(platform, booking_body(events))).json()["dates"]]
         payment = await start_online_payment(platform, links[1]) if payment_started else None
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         if payment is None:
@@ -300,7 +302,9 @@ async def test_booking_page_shows_the_total_and_starts_one_payment():
         assert "Pay €150 now" in html.text
         assert html.text.count("/r/r1") >= len(dates) - 1
         first_link = page_path.removeprefix("/r/")
-        assert "Your other dates are not affected." in await read(platform, f"/r/{first_link}/cancel")
+        assert "Your other dates are not affected." in await fetch_page_text(
+            platform, f"/r/{first_link}/cancel"
+        )
         second_link = re.search(r'"row-link" href="/r/(r1\w+)', html.text)[1]
         assert first_link in (await platform.public.get(f"/r/{second_link}")).text
         await platform.public.post(f"/v1/registrations/{first_link}/cancel", json={})
@@ -372,7 +376,7 @@ async def test_booking_is_held_for_bank_transfer_but_confirmed_for_door_payment(
     async with running_platform() as platform:
         events = await open_dates(platform, [3, 3], **(BY_TRANSFER | {"categories": EVENT["categories"]}))
         await platform.wait_for_rules_adoption()
-        created = await book(platform, booking(events, payment="transfer"))
+        created = await book(platform, booking_body(events, payment="transfer"))
         assert [date["status"] for date in created.json()["dates"]] == ["held", "held"]
-        at_the_door = await book(platform, booking(events, "Bo"))
+        at_the_door = await book(platform, booking_body(events, "Bo"))
         assert at_the_door.json()["state"] == "confirmed"

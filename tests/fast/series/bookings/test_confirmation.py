@@ -5,7 +5,7 @@ import pytest
 
 from tests.support.console.browsing import mails
 from tests.support.platform import running_platform
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.subscriptions import MASSAGE, STANDARD, YOGA, slot_row, three_dates
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -34,7 +34,7 @@ async def test_the_mail_and_its_one_calendar_file_have_the_times_of_the_tickets(
             "slot": "entry/2",
             "timed_addons": [{"category": "massage", "slot": "massage/3"}],
         }
-        body = booking([], dates=[{"event": event, "seats": [seat]} for event in events])
+        body = booking_body([], dates=[{"event": event, "seats": [seat]} for event in events])
         links = [date["link"] for date in (await book(platform, body)).json()["dates"]]
         ((_, mail),) = mails(platform)
         for text in bodies(mail):
@@ -59,7 +59,7 @@ async def test_custom_template_lists_all_dates_and_applies_only_to_its_language(
         _, events = await three_dates(platform, title="Yoga")
         for locale in "en", "de":
             contact = {"name": "Ada & Bo", "email": f"{locale}@example.org", "locale": locale}
-            assert (await book(platform, booking(events, contact=contact, payment=payment))).is_success
+            assert (await book(platform, booking_body(events, contact=contact, payment=payment))).is_success
         (_, english), (_, german) = mails(platform)
         assert english["subject"] == "Welcome: Yoga"
         for body, name in zip(bodies(english), ("Ada & Bo", "Ada &amp; Bo"), strict=True):
@@ -77,9 +77,9 @@ async def test_a_booking_with_an_event_that_needs_approval_is_refused():
         events = await open_dates(platform, [3]) + await open_dates(
             platform, [3], "jury", needs_approval=True
         )
-        refused = await book(platform, booking(events))
+        refused = await book(platform, booking_body(events))
         assert refused.json()["type"].endswith("dates_refused")
         assert [error["field"] for error in refused.json()["errors"]] == ["/dates/1"]
         assert (mails(platform), (await platform.ledger.event(events[0])).pools[0].taken) == ([], 0)
-        added = await platform.organizer.post("/v1/bookings", json=booking(events))
+        added = await platform.organizer.post("/v1/bookings", json=booking_body(events))
         assert [date["status"] for date in added.json()["dates"]] == ["confirmed"] * 2

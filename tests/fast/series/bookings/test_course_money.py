@@ -1,8 +1,8 @@
 """Tests that cancellation fees and refunds for a course (a series sold only as a whole) apply to its total.
 
-The sample course has six €25 dates, and by default half the total is kept as a fee on cancellation. `sums`
-extracts the labelled amounts from a page. Money is "undecided" until the organizer chooses to keep or refund
-it, which the API does with `money-returns`.
+The sample course has six €25 dates, and by default half the total is kept as a fee on cancellation.
+`amounts_by_kind` extracts the labelled amounts from a page. Money is "undecided" until the organizer chooses
+to keep or refund it, which the API does with `money-returns`.
 """
 
 import re
@@ -19,7 +19,7 @@ from tests.support.platform import new_idempotency_key
 from tests.support.series.course_transfers import book_course_by_transfer, invoicing_platform, reference_on
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.series import advance_clock_to
-from tests.support.site.order_page import cancellation_amounts, sums, words_on
+from tests.support.site.order_page import amounts_by_kind, cancellation_amounts, main_text
 from veltrix.domain import limits
 from veltrix.domain.money.orders import order_of
 from veltrix.formatting.formatter import Formatter
@@ -33,7 +33,7 @@ ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
 
 @pytest.fixture(autouse=True)
 def _short_invoice_correction_delay(monkeypatch):
-    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.5)
+    monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 0.5)
 
 
 async def book_and_pay(platform, euros, rules=HALF_REFUND_TERMS, **form_fields):
@@ -44,14 +44,14 @@ async def book_and_pay(platform, euros, rules=HALF_REFUND_TERMS, **form_fields):
     page_path, ids, payments = await book_course_by_transfer(platform, rules, **form_fields)
     reference = reference_on((await platform.public.get(page_path)).text)
     if euros:
-        await payments.send(f"{reference};{euros},00")
+        await payments.import_statement(f"{reference};{euros},00")
     return page_path.partition("?")[0], ids, payments, reference
 
 
 async def cancel_course(platform, page_path):
     """Cancel all dates as the buyer and return the totals on the registration page."""
     await platform.public.post(f"{page_path}/dates/cancel", data={"key": new_idempotency_key()})
-    return sums((await platform.public.get(page_path)).text)
+    return amounts_by_kind((await platform.public.get(page_path)).text)
 
 
 async def wait_for_invoice(platform, registration_id, total_minor):
@@ -61,12 +61,12 @@ async def wait_for_invoice(platform, registration_id, total_minor):
         return (await invoices(platform, registration_id))[-1] == (False, total_minor)
 
     await eventually(has_total)
-    return (await platform.service.base.ports.queries.registration(registration_id)).invoices[-1]
+    return (await platform.service.foundation.ports.queries.registration(registration_id)).invoices[-1]
 
 
 async def reschedule_date(platform, registration, day):
     """Move the date of a registration to another day."""
-    event = (await platform.service.base.ports.queries.registration(registration)).event
+    event = (await platform.service.foundation.ports.queries.registration(registration)).event
     times = {"starts_at": f"{day}T19:00", "ends_at": f"{day}T21:00"}
     assert (await platform.organizer.patch(f"/v1/events/{event}", json=times)).is_success
 
@@ -85,12 +85,12 @@ async def test_fee_invoice_keeps_the_original_days_when_dates_are_rescheduled(mo
     async with invoicing_platform() as platform:
         page_path, ids, _, _ = await book_and_pay(platform, 150, invoice="true")
         days = [line.day for line in (await wait_for_invoice(platform, ids[0], 15000)).lines]
-        queries = platform.service.base.ports.queries
-        monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
+        queries = platform.service.foundation.ports.queries
+        monkeypatch.setattr(limits, "INVOICE_DEBOUNCE_S", 60.0)
         await cancel_course(platform, page_path)
         await reschedule_date(platform, ids[0], "2031-03-19")
         await reschedule_date(platform, ids[1], "2031-03-26")
-        reconciler, first = platform.service.base.billing.reconciler, await queries.registration(ids[0])
+        reconciler, first = platform.service.foundation.billing.reconciler, await queries.registration(ids[0])
 
         async def is_outdated():
             return (
@@ -152,7 +152,9 @@ async def test_previously_retained_fee_is_excluded_from_the_refund():
     async with invoicing_platform() as platform:
         page_path, ids, _, _ = await book_and_pay(platform, 300, seats="2")
         first_path = f"/v1/registrations/{ids[0]}"
-        ticket_number = (await platform.service.base.ports.queries.registration(ids[0])).seats[-1].number
+        ticket_number = (
+            (await platform.service.foundation.ports.queries.registration(ids[0])).seats[-1].number
+        )
         for path, body in (
             ("cancel", {"seat": ticket_number}),
             ("money-returns", {"keep": True}),
@@ -188,13 +190,13 @@ async def test_remaining_date_shows_the_cancelled_dates_and_their_refund():
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
         page = (await platform.public.get(f"{page_path}?all=1")).text
         cancelled_section = page.partition("Cancelled dates")[2].partition("</section>")[0]
-        assert (cancelled_section.count('href="/r/'), sums(cancelled_section)) == (
+        assert (cancelled_section.count('href="/r/'), amounts_by_kind(cancelled_section)) == (
             5,
             {"Not decided yet": "€125.00"},
         )
         assert (await platform.organizer.post(f"/v1/registrations/{ids[1]}/dates/money-returns")).is_success
         wall_clock.move_to(now_ms)  # otherwise the console session would have expired
-        second_event = (await platform.service.base.ports.queries.registration(ids[1])).event
+        second_event = (await platform.service.foundation.ports.queries.registration(ids[1])).event
         page = await member.open(f"/console/events/{second_event}/people/{ids[1]}")
         (link,) = re.findall(r'href="([^"]+/payments/refunds)"', page)
         assert "€125.00" in await member.open(link)
@@ -213,24 +215,24 @@ async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(e
 
         await eventually(corrected)
         await reschedule_date(platform, ids[-1], "2031-04-23")
-        await payments.send(f"{reference} late;{euros_late},00")
+        await payments.import_statement(f"{reference} late;{euros_late},00")
         (question,) = await payments.questions()
         assert (await payments.answer(question)).is_success
         assert "23 April" not in last_mail(platform), "the date was moved after the cancellation"
         page = (await platform.public.get(page_path)).text
         assert "For all 6 dates" in page
         assert "not decided yet" in page
-        assert sums(page)["You get back"] == "€25.00"
+        assert amounts_by_kind(page)["You get back"] == "€25.00"
         member, mail_count = await sign_in(), len(mails(platform))
         series = (await platform.organizer.get(f"/v1/events/{payments.event}")).json()["series"]
         page = await member.open(f"/console/series/{series}/money")
-        assert words_on(page).endswith(f"Of which undecided €{75 - euros_before}")
+        assert main_text(page).endswith(f"Of which undecided €{75 - euros_before}")
         page = await member.open(f"/console/events/{payments.event}/people/{ids[0]}")
         assert "for all dates" in page
         assert keepable_amount(page) == f"{75 - euros_before}.00"
         await member.send({"action": "keep_all", "amount": keepable_amount(page)})
         assert "for all dates that were cancelled together" in member.confirmation
-        totals = sums((await platform.public.get(page_path)).text)
+        totals = amounts_by_kind((await platform.public.get(page_path)).text)
         assert totals == {"Fee": "€75.00", "Paid": "€100.00", "You get back": "€25.00"}
         assert "will be refunded by bank transfer. The organizer keeps a fee of €75." in last_mail(platform)
         assert len(mails(platform)) == mail_count + 1
@@ -255,11 +257,11 @@ async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(k
             assert (
                 await platform.organizer.post(f"/v1/registrations/{ids[-1]}/dates/money-returns")
             ).is_success
-        assert sums((await platform.public.get(page_path)).text)["You get back"] == expected_refund
+        assert amounts_by_kind((await platform.public.get(page_path)).text)["You get back"] == expected_refund
         await member.send({"action": "paid_all", "amount": expected_refund[1:], "refund": "1"})
         assert f"{expected_refund[:-3]} " in member.confirmation
         assert f"been refunded {expected_refund[:-3]} " in last_mail(platform)
-        assert "You get back" not in sums((await platform.public.get(page_path)).text)
+        assert "You get back" not in amounts_by_kind((await platform.public.get(page_path)).text)
 
 
 @pytest.mark.parametrize(("euros", "expected_refund"), [(150, 75), (110, 35)])
@@ -273,7 +275,7 @@ async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, exp
         await platform.public.post(f"{page_path}/refund-account", data=ACCOUNT)
         first_event_path, api = f"/v1/events/{payments.event}", platform.organizer
         fifth_event_path = (
-            "/v1/events/" + (await platform.service.base.ports.queries.registration(ids[4])).event
+            "/v1/events/" + (await platform.service.foundation.ports.queries.registration(ids[4])).event
         )
         for path in (first_event_path, fifth_event_path):
             (row,) = (await api.get(f"{path}/transfer-refunds")).json()["items"]
@@ -291,7 +293,10 @@ async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, exp
             assert not (await api.post(f"{first_event_path}/refund-files/{file['id']}/sent")).json()[
                 "refused"
             ]
-        assert sums((await platform.public.get(page_path)).text)["Refunded"] == f"€{expected_refund}.00"
+        assert (
+            amounts_by_kind((await platform.public.get(page_path)).text)["Refunded"]
+            == f"€{expected_refund}.00"
+        )
         assert len(mails(platform)) == mail_count + 1
         assert f"been refunded €{expected_refund} " in last_mail(platform)
         _, money_sheet, _, _ = await sheets_of_month(platform)
@@ -301,7 +306,7 @@ async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, exp
 async def test_series_money_and_cancellation_pages_show_totals():
     async with running_console() as (platform, _, sign_in):
         _, ids, _, _ = await book_and_pay(platform, 85)
-        second_event = (await platform.service.base.ports.queries.registration(ids[1])).event
+        second_event = (await platform.service.foundation.ports.queries.registration(ids[1])).event
         member, series = (
             await sign_in(),
             (await platform.organizer.get("/v1/series")).json()["items"][0]["id"],
@@ -310,7 +315,7 @@ async def test_series_money_and_cancellation_pages_show_totals():
         assert "€85<" in page
         assert "€65<" in page
         page = await member.open(f"/console/series/{series}/later?what=cancel&event={second_event}")
-        assert "Refund €60 " in words_on(page)
+        assert "Refund €60 " in main_text(page)
 
 
 async def test_one_decision_refunds_a_card_payment_for_all_dates():

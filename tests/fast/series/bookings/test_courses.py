@@ -16,13 +16,13 @@ from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails
 from tests.support.payments.shop import eventually, online_shop, send_payment_webhook, start_online_payment
 from tests.support.platform import EVENT, new_idempotency_key, notices_of, running_platform
-from tests.support.series.bookings import book, booking
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.courses import ADA, create_course_series, hidden_inputs
-from tests.support.series.date_changes import registration, submit_date_change
+from tests.support.series.date_changes import fetch_registration, submit_date_change
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series, wait_for_series
-from tests.support.series.series import dates as dates_of
-from tests.support.site.order_page import cancellation_amounts, read, sums, words_on
+from tests.support.series.series import fetch_dates as dates_of
+from tests.support.site.order_page import amounts_by_kind, cancellation_amounts, fetch_page_text, main_text
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown
 from veltrix.ports.payment_provider import ProviderRefund, RefundState
@@ -46,8 +46,8 @@ async def test_total_adds_up_dates_with_different_prices():
         assert "€225" in (await platform.public.get(path)).text, "the price of the course"
         chosen = {"ticket": "std"} | {f"d.{event}": "1" for event in events}
         html = (await platform.public.get(path, params=chosen)).text
-        assert "Total €225.00" in words_on(html)
-        assert "1 × Standard, 6 dates €225.00 Total" in words_on(html)
+        assert "Total €225.00" in main_text(html)
+        assert "1 × Standard, 6 dates €225.00 Total" in main_text(html)
         assert re.findall(r"<li>\s*([^<]+) · €100", html) == ["Tuesday 22\xa0April 2031, 19:00"]
         booked = await platform.public.post(path, data=hidden_inputs(html) | ADA)
         assert "€225 " in (await platform.public.get(booked.headers["location"])).text
@@ -64,11 +64,11 @@ async def test_added_date_or_raised_price_must_be_reviewed_before_booking():
         review = await platform.public.post(path, data=form)
         assert review.status_code == 409
         assert "Nothing is booked yet." in review.text
-        assert "Total €175.00" in words_on(review.text)
+        assert "Total €175.00" in main_text(review.text)
         form = hidden_inputs(review.text) | ADA
         await set_price(platform, events[0], price_minor=3000)
         review = await platform.public.post(path, data=form)
-        assert "Total €180.00" in words_on(review.text)
+        assert "Total €180.00" in main_text(review.text)
         booked = await platform.public.post(
             path, data=hidden_inputs(review.text) | ADA | {"key": new_idempotency_key()}
         )
@@ -86,7 +86,7 @@ async def test_course_cannot_be_booked_while_only_one_date_is_open():
     async with running_platform() as platform:
         series, events = await create_draft_course(platform)
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/open")).is_success
-        alone = await book(platform, booking(events[:1], payment="at_door"))
+        alone = await book(platform, booking_body(events[:1], payment="at_door"))
         assert alone.status_code == 409
         assert alone.json()["type"].endswith("only_together")
         assert (await platform.register(events[0])).status_code == 409
@@ -98,13 +98,13 @@ async def test_course_cannot_be_booked_while_only_one_date_is_open():
 async def test_course_cannot_be_booked_while_its_first_date_is_a_draft():
     async with running_platform() as platform:
         series, events = await create_draft_course(platform, open=True)
-        partial_booking = await book(platform, booking(events[1:], payment="at_door"))
+        partial_booking = await book(platform, booking_body(events[1:], payment="at_door"))
         assert partial_booking.status_code == 409
         assert partial_booking.json()["type"].endswith("only_together")
-        assert (await book(platform, booking(events, payment="at_door"))).status_code == 409
+        assert (await book(platform, booking_body(events, payment="at_door"))).status_code == 409
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/open")).is_success
         assert "Book the course" in (await platform.public.get(f"/e/acme/{series}")).text
-        created = await book(platform, booking(events, "Bo", payment="at_door"))
+        created = await book(platform, booking_body(events, "Bo", payment="at_door"))
         assert len(created.json()["dates"]) == len(events), created.text
 
 
@@ -136,7 +136,7 @@ async def test_cancelled_course_has_one_provider_refund_and_one_mail():
     async with online_shop(returning=True, refund_steps=steps, **TIMES) as (platform, provider, event):
         series = await create_weekly_series(platform, event=event, only_together=True)
         events = [date["event"] for date in await dates_of(platform, series)]
-        created = (await book(platform, booking(events))).json()
+        created = (await book(platform, booking_body(events))).json()
         payment = await start_online_payment(platform, link := created["dates"][0]["link"])
         assert provider.pay(payment["id"])
         await send_payment_webhook(platform, payment["id"])
@@ -151,7 +151,9 @@ async def test_cancelled_course_has_one_provider_refund_and_one_mail():
 
         async def is_refunded():
             return (
-                sums((await platform.public.get(cancelled.headers["location"])).text).get("Refunded")
+                amounts_by_kind((await platform.public.get(cancelled.headers["location"])).text).get(
+                    "Refunded"
+                )
                 == "€150.00"
             )
 
@@ -160,7 +162,7 @@ async def test_cancelled_course_has_one_provider_refund_and_one_mail():
         ((_, mail),) = mails(platform)[before:]
         assert "€150 will be refunded to the card" in mail.get_body(("plain",)).get_content()
         page = (await platform.public.get(cancelled.headers["location"])).text
-        assert sums(page) == {"Paid": "€150.00", "Refunded": "€150.00"}
+        assert amounts_by_kind(page) == {"Paid": "€150.00", "Refunded": "€150.00"}
         assert re.findall(r"(€\S+) was refunded", page) == ["€150"]
         assert "For all 6 dates" in page
 
@@ -171,7 +173,7 @@ async def test_course_refund_survives_a_lost_response_and_fails_as_a_whole(monke
         platform, provider, event = shop
         series = await create_weekly_series(platform, event=event, only_together=True)
         created = (
-            await book(platform, booking([date["event"] for date in await dates_of(platform, series)]))
+            await book(platform, booking_body([date["event"] for date in await dates_of(platform, series)]))
         ).json()
         links = [date["link"] for date in created["dates"]]
         payment = (await start_online_payment(platform, links[0]))["id"]
@@ -180,7 +182,7 @@ async def test_course_refund_survives_a_lost_response_and_fails_as_a_whole(monke
         (checkout,), refund = provider.pages.values(), provider.refund
 
         async def all_dates_have(paid_minor):
-            dates = [await registration(platform, link) for link in links]
+            dates = [await fetch_registration(platform, link) for link in links]
             return all(date["payment"]["paid_minor"] == paid_minor for date in dates)
 
         async def lose_first_response(account, order):
@@ -207,7 +209,7 @@ async def test_course_mail_has_venue_payment_and_contact_details():
         assert (await platform.organizer.put("/v1/branding", json=branding)).is_success
         refund_terms = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
         _, events = await create_course_series(platform, venue="The old mill", **refund_terms)
-        assert (await book(platform, booking(events, payment="at_door"))).status_code == 200
+        assert (await book(platform, booking_body(events, payment="at_door"))).status_code == 200
         ((_, mail),) = mails(platform)
         text = " ".join(mail.get_body(("plain",)).get_content().split())
         for part in ("The old mill", "To pay at the door: €150", "Questions? Just reply."):
@@ -222,14 +224,14 @@ async def test_cancelled_date_is_excluded_from_the_course_total():
         _, events = await create_course_series(platform)
         links = [
             date["link"]
-            for date in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
+            for date in (await book(platform, booking_body(events, payment="at_door"))).json()["dates"]
         ]
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         for page in (f"/r/{links[0]}", f"/e/{events[0]}"):
             assert "cancelled the date on Tuesday 18\xa0March 2031" in (await platform.public.get(page)).text
         assert "Your other dates are not affected." in (await platform.public.get(f"/r/{links[0]}")).text
         page = (await platform.public.get(f"/r/{links[1]}")).text
-        assert re.findall(r"(\d+ \w+) 2031, 19:00 Cancelled", words_on(page)) == ["18 March"]
+        assert re.findall(r"(\d+ \w+) 2031, 19:00 Cancelled", main_text(page)) == ["18 March"]
         assert "€125" in page
         assert "€150" not in page
         assert "Give back all dates" in page
@@ -277,8 +279,8 @@ async def test_booking_with_two_ticket_types_checks_capacity_only_on_chosen_date
             assert message in html
             assert 'name="email"' not in html
         html = (await platform.public.get(page, params=chosen)).text
-        assert "1 × Std, 2 dates €50.00 1 × Child, 2 dates €20.00" in words_on(html)
-        assert "Total €70.00" in words_on(html)
+        assert "1 × Std, 2 dates €50.00 1 × Child, 2 dates €20.00" in main_text(html)
+        assert "Total €70.00" in main_text(html)
         booked = await platform.public.post(page, data=hidden_inputs(html) | ADA)
         assert "All dates together: €70<" in (await platform.public.get(booked.headers["location"])).text
 
@@ -291,7 +293,7 @@ async def test_course_refund_deadlines_count_from_the_first_date():
         checkout_page = (await platform.public.get(f"/e/acme/{series}/dates", params=chosen)).text
         links = [
             date["link"]
-            for date in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
+            for date in (await book(platform, booking_body(events, payment="at_door"))).json()["dates"]
         ]
         for html in (
             checkout_page,
@@ -301,7 +303,7 @@ async def test_course_refund_deadlines_count_from_the_first_date():
             ],
         ):
             assert re.findall(r"refund until (\d+)\sMarch", html) == ["11", "17"]
-        ids = [(await registration(platform, link))["id"] for link in links]
+        ids = [(await fetch_registration(platform, link))["id"] for link in links]
         paid = await platform.organizer.post(
             f"/v1/registrations/{ids[0]}/dates/payments", json={"amount_minor": 15000}
         )
@@ -313,7 +315,7 @@ async def test_course_refund_deadlines_count_from_the_first_date():
 async def test_excluded_date_keeps_its_registrations_and_is_off_sale_until_restored():
     async with running_platform() as platform:
         series, events = await create_course_series(platform)
-        assert (await book(platform, booking(events, payment="at_door"))).json()["state"] == "confirmed"
+        assert (await book(platform, booking_body(events, payment="at_door"))).json()["state"] == "confirmed"
         await platform.organizer.patch(f"/v1/series/{series}", json={"without": ["2031-03-25"]})
         await wait_for_series(platform, series)
         excluded = (await dates_of(platform, series))[1]
@@ -322,7 +324,7 @@ async def test_excluded_date_keeps_its_registrations_and_is_off_sale_until_resto
             html = (await platform.public.get(f"/e/acme/{series}{page}")).text
             assert events[1] not in html, page
             assert "25 March" not in html.replace("\xa0", " "), page
-        others = booking([events[0], *events[2:]], "Bo", payment="at_door")
+        others = booking_body([events[0], *events[2:]], "Bo", payment="at_door")
         assert (await book(platform, others)).json()["state"] == "confirmed"
         await platform.organizer.patch(f"/v1/series/{series}", json={"without": []})
         await wait_for_series(platform, series)
@@ -334,9 +336,9 @@ async def test_pay_at_door_booking_can_be_paid_online_from_any_date():
     async with online_shop(payment={"online": {}, "at_door": True}, **TIMES) as (platform, provider, event):
         series = await create_weekly_series(platform, event=event, only_together=True)
         events = [date["event"] for date in await dates_of(platform, series)]
-        created = (await book(platform, booking(events, payment="at_door"))).json()
+        created = (await book(platform, booking_body(events, payment="at_door"))).json()
         links = [date["link"] for date in created["dates"]]
-        first = (await registration(platform, links[0]))["id"]
+        first = (await fetch_registration(platform, links[0]))["id"]
         cash = {"amount_minor": 2500, "source": "by_hand"}
         assert (await platform.organizer.post(f"/v1/registrations/{first}/payments", json=cash)).is_success
         for link in (links[0], links[3]):
@@ -360,7 +362,7 @@ async def test_payment_for_a_date_rebooked_during_checkout_is_not_applied_to_oth
     async with online_shop(payment={"online": {}, "at_door": True}, **TIMES) as (platform, provider, event):
         series = await create_weekly_series(platform, event=event, changeable_until=2)
         events = [date["event"] for date in await dates_of(platform, series)]
-        created = (await book(platform, booking(events[:2], payment="at_door"))).json()
+        created = (await book(platform, booking_body(events[:2], payment="at_door"))).json()
         links = [date["link"] for date in created["dates"]]
         await platform.public.post(f"/r/{links[0]}/pay", data={"key": new_idempotency_key()})
         payment, before = await start_online_payment(platform, links[0]), len(mails(platform))
@@ -389,7 +391,7 @@ async def book_three_of_six_dates(platform):
     event = await platform.open_event(**TIMES, **PRICED)
     series = await create_weekly_series(platform, event=event, changeable_until=24)
     events = [date["event"] for date in await dates_of(platform, series)]
-    created = (await book(platform, booking(events[:3], payment="at_door"))).json()
+    created = (await book(platform, booking_body(events[:3], payment="at_door"))).json()
     return events, [date["link"] for date in created["dates"]]
 
 
@@ -401,7 +403,7 @@ async def test_cancelling_all_dates_skips_a_date_that_has_begun():
             f"/r/{links[1]}/dates/cancel", data={"key": new_idempotency_key()}
         )
         assert cancelled.status_code == 303, cancelled.text
-        statuses = [(await registration(platform, link))["status"] for link in links]
+        statuses = [(await fetch_registration(platform, link))["status"] for link in links]
         assert statuses == ["confirmed", "cancelled", "cancelled"]
 
 
@@ -411,7 +413,7 @@ async def test_page_of_a_rebooked_date_includes_its_replacement():
         assert (await submit_date_change(platform, links[0], events[4])).status_code == 303
         page = (await platform.public.get(f"/r/{links[0]}")).text
         assert "All dates together: €75<" in page
-        assert "Tuesday 15 April 2031, 19:00" in await read(platform, f"/r/{links[0]}/cancel")
+        assert "Tuesday 15 April 2031, 19:00" in await fetch_page_text(platform, f"/r/{links[0]}/cancel")
 
 
 async def test_booking_page_redirects_to_the_series_when_no_date_is_open():
@@ -427,11 +429,13 @@ async def test_booking_page_redirects_to_the_series_when_no_date_is_open():
 async def test_rescheduled_course_date_can_be_cancelled_individually():
     async with running_platform() as platform:
         _, events = await create_course_series(platform)
-        created = (await book(platform, booking(events, payment="at_door"))).json()["dates"]
+        created = (await book(platform, booking_body(events, payment="at_door"))).json()["dates"]
         moved = {"starts_at": "2031-03-27T19:00", "ends_at": "2031-03-27T21:00"}
         assert (await platform.organizer.patch(f"/v1/events/{events[1]}", json=moved)).is_success
         for date, is_allowed in ((created[2], False), (created[1], True)):
-            assert ("Give back this date" in await read(platform, f"/r/{date['link']}/cancel")) == is_allowed
+            assert (
+                "Give back this date" in await fetch_page_text(platform, f"/r/{date['link']}/cancel")
+            ) == is_allowed
             path, key = f"/v1/registrations/{date['link']}/cancel", {"idempotency-key": new_idempotency_key()}
             assert (await platform.public.post(path, json={}, headers=key)).is_success == is_allowed
 
@@ -439,12 +443,12 @@ async def test_rescheduled_course_date_can_be_cancelled_individually():
 async def test_organizer_cancelling_all_dates_keeps_the_past_ones():
     async with running_platform() as platform:
         _, events = await create_course_series(platform)
-        created = (await book(platform, booking(events, payment="at_door"))).json()["dates"]
-        path = f"/v1/registrations/{(await registration(platform, created[1]['link']))['id']}/dates"
+        created = (await book(platform, booking_body(events, payment="at_door"))).json()["dates"]
+        path = f"/v1/registrations/{(await fetch_registration(platform, created[1]['link']))['id']}/dates"
         wall_clock.move_to("2031-03-20T12:00")
         response = await platform.organizer.post(f"{path}/cancel", json={})
         assert response.is_success, response.text
-        statuses = [(await registration(platform, date["link"]))["status"] for date in created]
+        statuses = [(await fetch_registration(platform, date["link"]))["status"] for date in created]
         assert statuses == ["confirmed", *["cancelled"] * 5]
 
 
@@ -453,9 +457,9 @@ async def test_cancelled_course_date_can_be_rebooked_to_an_added_date():
         series, events = await create_course_series(platform)
         links = [
             date["link"]
-            for date in (await book(platform, booking(events, payment="at_door"))).json()["dates"]
+            for date in (await book(platform, booking_body(events, payment="at_door"))).json()["dates"]
         ]
-        first_id = (await registration(platform, links[0]))["id"]
+        first_id = (await fetch_registration(platform, links[0]))["id"]
         await platform.organizer.post(
             f"/v1/registrations/{first_id}/dates/payments", json={"amount_minor": 15000}
         )
@@ -485,7 +489,7 @@ async def test_cancelled_course_date_can_be_rebooked_to_an_added_date():
 async def test_other_dates_unaffected_notice_is_shown_only_for_a_single_cancellation():
     async with running_platform() as platform:
         _, events = await create_course_series(platform)
-        dates = (await book(platform, booking(events, payment="at_door"))).json()["dates"]
+        dates = (await book(platform, booking_body(events, payment="at_door"))).json()["dates"]
         has_notice = []
         for date in dates[-2:]:
             registration_id = (await platform.public.get(f"/v1/registrations/{date['link']}")).json()[
@@ -506,10 +510,10 @@ async def test_booking_a_course_needs_a_linear_number_of_event_reads(monkeypatch
     async with running_platform() as platform:
         series = await create_weekly_series(platform, rule="FREQ=DAILY;COUNT=40", only_together=True)
         events = [date["event"] for date in await dates_of(platform, series)]
-        queries = platform.service.base.ports.queries
+        queries = platform.service.foundation.ports.queries
         read = AsyncMock(wraps=queries.event)
         monkeypatch.setattr(queries, "event", read)
-        assert (await book(platform, booking(events))).status_code == 200
+        assert (await book(platform, booking_body(events))).status_code == 200
         assert len(events) == 40
         assert len(events) < read.await_count < 10 * len(events)
 

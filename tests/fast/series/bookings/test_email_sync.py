@@ -14,12 +14,12 @@ from tests.support.console.browsing import mails
 from tests.support.invoices.bookings import invoices
 from tests.support.invoices.business import COMPANY, SELLER
 from tests.support.payments.shop import eventually
-from tests.support.platform import new_idempotency_key, person, running_platform
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.passes import book as book_visit
 from tests.support.series.passes import buy_pass, create_pass_sale
 from tests.support.series.priced_dates import PRICED, book_priced_dates
-from tests.support.series.series import dates as dates_of
+from tests.support.series.series import fetch_dates as dates_of
 from tests.support.site.links import link_in
 from veltrix.jobs.runner import JobRunner
 from veltrix.ports.access import Scope
@@ -48,7 +48,7 @@ async def correct_email(platform, registration, client=None):
 
 async def transfer_to_bo(platform, registration):
     """Transfer the registration to Bo and return his link."""
-    body = {"contact": person("Bo")["contact"]}
+    body = {"contact": order_body("Bo")["contact"]}
     response = await platform.organizer.post(f"/v1/registrations/{registration}/transfer", json=body)
     assert response.status_code == 200, response.text
     return await link_of(platform, registration)
@@ -78,7 +78,7 @@ async def test_invoice_stays_visible_after_a_correction_but_not_after_a_transfer
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         created = await platform.register(
-            await platform.open_event(**PRICED), person(payment="at_door", invoice={})
+            await platform.open_event(**PRICED), order_body(payment="at_door", invoice={})
         )
         registration_id = created.json()["registration"]["id"]
         assert await invoices(platform, await correct_email(platform, registration_id)) == visible_invoices
@@ -90,7 +90,7 @@ async def test_requested_receipt_is_still_issued_after_a_correction():
     async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": True})
         created = await platform.register(
-            await platform.open_event(**PRICED), person(payment="at_door", invoice={})
+            await platform.open_event(**PRICED), order_body(payment="at_door", invoice={})
         )
         registration_id = created.json()["registration"]["id"]
         link = await correct_email(platform, registration_id)
@@ -105,7 +105,7 @@ async def test_correction_applies_to_cancelled_dates_but_not_transferred_ones():
     async with running_platform(partitions=3) as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         events = await open_dates(platform, [3] * 4, **PRICED)
-        created = (await book(platform, booking(events, payment="at_door", invoice=COMPANY))).json()
+        created = (await book(platform, booking_body(events, payment="at_door", invoice=COMPANY))).json()
         old_links = [item["link"] for item in created["dates"]]
         ids = [await id_of(platform, item) for item in old_links]
         await eventually(lambda: invoices(platform, old_links[0]))
@@ -147,7 +147,7 @@ async def test_self_service_email_change_applies_to_all_dates():
         link, events = created["dates"][0]["link"], [item["event"] for item in created["dates"]]
         await platform.organizer.post(f"/v1/events/{events[1]}/cancel", json={})
         await platform.register(
-            events[2], person(payment="at_door", contact={"name": "Ada", "email": CORRECT_EMAIL})
+            events[2], order_body(payment="at_door", contact={"name": "Ada", "email": CORRECT_EMAIL})
         )
         assert "all your dates" in (await platform.public.get(f"/r/{link}/address")).text
         await platform.public.post(
@@ -163,7 +163,7 @@ async def test_old_links_do_not_reveal_the_new_link_while_the_correction_job_is_
     async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         events = await open_dates(platform, [3] * 3, **PRICED)
-        created = (await book(platform, booking(events, payment="at_door", invoice=COMPANY))).json()
+        created = (await book(platform, booking_body(events, payment="at_door", invoice=COMPANY))).json()
         old_links = [item["link"] for item in created["dates"]]
         ids = [await id_of(platform, item) for item in old_links]
         await eventually(lambda: invoices(platform, old_links[0]))

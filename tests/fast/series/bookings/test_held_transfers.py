@@ -1,7 +1,7 @@
 """Tests paying with one bank transfer for a booking of several individually sold dates.
 
 Each date stays reserved ("held") until it is paid or its deadline passes. `simulate` runs a scenario in
-virtual time, and `EventPaymentsClient.send` imports a bank statement line.
+virtual time, and `EventPaymentsClient.import_statement` imports a bank statement line.
 """
 
 import asyncio
@@ -14,12 +14,12 @@ from tests.support.invoices.business import text_of_pdf
 from tests.support.payments.questions import EventPaymentsClient
 from tests.support.payments.shop import start_online_payment
 from tests.support.platform import running_platform
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.course_transfers import ACCOUNT, invoicing_platform, reference_on
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.processes import simulate
 from tests.support.series.subscriptions import details_page, last_orders, submit, three_dates
-from tests.support.site.order_page import words_on
+from tests.support.site.order_page import main_text
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 DEADLINE_HOURS = 24 * ACCOUNT["days"]
@@ -33,7 +33,7 @@ async def book_held_dates(platform, **changes):
     Return the events, the first booked date and the payment reference.
     """
     events = await open_dates(platform, [3] * 3, **PRICED | changes)
-    held = (await book(platform, booking(events, payment="transfer"))).json()
+    held = (await book(platform, booking_body(events, payment="transfer"))).json()
     assert held["state"] == "held"
     first = held["dates"][0]
     return events, first, reference_on((await platform.public.get(f"/r/{first['link']}")).text)
@@ -60,7 +60,7 @@ async def test_page_mail_and_invoice_ask_for_one_transfer():
         page = await details_page(platform, path, {"n.std": 1})
         ordered = await submit(platform, path, page, {"payment": "transfer", "invoice": "true"})
         page = (await platform.public.get(ordered.headers["location"])).text
-        (request,) = re.findall(r"Please transfer €75 by \D*\d+ \w+", words_on(page))
+        (request,) = re.findall(r"Please transfer €75 by \D*\d+ \w+", main_text(page))
         assert 'id="pay"' not in page
         reference = reference_on(page)
         ((_, mail),) = mails(platform)
@@ -99,7 +99,7 @@ def test_paid_dates_are_confirmed_and_unpaid_dates_expire(hours, euros, expected
         events, _, reference = await book_held_dates(platform)
         await simulation.wait_hours(hours)
         for amount in euros:
-            await EventPaymentsClient(platform, events[0]).send(f"{reference};{amount},00")
+            await EventPaymentsClient(platform, events[0]).import_statement(f"{reference};{amount},00")
         await simulation.wait_hours(DEADLINE_HOURS)
         await asyncio.sleep(60)
         assert await statuses(platform, events) == expected
@@ -115,11 +115,11 @@ def test_each_partial_payment_sends_a_confirmation_for_the_dates_paid_so_far(hou
     async def scenario(simulation):
         platform = simulation.platform
         events, _, reference = await book_held_dates(platform)
-        await EventPaymentsClient(platform, events[0]).send(f"{reference};25,00")
+        await EventPaymentsClient(platform, events[0]).import_statement(f"{reference};25,00")
         await asyncio.sleep(60)
         assert calendar_sizes(platform) == [1]
         await simulation.wait_hours(hours)
-        await EventPaymentsClient(platform, events[0]).send(f"{reference};50,00")
+        await EventPaymentsClient(platform, events[0]).import_statement(f"{reference};50,00")
         await asyncio.sleep(60)
         assert await statuses(platform, events) == ["confirmed"] * 3
         assert calendar_sizes(platform) == [1, 3]
@@ -167,7 +167,7 @@ async def test_a_free_first_date_neither_waits_for_the_transfer_nor_confirms_the
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         events = await open_dates(platform, [3], "trial") + await open_dates(platform, [3, 3], **PRICED)
-        await book(platform, booking(events, payment="transfer"))
+        await book(platform, booking_body(events, payment="transfer"))
         assert await statuses(platform, events) == ["confirmed", "held", "held"]
         assert "Please transfer €50" in mails(platform)[0][1].get_body(("plain",)).get_content()
 
@@ -177,5 +177,5 @@ async def test_events_with_different_bank_accounts_share_no_transfer():
     async with running_platform() as platform:
         other = PRICED | {"payment": {"transfer": ACCOUNT | {"iban": "FR1420041010050500013M02606"}}}
         events = await open_dates(platform, [3], **PRICED) + await open_dates(platform, [3], "other", **other)
-        refused = await book(platform, booking(events, payment="transfer"))
+        refused = await book(platform, booking_body(events, payment="transfer"))
         assert [error["field"] for error in refused.json()["errors"]] == ["/dates/1"]

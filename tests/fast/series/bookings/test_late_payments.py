@@ -14,18 +14,18 @@ import pytest
 from tests.support.console.browsing import mails
 from tests.support.payments.questions import EventPaymentsClient
 from tests.support.payments.shop import start_online_payment
-from tests.support.platform import person
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.platform import order_body
+from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.processes import simulate
-from tests.support.site.order_page import read
+from tests.support.site.order_page import fetch_page_text
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.statement import statement_of
 from veltrix.ports.errors import Unavailable
 
-both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
-full_occurrences = pytest.mark.parametrize("sold_out_index", [None, 0, 2])
+with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+with_and_without_sold_out_date = pytest.mark.parametrize("sold_out_index", [None, 0, 2])
 
 
 async def create_held_booking(platform):
@@ -37,7 +37,7 @@ async def create_held_booking(platform):
     ).is_success
     terms = PRICED | {"payment": PRICED["payment"] | {"online": {"minutes": 30}}}
     events = await open_dates(platform, [1] * 3, **terms)
-    return events, (await book(platform, booking(events, payment="online"))).json()["dates"][0]["link"]
+    return events, (await book(platform, booking_body(events, payment="online"))).json()["dates"][0]["link"]
 
 
 async def expire_holds(simulation, events, sold_out_index):
@@ -47,7 +47,7 @@ async def expire_holds(simulation, events, sold_out_index):
     assert await simulation.taken(events) == [0] * 3
     if sold_out_index is not None:
         assert (
-            await simulation.platform.register(events[sold_out_index], person("Bo", payment="at_door"))
+            await simulation.platform.register(events[sold_out_index], order_body("Bo", payment="at_door"))
         ).is_success
 
 
@@ -60,8 +60,8 @@ async def check_all_or_nothing(simulation, events, sold_out_index):
     )
 
 
-@both_rules
-@full_occurrences
+@with_legacy_and_newest_rules
+@with_and_without_sold_out_date
 def test_late_online_payment_confirms_all_dates_or_is_fully_refunded(sold_out_index, rules):
 
     async def unreachable(*_):
@@ -83,7 +83,7 @@ def test_late_online_payment_confirms_all_dates_or_is_fully_refunded(sold_out_in
     simulate(scenario, rules_version=rules)
 
 
-@both_rules
+@with_legacy_and_newest_rules
 def test_a_late_payment_for_cancelled_occurrences_is_one_refund(rules):
     """Under rules version 10 (release 0.7.0), each occurrence is refunded separately."""
 
@@ -106,8 +106,8 @@ def test_a_late_payment_for_cancelled_occurrences_is_one_refund(rules):
     simulate(scenario, rules_version=rules)
 
 
-@both_rules
-@full_occurrences
+@with_legacy_and_newest_rules
+@with_and_without_sold_out_date
 def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(sold_out_index, rules):
 
     async def scenario(simulation):
@@ -116,10 +116,10 @@ def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(sold_out_index, r
         await expire_holds(simulation, events, sold_out_index)
         first = await platform.ledger.registration(platform.signer.read_link(link).registration)
         payments = EventPaymentsClient(platform, events[0])
-        await payments.send(f"{payment_reference(first)};75,00")
+        await payments.import_statement(f"{payment_reference(first)};75,00")
         await asyncio.sleep(30)
         await check_all_or_nothing(simulation, events, sold_out_index)
-        occurrences = await platform.service.base.booked_occurrences.occurrences_of(
+        occurrences = await platform.service.foundation.booked_occurrences.occurrences_of(
             await platform.ledger.registration(first.id)
         )
         owed = [statement_of(event, registration).owed_minor for registration, event in occurrences]
@@ -134,7 +134,7 @@ def test_page_of_an_expired_booking_lists_all_its_dates():
     async def scenario(simulation):
         events, link = await create_held_booking(simulation.platform)
         await expire_holds(simulation, events, None)
-        page = await read(simulation.platform, f"/r/{link}")
+        page = await fetch_page_text(simulation.platform, f"/r/{link}")
         dates = re.search("Reservation expired .* This applies to: (.*) Order again", page)[1]
         assert len(dates.split(" · ")) == 3
 

@@ -11,7 +11,7 @@ from collections import Counter
 import pytest
 
 from tests.support.platform import new_idempotency_key
-from tests.support.series.bookings import book, booking, open_dates
+from tests.support.series.bookings import book, booking_body, open_dates
 from tests.support.series.courses import ADA, create_course_series
 from tests.support.series.processes import simulate
 from veltrix.domain.identifiers import partition_of
@@ -34,7 +34,7 @@ def test_a_rush_for_a_course_sells_every_seat(seed):
         events = await open_dates(simulation.platform, [8] * 4)
         assert len({partition_of(event) for event in events}) > 1
         processes = [await simulation.start_process() for _ in range(2)]
-        bodies = [booking(simulation.random.sample(events, 4), f"P{number}") for number in range(24)]
+        bodies = [booking_body(simulation.random.sample(events, 4), f"P{number}") for number in range(24)]
         responses = await asyncio.gather(*(book(processes[n % 2], body) for n, body in enumerate(bodies)))
         assert Counter(response.status_code for response in responses) == {200: 8, 409: 16}
         await asyncio.sleep(5)
@@ -60,7 +60,7 @@ def test_booking_is_refused_only_if_one_of_its_dates_ends_up_with_too_few_seats(
                 random.randint(1, 2),
                 new_idempotency_key(),
             )
-            body = booking(wanted, f"P{number}")
+            body = booking_body(wanted, f"P{number}")
             for date in body["dates"]:
                 date["seats"] *= size
             await asyncio.sleep(random.random() / 5)
@@ -92,12 +92,12 @@ def test_hold_of_a_killed_request_causes_503_instead_of_sold_out():
         events = await open_dates(simulation.platform, [1, 1])
         process, key = await simulation.start_process(), new_idempotency_key()
         process.writes_left = 3  # the idempotency key, the booking and its first hold
-        assert await book(process, booking(events), key) is None
-        assert (await book(simulation.platform, booking(events, "Bo"))).status_code == 503
+        assert await book(process, booking_body(events), key) is None
+        assert (await book(simulation.platform, booking_body(events, "Bo"))).status_code == 503
         assert (
-            await book_with_retries(simulation.platform, booking(events, "Cy"), new_idempotency_key())
+            await book_with_retries(simulation.platform, booking_body(events, "Cy"), new_idempotency_key())
         ).status_code == 200
-        refused = await book(simulation.platform, booking(events), key)
+        refused = await book(simulation.platform, booking_body(events), key)
         assert [error["fault"].endswith("Sold out") for error in refused.json()["errors"]] == [True, True]
 
     simulate(scenario)
@@ -108,11 +108,11 @@ def test_sold_out_is_replayed_for_the_same_key_after_a_seat_is_freed():
     async def scenario(simulation):
         platform, key = simulation.platform, new_idempotency_key()
         events = await open_dates(platform, [1, 1])
-        link = (await book(platform, booking(events[:1], "Bo"))).json()["dates"][0]["link"]
-        assert (await book(platform, booking(events), key)).status_code == 409
+        link = (await book(platform, booking_body(events[:1], "Bo"))).json()["dates"][0]["link"]
+        assert (await book(platform, booking_body(events), key)).status_code == 409
         assert (await platform.public.post(f"/v1/registrations/{link}/cancel", json={})).is_success
-        assert (await book(platform, booking(events), key)).status_code == 409
-        assert (await book(platform, booking(events))).status_code == 200
+        assert (await book(platform, booking_body(events), key)).status_code == 409
+        assert (await book(platform, booking_body(events))).status_code == 200
 
     simulate(scenario)
 
@@ -124,9 +124,9 @@ def test_retry_with_another_body_takes_no_holds():
         events = await open_dates(simulation.platform, [1, 1])
         process, key = await simulation.start_process(), new_idempotency_key()
         process.writes_left = 3
-        await book(process, booking(events), key)
+        await book(process, booking_body(events), key)
         assert (
-            (await book(simulation.platform, booking(events, "Bo"), key))
+            (await book(simulation.platform, booking_body(events, "Bo"), key))
             .json()["type"]
             .endswith("key_reused")
         )

@@ -13,13 +13,17 @@ from tests.support.invoices.business import ADDRESS, request_invoice, sheets_of_
 from tests.support.payments.shop import eventually
 from tests.support.series.course_transfers import ACCOUNT, book_course_by_transfer, invoicing_platform
 from tests.support.series.courses import ADA, create_course_series, hidden_inputs
-from tests.support.series.date_changes import notice_kinds, registration, submit_date_change
+from tests.support.series.date_changes import fetch_registration, notice_kinds, submit_date_change
 from tests.support.series.series import advance_clock_to, wait_for_series
-from tests.support.series.series import dates as dates_of
+from tests.support.series.series import fetch_dates as dates_of
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
-TERMS = {"payment": {"transfer": ACCOUNT}, "returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
+REFUNDABLE_BY_TRANSFER = {
+    "payment": {"transfer": ACCOUNT},
+    "returning": True,
+    "refund_steps": [{"hours": 24, "percent": 100}],
+}
 REFUND_ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
 
 
@@ -29,7 +33,7 @@ async def pay_and_replace_last_date(platform, paid_minor):
     The course has begun by then. Return the id of the new registration.
     """
     advance_clock_to(platform, "2031-02-10T12:00")
-    series, events = await create_course_series(platform, **TERMS)
+    series, events = await create_course_series(platform, **REFUNDABLE_BY_TRANSFER)
     page, chosen = f"/e/acme/{series}/dates", {"ticket": "std"} | {f"d.{event}": "1" for event in events}
     form = hidden_inputs((await platform.public.get(page, params=chosen)).text) | ADA
     booked = await platform.public.post(page, data=form | {"payment": "transfer", "invoice": "true"})
@@ -57,7 +61,9 @@ async def pay_and_replace_last_date(platform, paid_minor):
 
     await eventually(is_added_date_offered)
     rebooked = await submit_date_change(platform, last_link, added_event)
-    return (await registration(platform, re.findall(r"/r/(\w+)", rebooked.headers["location"])[0]))["id"]
+    return (await fetch_registration(platform, re.findall(r"/r/(\w+)", rebooked.headers["location"])[0]))[
+        "id"
+    ]
 
 
 async def unpaid_amounts_in_february(platform):
@@ -120,7 +126,9 @@ async def test_invoice_is_not_open_when_a_refund_precedes_its_correction_by_a_mo
     async with invoicing_platform() as platform:
         advance_clock_to(platform, "2031-02-10T12:00")
         _, ids, _ = await book_course_by_transfer(
-            platform, {"returning": True, "refund_steps": TERMS["refund_steps"]}, invoice="true"
+            platform,
+            {"returning": True, "refund_steps": REFUNDABLE_BY_TRANSFER["refund_steps"]},
+            invoice="true",
         )
         first_path, last_path = (
             f"/v1/registrations/{registration_id}" for registration_id in (ids[0], ids[-1])

@@ -12,8 +12,8 @@ import pytest
 from tests.support.console.browsing import mails
 from tests.support.invoices.business import SELLER
 from tests.support.payments.shop import eventually, online_shop, send_payment_webhook
-from tests.support.platform import new_idempotency_key, person
-from tests.support.series.bookings import book, booking
+from tests.support.platform import new_idempotency_key, order_body
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.course_transfers import (
     ACCOUNT,
     book_course_by_transfer,
@@ -22,7 +22,7 @@ from tests.support.series.course_transfers import (
 )
 from tests.support.series.courses import create_course_series
 from tests.support.series.priced_dates import balances
-from tests.support.site.order_page import sums
+from tests.support.site.order_page import amounts_by_kind
 from veltrix.domain.identifiers import received_id
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -34,7 +34,7 @@ async def transfer(platform, ids, index, *, whole):
     If `whole` is true, the registration changes its holder. Otherwise the ticket moves to a new registration.
     """
     ticket_number = (await platform.ledger.registration(ids[index])).seats[0].number
-    body = {"contact": person("Bo")["contact"]} | ({} if whole else {"seat": ticket_number})
+    body = {"contact": order_body("Bo")["contact"]} | ({} if whole else {"seat": ticket_number})
     assert (await platform.organizer.post(f"/v1/registrations/{ids[index]}/transfer", json=body)).is_success
     return [*ids[:index], ids[index] if whole else received_id(ids[index], ticket_number), *ids[index + 1 :]]
 
@@ -56,7 +56,7 @@ async def test_paying_the_invoice_total_also_pays_the_transferred_occurrence(who
         )
         current_ids = await transfer(platform, ids, index, whole=whole)
         page = (await platform.public.get(f"/r/{link}")).text
-        assert sums(page)["To pay"] == "€150.00"
+        assert amounts_by_kind(page)["To pay"] == "€150.00"
         assert re.findall(r"Please transfer (\S+)", page) == ["€150"]
         if by_hand:
             path = f"/v1/registrations/{ids[0]}/dates"
@@ -64,9 +64,13 @@ async def test_paying_the_invoice_total_also_pays_the_transferred_occurrence(who
             assert (
                 await platform.organizer.post(f"{path}/payments", json={"amount_minor": 15000})
             ).is_success
-            assert (await payments.send(f"{reference};150,00"))["payments"][0]["reason"] == "recorded_before"
+            assert (await payments.import_statement(f"{reference};150,00"))["payments"][0][
+                "reason"
+            ] == "recorded_before"
         else:
-            assert (await payments.send(f"{reference};150,00"))["payments"][0]["result"] == "recorded"
+            assert (await payments.import_statement(f"{reference};150,00"))["payments"][0][
+                "result"
+            ] == "recorded"
         assert await balances(platform, current_ids) == [2500] * 6
         assert await payers(platform, current_ids) == {
             (await platform.ledger.registration(ids[-1])).account.order
@@ -100,8 +104,8 @@ async def test_without_an_invoice_the_buyers_reference_pays_for_what_they_kept()
         reference = reference_on((await platform.public.get(page_path)).text)
         await transfer(platform, ids, index=0, whole=True)
         page = (await platform.public.get(f"/r/{platform.signer.link(ids[-1], holder=1)}")).text
-        assert sums(page)["To pay"] == "€125.00"
-        assert (await payments.send(f"{reference};125,00"))["payments"][0]["result"] == "recorded"
+        assert amounts_by_kind(page)["To pay"] == "€125.00"
+        assert (await payments.import_statement(f"{reference};125,00"))["payments"][0]["result"] == "recorded"
         assert await balances(platform, ids) == [0] + [2500] * 5
 
 
@@ -111,12 +115,12 @@ async def test_the_new_holder_pays_only_for_their_own_occurrence():
         _, ids, payments = await book_course_by_transfer(platform, invoice="true")
         await transfer(platform, ids, index=0, whole=True)
         page = (await platform.public.get(f"/r/{platform.signer.link(ids[0], holder=2)}")).text
-        assert sums(page) == {"To pay": "€25.00"}
-        await payments.send(f"{reference_on(page)};25,00")
+        assert amounts_by_kind(page) == {"To pay": "€25.00"}
+        await payments.import_statement(f"{reference_on(page)};25,00")
         assert await balances(platform, ids) == [2500] + [0] * 5
         assert await payers(platform, ids) == {(await platform.ledger.registration(ids[0])).account.order}
         page = (await platform.public.get(f"/r/{platform.signer.link(ids[-1], holder=1)}")).text
-        assert sums(page)["To pay"] == "€125.00"
+        assert amounts_by_kind(page)["To pay"] == "€125.00"
 
 
 @pytest.mark.parametrize("whole", [False, True])
@@ -128,7 +132,7 @@ async def test_one_online_payment_pays_the_whole_invoice(whole, paid_meanwhile):
         _, events = await create_course_series(
             platform, payment={"transfer": ACCOUNT, "online": {"minutes": 30}}
         )
-        created = (await book(platform, booking(events, payment="transfer"))).json()
+        created = (await book(platform, booking_body(events, payment="transfer"))).json()
         link = created["dates"][0]["link"]
         dates = (await platform.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
         ids = [entry["registration"] for entry in dates]

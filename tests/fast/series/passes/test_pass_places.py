@@ -10,10 +10,10 @@ import asyncio
 
 import pytest
 
-from tests.support.platform import new_idempotency_key, person, running_platform
+from tests.support.platform import new_idempotency_key, order_body, running_platform
 from tests.support.seats import THEATRE
 from tests.support.series.changes import change_later_dates
-from tests.support.series.date_changes import registration
+from tests.support.series.date_changes import fetch_registration
 from tests.support.series.passes import OFFER, book, post_as_holder
 from tests.support.series.priced_series import (
     EARLY_BIRD,
@@ -23,8 +23,8 @@ from tests.support.series.priced_series import (
     priced_series,
     ticket_type,
 )
-from tests.support.site.order_page import words_on
-from tests.support.slots import MUSEUM, item
+from tests.support.site.order_page import main_text
+from tests.support.slots import MUSEUM, programme_item
 from veltrix.domain.limits import NEWEST_RULES
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -44,7 +44,7 @@ async def create_pass_sale(platform, **changes):
 
 async def book_visit(platform, link, event, **choices):
     """Book a date with the pass, and return the new registration."""
-    return await registration(
+    return await fetch_registration(
         platform, accepted(await post_as_holder(platform, link, "visits", event=event, **choices))["link"]
     )
 
@@ -97,9 +97,11 @@ async def test_buying_a_pass_needs_the_code_of_its_ticket_and_a_visit_needs_none
         *locked_pass_types, unlocked_pass_type = [offer["category"] for offer in accepted(offered)["offers"]]
         await paid_order(platform, sale, "Bo", 1, unlocked_pass_type)
         for pass_type in locked_pass_types:
-            assert "access_code_required" in (await platform.register(sale, person(category=pass_type))).text
+            assert (
+                "access_code_required" in (await platform.register(sale, order_body(category=pass_type))).text
+            )
             link = await paid_order(platform, sale, "Ada", 1, pass_type, access_code="member")
-            assert (await registration(platform, link))["payment"]["total_minor"] == 3000
+            assert (await fetch_registration(platform, link))["payment"]["total_minor"] == 3000
             assert (await book_visit(platform, link, events[1]))["status"] == "confirmed"
 
 
@@ -114,7 +116,8 @@ async def test_pass_sale_requires_an_access_code_only_while_the_dates_do():
 
         await set_codes({"code": "MEMBER"})
         assert (
-            "access_code_required" in (await platform.register(sale, person("Bo", 1, PASS_TICKET_TYPE))).text
+            "access_code_required"
+            in (await platform.register(sale, order_body("Bo", 1, PASS_TICKET_TYPE))).text
         )
         await paid_order(platform, sale, "Bo", 1, PASS_TICKET_TYPE, access_code="MEMBER")
         await book_visit(platform, link, events[1])
@@ -181,7 +184,7 @@ async def test_the_page_asks_for_time_and_seat_only_if_the_date_has_a_choice(cha
             response = await platform.public.post(path, data=form | {"s0.category": "std"} | choices)
         assert response.status_code == 303
         (booked,) = accepted(await platform.public.get(f"/v1/registrations/{link}/visits"))["items"]
-        tickets = (await registration(platform, booked["link"]))["seats"]
+        tickets = (await fetch_registration(platform, booked["link"]))["seats"]
         assert [ticket[name] for ticket in tickets for name in ("slot", "spot") if ticket.get(name)] == [
             *choices.values()
         ]
@@ -227,7 +230,9 @@ async def test_a_pass_books_a_price_step_that_was_taken_off_sale():
             platform, events[1], categories=[early | {"closes_at": "2020-01-01T00:00:00Z"}, regular]
         )
         assert (await platform.ledger.event(events[1])).event.spec.ticket_type("early").withdrawn
-        assert "category_not_on_sale" in (await platform.register(events[1], person("Bo", 1, "early"))).text
+        assert (
+            "category_not_on_sale" in (await platform.register(events[1], order_body("Bo", 1, "early"))).text
+        )
         order = await book_visit(platform, link, events[1])
         assert (order["status"], order["seats"][0]["category"]) == ("confirmed", "early")
 
@@ -238,7 +243,7 @@ async def test_entry_times_limit_the_places_left_on_a_date(has_untimed_ticket):
     async with running_platform() as platform:
         ticket_types = [ticket_type("std", 4000), *[ticket_type("flex", 5000)] * has_untimed_ticket]
         series, sale, events = await create_pass_sale(
-            platform, categories=ticket_types, programme=[item("entry", "19:00", "std")]
+            platform, categories=ticket_types, programme=[programme_item("entry", "19:00", "std")]
         )
         ada_link, bo_link = [
             await paid_order(platform, sale, name, 1, PASS_TICKET_TYPE) for name in ("Ada", "Bo")
@@ -246,7 +251,7 @@ async def test_entry_times_limit_the_places_left_on_a_date(has_untimed_ticket):
         for number in 1, 2, 3:
             await book_visit(platform, bo_link, events[1], slot=f"entry/{number}")
         page = (await platform.public.get(f"/r/{ada_link}")).text
-        assert words_on(page).count("19:00 3 left") == 5
+        assert main_text(page).count("19:00 3 left") == 5
         assert events[1] not in page
         dates = accepted(await platform.public.get(f"/v1/organizers/acme/series/{series}/dates"))["items"]
         assert [date["free"] for date in dates[:2]] == ([50, 47] if has_untimed_ticket else [3, 0])

@@ -9,11 +9,11 @@ import pytest
 
 from tests.support.console.browsing import mails
 from tests.support.payments.shop import eventually, wait_for_status
-from tests.support.platform import new_idempotency_key, person, running_platform
-from tests.support.series.date_changes import link_of, registration
+from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.series.date_changes import fetch_registration, link_of
 from tests.support.series.passes import book, buy_pass, create_pass_sale, post_as_holder
-from tests.support.series.series import dates, wait_for_series
-from tests.support.site.order_page import read
+from tests.support.series.series import fetch_dates, wait_for_series
+from tests.support.site.order_page import fetch_page_text
 from veltrix.domain.commands import Cancel
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import received_id
@@ -25,7 +25,7 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 async def buy_pass_and_book_visit(platform):
     """Buy a pass and book one visit. Return the pass link, the visit link and the series' events."""
     series, sale = await create_pass_sale(platform, changeable_until=2, passing_on=True)
-    events = [occurrence["event"] for occurrence in await dates(platform, series)]
+    events = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
     link = await buy_pass(platform, sale, begin=True)
     return link, (await book(platform, link, events[0])).json()["link"], events
 
@@ -38,7 +38,7 @@ async def transfer(platform, ref, name="Bob", *, whole=False):
     client = platform.public if ref.startswith("r1") else platform.organizer
     before = (await client.get(f"/v1/registrations/{ref}")).json()["registration"]
     ticket_number = before["seats"][0]["number"]
-    body = {"contact": person(name)["contact"]} | ({} if whole else {"seat": ticket_number})
+    body = {"contact": order_body(name)["contact"]} | ({} if whole else {"seat": ticket_number})
     response = await platform.organizer.post(f"/v1/registrations/{before['id']}/transfer", json=body)
     assert response.is_success, response.text
     return before["id"] if whole else received_id(before["id"], ticket_number)
@@ -63,12 +63,12 @@ async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules_version)
 async def test_a_transferred_ticket_that_is_cancelled_in_time_returns_its_visit(rules_version, whole):
     async with running_platform(rules_version=rules_version) as platform:
         link, visit_link, _ = await buy_pass_and_book_visit(platform)
-        visits_left = (await registration(platform, link))["card"]["left"]
+        visits_left = (await fetch_registration(platform, link))["card"]["left"]
         recipient_id = await transfer(platform, visit_link, whole=whole)
         assert (await platform.organizer.post(f"/v1/registrations/{recipient_id}/cancel", json={})).is_success
 
         async def is_returned():
-            return (await registration(platform, link))["card"]["left"] == visits_left + 1
+            return (await fetch_registration(platform, link))["card"]["left"] == visits_left + 1
 
         await eventually(is_returned)
 
@@ -96,7 +96,9 @@ async def test_a_withdrawal_charges_a_transferred_ticket_that_was_checked_in():
     """One of three visits costs 10 of 30 euros."""
     async with running_platform() as platform:
         link, visit_link, events = await buy_pass_and_book_visit(platform)
-        ticket = await registration(platform, await link_of(platform, await transfer(platform, visit_link)))
+        ticket = await fetch_registration(
+            platform, await link_of(platform, await transfer(platform, visit_link))
+        )
         scan = {"ticket": ticket["seats"][0]["ticket"], "scan_id": "scan-0001"}
         checked_in = await platform.organizer.post(f"/v1/events/{events[0]}/check-ins", json=scan)
         assert checked_in.is_success, checked_in.text
@@ -130,7 +132,7 @@ async def test_the_new_holder_gets_the_remaining_visits_and_sees_none_of_the_oth
 async def test_withdrawal_by_the_new_holder_cancels_the_previous_holders_visits():
     async with running_platform() as platform:
         link, visit_link, _ = await buy_pass_and_book_visit(platform)
-        visit_id = (await registration(platform, visit_link))["id"]
+        visit_id = (await fetch_registration(platform, visit_link))["id"]
         assert (
             await post_as_holder(
                 platform, await link_of(platform, await transfer(platform, link)), "withdraw"
@@ -148,7 +150,10 @@ async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
 
         async def promises_shown(ticket_link):
             page = " ".join(
-                [await read(platform, f"/r/{ticket_link}{path}") for path in ("", "/cancel", "/date")]
+                [
+                    await fetch_page_text(platform, f"/r/{ticket_link}{path}")
+                    for path in ("", "/cancel", "/date")
+                ]
             )
             return [promise for promise in promises if promise in page]
 
@@ -174,9 +179,9 @@ async def test_a_transferred_ticket_names_its_pass_and_is_not_rebooked():
         cy_link = await link_of(
             platform, await transfer(platform, await transfer(platform, visit_link), "Cy")
         )
-        assert (await registration(platform, cy_link))["booked_with"] == (await registration(platform, link))[
-            "id"
-        ]
+        assert (await fetch_registration(platform, cy_link))["booked_with"] == (
+            await fetch_registration(platform, link)
+        )["id"]
         assert (await rebook(platform, cy_link, events[1])).status_code == 409
         assert "Change date" not in (await platform.public.get(f"/r/{cy_link}")).text
         for path in ("", "/cancel", "/date"):
@@ -190,11 +195,11 @@ async def test_a_ticket_that_rules_11_transferred_keeps_its_visit_when_it_is_reb
         link, visit_link, events = await buy_pass_and_book_visit(platform)
         bob_link = await link_of(platform, await transfer(platform, visit_link))
         await platform.adopt_newest_rules()
-        replacement = await registration(
+        replacement = await fetch_registration(
             platform, (await rebook(platform, bob_link, events[1])).json()["link"]
         )
         visits = platform.service.features.passes.visits
-        stored = await platform.ledger.registration((await registration(platform, link))["id"])
+        stored = await platform.ledger.registration((await fetch_registration(platform, link))["id"])
         [record] = await visits.used_visits("acme", stored)
         assert (await visits.advance(record)).value.stage == "booked"
         assert (await post_as_holder(platform, link, "withdraw")).is_success

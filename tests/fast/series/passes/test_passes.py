@@ -16,12 +16,12 @@ from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails
 from tests.support.invoices.business import SELLER, request_invoice, text_of_pdf
 from tests.support.payments.shop import eventually, start_online_payment
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import EVENT, new_idempotency_key, notices_of, person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import EVENT, new_idempotency_key, notices_of, order_body, running_platform
 from tests.support.series.passes import AT_DOOR, OFFER, book, buy_pass, create_pass_sale, post_as_holder
 from tests.support.series.series import create_weekly_series, wait_for_series
-from tests.support.series.series import dates as dates_of
-from tests.support.site.order_page import read
+from tests.support.series.series import fetch_dates as dates_of
+from tests.support.site.order_page import fetch_page_text
 from veltrix.domain import limits
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.texts import LANGUAGES, texts
@@ -133,7 +133,7 @@ async def test_cancel_page_says_whether_the_visit_will_be_restored():
         link, notices = await buy_pass(platform, sale, begin=True), []
         for date in await dates_of(platform, series):
             created = (await book(platform, link, date["event"])).json()
-            page = await read(platform, f"/r/{created['link']}/cancel")
+            page = await fetch_page_text(platform, f"/r/{created['link']}/cancel")
             notices.append(("To keep the visit" in page, "too late to get the visit back" in page))
             await post_as_holder(platform, created["link"], "cancel")
         assert notices == [(False, True), (True, False)]
@@ -347,7 +347,7 @@ async def test_cancelling_all_dates_notifies_holders_and_stops_pass_sales():
             assert "No further dates are planned" in (await platform.public.get(page)).text
         form = {"key": new_idempotency_key(), "name": "Bo", "email": "bo@example.org"}
         assert (await platform.public.post(f"/e/{sale}", data=form)).status_code == 409
-        refused = await platform.register(sale, person("Bo", category="visits-3"))
+        refused = await platform.register(sale, order_body("Bo", category="visits-3"))
         assert refused.status_code == 409, refused.text
 
 
@@ -384,7 +384,7 @@ async def test_pass_shows_availability_only_for_its_ticket_type():
         assert " · Reduced" in page
         assert "1 left" in page
         assert "15 left" not in page
-        assert (await platform.register(first, person("Bo", category="reduced"))).status_code == 201
+        assert (await platform.register(first, order_body("Bo", category="reduced"))).status_code == 201
         assert first not in (await platform.public.get(f"/r/{link}?lang=en")).text
 
 
@@ -410,7 +410,7 @@ async def test_pay_at_door_invoice_for_a_pass_names_no_day():
         _, sale = await create_pass_sale(platform)
         for invoice_fields in ({"invoice": {}}, {}):
             link = (
-                await platform.register(sale, person("Ada", category="visits-3") | invoice_fields)
+                await platform.register(sale, order_body("Ada", category="visits-3") | invoice_fields)
             ).json()["link"]
             invoices_path = f"/v1/registrations/{link}/invoices"
             view = (
@@ -461,7 +461,7 @@ async def test_test_mode_pass_says_that_it_cannot_book_dates():
         _, sale = await create_pass_sale(platform, payment={"online": {}})
         assert "pass can’t book dates." in (await platform.public.get(f"/e/{sale}?lang=en")).text
         (offer,) = (await platform.organizer.get(f"/v1/events/{sale}")).json()["categories"]
-        link = (await platform.register(sale, person(category=offer["key"]))).json()["link"]
+        link = (await platform.register(sale, order_body(category=offer["key"]))).json()["link"]
         payment = (await start_online_payment(platform, link))["id"]
         assert (await platform.public.post(f"/practice-payments/{payment}", data={"do": "pay"})).is_redirect
         await platform.public.get(f"/r/{link}/paid")
@@ -571,7 +571,7 @@ async def test_pass_sale_inherits_series_changes_unless_edited_manually():
         series, sale = await create_pass_sale(platform, categories=evening_ticket_types(19, (500, 7)))
         first = (await dates_of(platform, series))[0]["event"]
         assert taxes(await sale_of(platform, series)) == (19, (750, 7))
-        buyer = person("Ada", category="visits-3")
+        buyer = order_body("Ada", category="visits-3")
         ada = (await platform.register(sale, buyer)).json()["registration"]["id"]
         await platform.organizer.post(
             f"/v1/registrations/{ada}/payments", json={"amount_minor": 3000, "source": "by_hand"}
@@ -611,7 +611,7 @@ async def test_pass_sale_inherits_series_changes_unless_edited_manually():
 
 async def test_bank_transfer_cutoff_does_not_apply_to_passes():
     async with running_platform() as platform:
-        payment = {"transfer": TERMS["payment"]["transfer"] | {"ends_days": 5}}
+        payment = {"transfer": TRANSFER_PAYMENT["payment"]["transfer"] | {"ends_days": 5}}
         _, sale = await create_pass_sale(platform, payment=payment)
         assert await buy_pass(platform, sale)
         page = (await platform.public.get(f"/e/{sale}?step=details")).text

@@ -1,16 +1,16 @@
 """An unpaid multi-visit pass cannot book visits."""
 
-from tests.support.payments.transfers import TERMS
-from tests.support.platform import person, running_platform
+from tests.support.payments.transfers import TRANSFER_PAYMENT
+from tests.support.platform import order_body, running_platform
 from tests.support.series.passes import book, create_pass_sale
 
 
 async def test_unpaid_pass_refusal_mentions_payment_and_not_check_in():
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        series, sale = await create_pass_sale(platform, payment=TERMS["payment"])
+        series, sale = await create_pass_sale(platform, payment=TRANSFER_PAYMENT["payment"])
         (offer,) = (await platform.organizer.get(f"/v1/events/{sale}")).json()["categories"]
-        link = (await platform.register(sale, person(category=offer["key"], payment="transfer"))).json()[
+        link = (await platform.register(sale, order_body(category=offer["key"], payment="transfer"))).json()[
             "link"
         ]
         occurrence = (await platform.organizer.get(f"/v1/series/{series}/dates")).json()["items"][0]["event"]

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.platform import fast_settings, person, running_platform
+from tests.support.platform import fast_settings, order_body, running_platform
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import ADA, registrations
 from veltrix.adapters.system import SystemClock
@@ -64,7 +64,7 @@ async def test_order_invalidates_a_page_only_once_it_shows_remaining_seats(query
             await platform.public.get(f"/e/{event}")  # refreshes the details step's cached availability
             await platform.public.get(f"/e/{event}{query}")
             counts.append(len(rendered))
-            await platform.register(event, person(f"P{number}"))
+            await platform.register(event, order_body(f"P{number}"))
     assert counts[0] == counts[1] == counts[2] < counts[3] < counts[4]
 
 
@@ -167,7 +167,7 @@ async def test_rate_limited_page_reloads_itself_and_assets_are_exempt():
 async def test_concurrent_requests_read_the_event_list_once(monkeypatch):
     async with running_platform() as platform:
         await platform.open_event()
-        queries, reads = platform.service.base.ports.queries, []
+        queries, reads = platform.service.foundation.ports.queries, []
         read = queries.event_ids
 
         async def slow_event_ids(organizer):

@@ -11,9 +11,16 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.platform import new_idempotency_key, person, running_platform
+from tests.support.platform import new_idempotency_key, order_body, running_platform
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import CONFERENCE, details, fetch_html, order_button, registrations, total
+from tests.support.site.ticket_form import (
+    CONFERENCE,
+    displayed_total,
+    fetch_details_step,
+    fetch_html,
+    order_button,
+    registrations,
+)
 from veltrix.domain import limits
 from veltrix.site.event.recent_registrations import cookie_name
 
@@ -38,20 +45,20 @@ async def test_details_step_works_without_event_queries_or_command_processing(mo
         await platform.public.get(f"/e/{event}?code=half")
         await platform.stop_processing()
         with monkeypatch.context() as patch:
-            patch.setattr(platform.service.base.ports.queries, "event", None)
-            assert total(await fetch_html(platform, f"/e/{event}?step=details&n.std=2")) == "€50.00"
+            patch.setattr(platform.service.foundation.ports.queries, "event", None)
+            assert displayed_total(await fetch_html(platform, f"/e/{event}?step=details&n.std=2")) == "€50.00"
             page = await fetch_html(platform, f"/e/{event}?step=details&n.std=2&code=half")
             again = await platform.public.post(f"/e/{event}", data=Outline(page).values | {"redraw": "total"})
-        assert total(page) == total(again.text) == "€25.00"
+        assert displayed_total(page) == displayed_total(again.text) == "€25.00"
 
 
 async def test_chosen_addons_are_assigned_to_compatible_tickets():
     async with running_platform() as platform:
         event = await platform.open_event(**CONFERENCE)
-        page = await details(platform, event, "n.conf=2&n.day=1&n.rust=1&n.go=1&n.eat=1")
+        page = await fetch_details_step(platform, event, "n.conf=2&n.day=1&n.rust=1&n.go=1&n.eat=1")
         form = Outline(page).values | ADA
         assert [form[name] for name in ("s0.g.slot", "s1.g.slot", "s0.a.eat")] == ["rust", "go", "eat"]
-        assert total(page) == "€225.00"
+        assert displayed_total(page) == "€225.00"
         assert (await platform.public.post(f"/e/{event}", data=form)).status_code == 303
         (order,) = await registrations(platform, event)
         assert len(order["seats"]) == 6
@@ -68,7 +75,7 @@ async def test_chosen_addons_are_assigned_to_compatible_tickets():
 )
 async def test_invalid_selection_returns_to_the_ticket_step_with_a_message(query, message):
     async with running_platform() as platform:
-        page = await details(
+        page = await fetch_details_step(
             platform, await platform.open_event(**CONFERENCE, seats_per_registration=4), query
         )
         assert message in page and "n.conf" in Outline(page).fields
@@ -87,7 +94,7 @@ async def test_form_values_survive_going_back_entering_codes_and_switching_langu
                 (await platform.public.post(f"/e/{event}?lang={language}", data=fields | overrides)).text
             )
 
-        form = Outline(await details(platform, event, "n.conf=2&n.eat=1")).values
+        form = Outline(await fetch_details_step(platform, event, "n.conf=2&n.eat=1")).values
         typed = ADA | {"s1.q.size": "L", "s1.a.eat": "eat", "key": form["key"]}
         del form["s0.a.eat"]
         tickets = await submit(form | typed, redraw="tickets")
@@ -103,9 +110,13 @@ async def test_form_values_survive_going_back_entering_codes_and_switching_langu
 async def test_addon_ticked_in_the_details_shows_the_new_total_before_ordering():
     async with running_platform() as platform:
         event = await platform.open_event(**CONFERENCE)
-        form = Outline(await details(platform, event, "n.conf=2&n.eat=1")).values | ADA | {"s1.a.eat": "eat"}
+        form = (
+            Outline(await fetch_details_step(platform, event, "n.conf=2&n.eat=1")).values
+            | ADA
+            | {"s1.a.eat": "eat"}
+        )
         review = await platform.public.post(f"/e/{event}", data=form)
-        assert (review.status_code, total(review.text)) == (409, "€250.00")
+        assert (review.status_code, displayed_total(review.text)) == (409, "€250.00")
         assert await registrations(platform, event) == []
         assert (
             await platform.public.post(f"/e/{event}", data=Outline(review.text).values)
@@ -140,7 +151,7 @@ async def test_only_an_order_payable_online_redirects_to_the_payment():
     async with running_platform() as platform:
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(payment={"online": {}, "at_door": True})
-        form = Outline(await details(platform, event)).values | ADA
+        form = Outline(await fetch_details_step(platform, event)).values | ADA
         location = (await platform.public.post(f"/e/{event}", data=form)).headers["location"]
         redirects = [await platform.public.get(location.removesuffix("&form=1")) for _ in range(2)]
         (provider_url,) = {response.headers["location"] for response in redirects}
@@ -151,7 +162,7 @@ async def test_only_an_order_payable_online_redirects_to_the_payment():
         assert (
             (await platform.public.post(f"/e/{event}", data=at_door)).headers["location"].endswith("register")
         )
-        waitlisted_link = (await platform.register(event, person("Eve", 2))).json()["link"]
+        waitlisted_link = (await platform.register(event, order_body("Eve", 2))).json()["link"]
         assert (
             (await platform.public.get(f"/r/{waitlisted_link}/checkout"))
             .headers["location"]
@@ -187,5 +198,5 @@ async def test_only_a_ticket_without_an_alternative_is_preselected():
 
 async def test_attendee_name_fields_are_visible_without_expanding_anything():
     async with running_platform() as platform:
-        page = await details(platform, await platform.open_event(attendee_names=True), "n.std=2")
+        page = await fetch_details_step(platform, await platform.open_event(attendee_names=True), "n.std=2")
         assert {"s0.attendee", "s1.attendee"} <= set(Outline(page).fields) and "data-reveal" not in page

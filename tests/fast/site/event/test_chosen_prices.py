@@ -10,8 +10,14 @@ import re
 
 import pytest
 
-from tests.support.platform import EVENT, person, running_platform
-from tests.support.site.ticket_form import details, fetch_html, registrations, submit_order_form, total
+from tests.support.platform import EVENT, order_body, running_platform
+from tests.support.site.ticket_form import (
+    displayed_total,
+    fetch_details_step,
+    fetch_html,
+    registrations,
+    submit_order_form,
+)
 
 PAY_WHAT_YOU_LIKE = {
     "key": "conf",
@@ -32,7 +38,7 @@ async def test_page_shows_the_minimum_and_prefills_the_suggested_price():
         event = await platform.open_event(**EVENING)
         page = await fetch_html(platform, f"/e/{event}")
         assert "from €10" in page
-        form = await details(platform, event)
+        form = await fetch_details_step(platform, event)
         assert "At least €10. Suggested: €25." in form
         assert re.search(
             r'name="s0.price.conf"[^>]* type="text" value="25.00"[^>]* inputmode="decimal"', form
@@ -40,7 +46,7 @@ async def test_page_shows_the_minimum_and_prefills_the_suggested_price():
         assert "<s>" not in (await fetch_html(platform, f"/e/{event}?code=half")).partition("Gala</b>")[0]
         free = await platform.open_event(categories=[PAY_WHAT_YOU_LIKE | {"minimum_minor": 0}])
         assert "Pay what you like" in await fetch_html(platform, f"/e/{free}")
-        assert ">Suggested: €25." in await details(platform, free)
+        assert ">Suggested: €25." in await fetch_details_step(platform, free)
 
 
 @pytest.mark.parametrize(
@@ -52,7 +58,7 @@ async def test_entered_or_suggested_price_is_charged_less_any_discount(typed, co
         event = await platform.open_event(**EVENING)
         fields = {"s0.price.conf": typed, "code": code}
         assert (
-            total((await submit_order_form(platform, event, redraw="total", **fields)).text)
+            displayed_total((await submit_order_form(platform, event, redraw="total", **fields)).text)
             == f"€{charged_minor / 100:.2f}"
         )
         assert (await submit_order_form(platform, event, **fields)).status_code == 303
@@ -82,16 +88,18 @@ async def test_invalid_price_shows_no_total(typed):
     async with running_platform() as platform:
         event = await platform.open_event(**EVENING)
         page = (await submit_order_form(platform, event, redraw="total", **{"s0.price.conf": typed})).text
-        assert 'id="s0.price.conf-error"' in page and total(page) == "–"
+        assert 'id="s0.price.conf-error"' in page and displayed_total(page) == "–"
 
 
 async def test_api_charges_the_suggested_price_unless_one_is_given():
     async with running_platform() as platform:
         event = await platform.open_event(**EVENING)
-        suggested = (await platform.register(event, person(category="conf"))).json()["registration"]
+        suggested = (await platform.register(event, order_body(category="conf"))).json()["registration"]
         assert suggested["payment"]["total_minor"] == 2500
         tickets = [{"category": "conf", "price_minor": 7000}, {"category": "fix"}]
-        custom = (await platform.register(event, person("Eve") | {"seats": tickets})).json()["registration"]
+        custom = (await platform.register(event, order_body("Eve") | {"seats": tickets})).json()[
+            "registration"
+        ]
         assert [ticket["price"]["amount_minor"] for ticket in custom["seats"]] == [7000, 9000]
         await platform.organizer.patch(
             f"/v1/events/{event}",

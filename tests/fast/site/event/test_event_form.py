@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
-from tests.support.platform import Platform, person, running_platform
+from tests.support.platform import Platform, order_body, running_platform
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import availability_notes, blank_form, details, order_button
+from tests.support.site.ticket_form import availability_notes, blank_form, fetch_details_step, order_button
 from veltrix.texts import texts
 
 RULES_CHECKBOX = {"key": "rules", "label": "I accept the house rules", "kind": "boolean", "required": True}
@@ -42,12 +42,12 @@ async def test_required_checkbox_is_enforced_by_form_and_api(scope):
         event = await platform.open_event(form=form)
         field = "q.rules" if scope == "registration" else "s0.q.rules"
         form_data = await filled_form(platform, event)
-        assert re.search(f'name="{field}"[^>]* required', await details(platform, event))
+        assert re.search(f'name="{field}"[^>]* required', await fetch_details_step(platform, event))
         page = await platform.public.post(f"/e/{event}", data=form_data)
         assert page.status_code == 422
         assert f'id="{field}-error">Tick this box' in page.text
         for answer, status in ((False, 422), (True, 201)):
-            body = person("Eve")
+            body = order_body("Eve")
             (body if scope == "registration" else body["seats"][0])["answers"] = {"rules": answer}
             assert (await platform.register(event, body)).status_code == status
         ticked = await platform.public.post(f"/e/{event}", data=form_data | {field: "true"})
@@ -59,7 +59,7 @@ async def test_a_box_that_is_not_required_may_stay_empty():
         event = await platform.open_event(
             form={"version": 1, "questions": [RULES_CHECKBOX | {"required": False}]}
         )
-        assert (await platform.register(event, person(answers={"rules": False}))).status_code == 201
+        assert (await platform.register(event, order_body(answers={"rules": False}))).status_code == 201
         assert (
             await platform.public.post(f"/e/{event}", data=await filled_form(platform, event))
         ).status_code == 303
@@ -142,7 +142,9 @@ async def test_ticket_count_is_limited_by_the_order_maximum_and_capacity(
         event = await platform.open_event(
             pools=[{"key": "main", "capacity": capacity}], seats_per_registration=order_maximum, waitlist=None
         )
-        assert Outline(await details(platform, event, "seats=50")).hidden["seats"] == str(offered_count)
+        assert Outline(await fetch_details_step(platform, event, "seats=50")).hidden["seats"] == str(
+            offered_count
+        )
         page = (await platform.public.get(f"/e/{event}")).text
         (field,) = re.findall(r'<input [^>]*(?:name="n\.std"|id="ticket\.std")[^>]*>', page)
         assert (f'max="{offered_count}"' if offered_count > 1 else 'type="radio"') in field
@@ -151,12 +153,12 @@ async def test_ticket_count_is_limited_by_the_order_maximum_and_capacity(
 async def test_attendee_fields_appear_only_if_the_event_asks_for_them():
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
-        assert Outline(await details(platform, event, "n.std=2")).fields == ["name", "email"]
+        assert Outline(await fetch_details_step(platform, event, "n.std=2")).fields == ["name", "email"]
         form = {"version": 1, "questions": [{"key": "size", "label": "Size?", "scope": "seat"}]}
-        optional = await details(platform, await platform.open_event(form=form), "n.std=2")
+        optional = await fetch_details_step(platform, await platform.open_event(form=form), "n.std=2")
         assert Outline(optional).fields == ["name", "email", "s0.q.size", "s1.q.size"]
         event = await platform.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
-        assert 'name="s1.attendee"' in await details(platform, event, "n.std=2")
+        assert 'name="s1.attendee"' in await fetch_details_step(platform, event, "n.std=2")
         form_data = await filled_form(platform, event, **{"n.std": "2"})
         unnamed = await platform.public.post(f"/e/{event}", data=form_data)
         assert "please add the details for the other tickets" in unnamed.text
@@ -288,7 +290,7 @@ async def test_resubmitting_a_changed_form_warns_before_a_second_order():
 async def test_refused_form_can_be_corrected_and_resubmitted_with_the_same_key():
     async with running_platform() as platform:
         event = await platform.open_event(one_per_email=True)
-        await platform.register(event, person("Ada"))
+        await platform.register(event, order_body("Ada"))
         form_data = await filled_form(platform, event)
         assert (await platform.public.post(f"/e/{event}", data=form_data)).status_code == 409
         corrected = form_data | {"email": "eve@example.org"}
@@ -312,10 +314,10 @@ async def test_sold_out_page_offers_a_form_only_if_the_waitlist_has_room(changes
     async with running_platform() as platform:
         event = await platform.open_event(**ONE_SEAT, **changes)
         for name in ("Eve", "Bob"):
-            await platform.register(event, person(name))
+            await platform.register(event, order_body(name))
         page = (await platform.public.get(f"/e/{event}")).text
         assert message in page
-        assert order_button(await details(platform, event)) == (button or "")
+        assert order_button(await fetch_details_step(platform, event)) == (button or "")
 
 
 async def test_embedded_seat_count_uses_localized_number_format():
@@ -334,12 +336,14 @@ async def test_only_the_full_ticket_type_shows_the_waitlist():
             categories=[{"key": "std", "pools": ["hall"]}, {"key": "vip", "title": "VIP", "pools": ["w1"]}],
             waitlist={"size": 5, "mode": "skip"},
         )
-        await platform.register(event, person("Eve", category="vip"))
+        await platform.register(event, order_body("Eve", category="vip"))
         page = (await platform.public.get(f"/e/{event}")).text
         assert "9 left" in page
         assert availability_notes(page) == ["9 left", "Waitlist"]
-        assert order_button(await details(platform, event, "n.std=1")) == "Register for free"
-        assert order_button(await details(platform, event, "n.std=1&n.vip=1")) == "Join the waitlist"
+        assert order_button(await fetch_details_step(platform, event, "n.std=1")) == "Register for free"
+        assert (
+            order_button(await fetch_details_step(platform, event, "n.std=1&n.vip=1")) == "Join the waitlist"
+        )
 
 
 async def test_future_ticket_type_shows_its_sale_date_and_an_expired_one_is_hidden():
@@ -365,7 +369,7 @@ async def test_access_code_in_the_url_prefills_the_form():
 
 async def test_success_toast_is_hidden_if_the_query_does_not_match_the_state():
     async with running_platform() as platform:
-        created = (await platform.register(await platform.open_event(), person("Ada", 2))).json()
+        created = (await platform.register(await platform.open_event(), order_body("Ada", 2))).json()
         for query in ("done=cancel", "done=cancel&seat=1", "done=cancel&seat=99", "done=x"):
             page = await platform.public.get(f"/r/{created['link']}?{query}")
             assert 'class="toast"' not in page.text, query
@@ -413,9 +417,9 @@ async def test_shared_rendering_gives_each_visitor_a_fresh_key_and_current_count
         pages = []
         for name in ("Eve", "Bob"):
             pages.append((await platform.public.get(f"/e/{event}")).text)
-            await platform.register(event, person(name))
+            await platform.register(event, order_body(name))
         assert [availability_notes(page)[0] for page in pages] == ["3 left", "2 left"]
-        detail_pages = [await details(platform, unopened_event) for _ in range(2)]
+        detail_pages = [await fetch_details_step(platform, unopened_event) for _ in range(2)]
         assert len({Outline(page).hidden["key"] for page in detail_pages}) == 2
         first, second = (int(re.findall(r'data-opens="(\d+)"', text)[0]) for text in detail_pages)
         assert first >= second > 0
@@ -427,7 +431,7 @@ async def test_selling_out_during_checkout_asks_before_joining_the_waitlist(tick
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": ticket_count}])
         form_data = await filled_form(platform, event) | {"n.std": str(ticket_count)}
-        assert (await platform.register(event, person("Eve"))).status_code == 201
+        assert (await platform.register(event, order_body("Eve"))).status_code == 201
         page = await platform.public.post(f"/e/{event}", data=form_data)
         assert page.status_code == 409
         assert "These tickets have just sold out." in page.text
@@ -447,7 +451,7 @@ async def test_checkout_asks_buyers_to_pay_but_not_those_joining_the_waitlist():
             returning=True, refund_steps=[{"hours": 0, "percent": 50}],
         )  # fmt: skip
         text = texts("en", "pages")
-        page = await details(platform, event)
+        page = await fetch_details_step(platform, event)
         assert text["pay_online_only"] in page
         assert (
             page.index("50% refund")
@@ -456,7 +460,7 @@ async def test_checkout_asks_buyers_to_pay_but_not_those_joining_the_waitlist():
             < page.index('id="order"')
         )
         assert order_button(page) == text["buy"]
-        assert (await platform.register(event, person("Ada"))).is_success
-        page = await details(platform, event)
+        assert (await platform.register(event, order_body("Ada"))).is_success
+        page = await fetch_details_step(platform, event)
         assert text["pay_waits"] in page
         assert text["pay_online_only"] not in page

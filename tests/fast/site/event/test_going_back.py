@@ -14,9 +14,16 @@ from urllib.parse import urlencode
 
 import pytest
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import details, fetch_html, order_button, registrations, total, words
+from tests.support.site.ticket_form import (
+    displayed_total,
+    fetch_details_step,
+    fetch_html,
+    order_button,
+    registrations,
+    words,
+)
 from veltrix.domain import limits
 
 ADA = {"name": "Ada", "email": "ada@example.org"}
@@ -38,7 +45,7 @@ async def unpaid_order(query="", **overrides):
     async with running_platform() as platform:
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(**TWO_SEATS | overrides)
-        form = Outline(await details(platform, event, f"n.std=2&{query}")).values | ADA
+        form = Outline(await fetch_details_step(platform, event, f"n.std=2&{query}")).values | ADA
         yield platform, event, form, await submit_order(platform, event, form)
 
 
@@ -105,7 +112,10 @@ async def test_change_order_link_reuses_the_reserved_tickets_and_discount_code()
         page = await fetch_html(
             platform, f"/e/{event}?" + urlencode(tickets | {"step": "details", "n.std": "1"})
         )
-        assert RESERVATION_NOTICE in page and (order_button(page), total(page)) == ("Buy now", "€12.50")
+        assert RESERVATION_NOTICE in page and (order_button(page), displayed_total(page)) == (
+            "Buy now",
+            "€12.50",
+        )
         await submit_order(platform, event, Outline(page).values | ADA)
         assert await statuses(platform, event) == ["cancelled", "held"]
 
@@ -137,7 +147,7 @@ async def test_a_change_that_would_fail_keeps_the_reservation():
     async with unpaid_order(waitlist={"size": 5}) as (platform, event, form, _):
         for change in ({"email": "ada"}, {"seats": "3", "s2.category": "std", "total": "7500"}):
             assert RESERVATION_NOTICE in (await platform.public.post(f"/e/{event}", data=form | change)).text
-        await platform.register(event, person("Eve"))
+        await platform.register(event, order_body("Eve"))
         response = await platform.public.post(
             f"/e/{event}", data=form | {"name": "Ada King", "gets": "waitlist"}
         )
@@ -151,7 +161,7 @@ async def test_new_form_in_the_same_browser_cannot_see_or_replace_the_order(is_p
         (order,), path = await registrations(platform, event), await order_path(platform, event, form)
         if is_paid:
             await platform.public.post(payment_path, data={"do": "pay"})
-        page = await details(platform, event, f"n.std=2&replaces={order['id']}")
+        page = await fetch_details_step(platform, event, f"n.std=2&replaces={order['id']}")
         assert RESERVATION_NOTICE not in page and path not in page
         other = Outline(page).values | GUS | {"name": "Ada", "replaces": order["id"]}
         assert await notice_for(platform, event, other) == ""
@@ -216,7 +226,7 @@ async def test_no_bank_transfer_is_offered_while_others_wait():
     """Replacing the order would release its tickets to the waitlist."""
     async with unpaid_order(waitlist={"size": 5}) as (platform, event, form, _):
         path = await order_path(platform, event, form)
-        await platform.register(event, person("Eve"))
+        await platform.register(event, order_body("Eve"))
         assert "bank transfer instead" not in await fetch_html(platform, path)
 
 

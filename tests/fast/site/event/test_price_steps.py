@@ -10,14 +10,14 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.platform import person, running_platform
-from tests.support.series.date_changes import create_rebookable_series, registration
+from tests.support.platform import order_body, running_platform
+from tests.support.series.date_changes import create_rebookable_series, fetch_registration
 from tests.support.site.outline import Outline
-from tests.support.site.ticket_form import blank_form, details, fetch_html, registrations
+from tests.support.site.ticket_form import blank_form, fetch_details_step, fetch_html, registrations
 from veltrix.domain.decider import NEWEST_RULES
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
-both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
+with_legacy_and_newest_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 ADA = {"name": "Ada", "email": "ada@example.org"}
 EARLY = {"key": "early", "title": "Early", "pools": ["room", "early"], "price": {"amount_minor": 1500}}
 REGULAR = {"key": "std", "title": "Regular", "pools": ["room"], "price": {"amount_minor": 2000}}
@@ -49,7 +49,7 @@ async def order_form(platform, series, events, **tickets):
     return path, (await platform.public.get(path, params=query)).text
 
 
-@both_rules
+@with_legacy_and_newest_rules
 @pytest.mark.parametrize("waitlist", [{}, {"waitlist": {"size": 5}}])
 async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, waitlist):
     """The total is shown first, and submitting the form twice registers once."""
@@ -68,12 +68,12 @@ async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, w
         assert await prices(platform, event) == [1500, 2000, 2000]
 
 
-@both_rules
+@with_legacy_and_newest_rules
 async def test_buyer_reviews_the_new_total_if_the_early_price_sells_out(rules):
     async with running_platform(rules_version=rules) as platform:
         event = await platform.open_event(**STEPPED_PRICES, waitlist={"size": 5})
-        page = await details(platform, event, "n.early=2")
-        await platform.register(event, person("Eve", category="early"))
+        page = await fetch_details_step(platform, event, "n.early=2")
+        await platform.register(event, order_body("Eve", category="early"))
         review = await submit_form(platform, f"/e/{event}", page, **{"n.early": "2"})
         assert review.status_code == 409
         assert all(text in review.text for text in ("€40.00", "The total has changed", ADA["email"]))
@@ -88,11 +88,11 @@ async def test_buyer_reviews_the_new_total_if_the_code_has_too_few_uses_left():
         event = await platform.open_event(
             **BUYER_CHOSEN_PRICE | {"categories": [REGULAR]}, access_codes=[code]
         )
-        page = await details(platform, event, "n.std=2&code=half")
-        await platform.register(event, person("Eve") | {"access_code": "half"})
+        page = await fetch_details_step(platform, event, "n.std=2&code=half")
+        await platform.register(event, order_body("Eve") | {"access_code": "half"})
         by_script = await platform.public.post(
             f"/line/{event}?gets=seat&total=2000",
-            json=person("Bob", 2) | {"access_code": "half"},
+            json=order_body("Bob", 2) | {"access_code": "half"},
             headers={"Idempotency-Key": "0123456789abcdef" * 2},
         )
         assert by_script.json()["refusal"] == "price_refused"
@@ -107,10 +107,10 @@ async def test_buyer_reviews_the_new_total_if_the_code_has_too_few_uses_left():
 async def test_price_steps_are_applied_per_date_in_a_booking():
     async with running_platform() as platform:
         series, events = await create_rebookable_series(platform, **STEPPED_PRICES)
-        await platform.register(events[0], person("Eve", category="early"))
+        await platform.register(events[0], order_body("Eve", category="early"))
         path, page = await order_form(platform, series, events[:3], std=2)
         assert "€110.00<" in page
-        await platform.register(events[1], person("Eve", category="early"))
+        await platform.register(events[1], order_body("Eve", category="early"))
         review = await submit_form(platform, path, page)
         assert review.status_code == 409
         assert "€115.00<" in review.text
@@ -134,22 +134,22 @@ async def test_chosen_price_applies_to_all_dates_and_a_higher_total_is_reviewed(
         assert [await prices(platform, event) for event in events[:3]] == [[700]] * 3
 
 
-@both_rules
+@with_legacy_and_newest_rules
 async def test_rebooking_keeps_the_chosen_price(rules):
     async with running_platform(rules_version=rules) as platform:
         _, events = await create_rebookable_series(platform, **BUYER_CHOSEN_PRICE)
-        body = person() | {"seats": [{"category": "std", "price_minor": 700}]}
+        body = order_body() | {"seats": [{"category": "std", "price_minor": 700}]}
         link = (await platform.register(events[0], body)).json()["link"]
         moved = await platform.public.post(f"/v1/registrations/{link}/other-dates", json={"event": events[1]})
-        assert (await registration(platform, moved.json()["link"]))["payment"]["total_minor"] == 700
+        assert (await fetch_registration(platform, moved.json()["link"]))["payment"]["total_minor"] == 700
 
 
 async def test_under_rules_12_an_early_ticket_moves_only_to_an_early_ticket():
     """Rebooking never changes the price, so dates without an early ticket are refused."""
     async with running_platform(rules_version=12) as platform:
         _, events = await create_rebookable_series(platform, **STEPPED_PRICES)
-        link = (await platform.register(events[0], person(category="early"))).json()["link"]
-        await platform.register(events[1], person("Eve", category="early"))
+        link = (await platform.register(events[0], order_body(category="early"))).json()["link"]
+        await platform.register(events[1], order_body("Eve", category="early"))
         path = f"/v1/registrations/{link}/other-dates"
         assert (await platform.public.post(path, json={"event": events[1]})).status_code == 409
         assert (await platform.public.post(path, json={"event": events[2]})).is_success
@@ -169,7 +169,7 @@ async def test_repeated_rebooking_keeps_the_discount(ticket_fields, percent, pri
             platform,
             **BUYER_CHOSEN_PRICE | codes | ({"categories": [REGULAR]} if ticket_fields is None else {}),
         )
-        body = person(access_code="FRIENDS") | {"seats": [{"category": "std"} | (ticket_fields or {})]}
+        body = order_body(access_code="FRIENDS") | {"seats": [{"category": "std"} | (ticket_fields or {})]}
         link = (await platform.register(events[0], body)).json()["link"]
         for event in events[1:3]:
             moved = await platform.public.post(f"/v1/registrations/{link}/other-dates", json={"event": event})

@@ -11,11 +11,11 @@ import asyncio
 import json
 import re
 
-from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform, until
+from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform, until
 from veltrix.commands.intake import DemandEstimator, Intake, QueueEntry
 from veltrix.site.event import queue_page
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
-from veltrix.web.event_streams import StreamClient, event_of
+from veltrix.web.event_streams import StreamClient, encode_sse_event
 
 FAST_STREAM_SETTINGS = fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)
 
@@ -78,7 +78,9 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
     """
     streamed = []
     monkeypatch.setattr(
-        queue_page, "event_of", lambda name, data: streamed.append(data) or event_of(name, data)
+        queue_page,
+        "encode_sse_event",
+        lambda name, data: streamed.append(data) or encode_sse_event(name, data),
     )
     async with running_platform(FAST_STREAM_SETTINGS) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
@@ -86,7 +88,9 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
         requests = [
             asyncio.create_task(
                 platform.public.post(
-                    f"/line/{event}", json=person(name), headers={"idempotency-key": new_idempotency_key()}
+                    f"/line/{event}",
+                    json=order_body(name),
+                    headers={"idempotency-key": new_idempotency_key()},
                 )
             )
             for name in ("Ada", "Bob")
@@ -106,18 +110,18 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
 
 
 async def test_request_is_decided_after_waiting_through_many_heartbeats(monkeypatch):
-    beats, beat = [], StreamClient.beat
-    monkeypatch.setattr(StreamClient, "beat", lambda client: beats.append(beat(client)))
+    beats, beat = [], StreamClient.request_heartbeat
+    monkeypatch.setattr(StreamClient, "request_heartbeat", lambda client: beats.append(beat(client)))
     async with running_platform(fast_settings(line_shown_after_s=0.01, stream_heartbeat_s=0.01)) as platform:
         event, turn = await platform.open_event(), asyncio.Event()
 
         async def wait_until_released(_event, _):
             await turn.wait()
 
-        platform.service.base.submitter.gateway.intake.wait_for_turn = wait_until_released
+        platform.service.foundation.submitter.gateway.intake.wait_for_turn = wait_until_released
         sent = asyncio.create_task(
             platform.public.post(
-                f"/line/{event}", json=person(), headers={"idempotency-key": new_idempotency_key()}
+                f"/line/{event}", json=order_body(), headers={"idempotency-key": new_idempotency_key()}
             )
         )
         await until(lambda: len(beats) >= 5)
@@ -130,7 +134,7 @@ async def test_request_expecting_a_seat_gets_availability_instead_of_the_waitlis
         event = await platform.open_event(pools=[{"key": "main", "capacity": 3}])
 
         async def send(name, gets, key):
-            body = person(name) | {"seats": [{"category": "std"}] * 2}
+            body = order_body(name) | {"seats": [{"category": "std"}] * 2}
             return await platform.public.post(
                 f"/line/{event}?gets={gets}", json=body, headers={"idempotency-key": key}
             )
@@ -158,7 +162,7 @@ async def test_request_keeps_its_position_during_a_slow_availability_lookup(monk
 
         def send(name):
             key = {"idempotency-key": new_idempotency_key()}
-            return platform.public.post(f"/line/{event}?gets=seat", json=person(name), headers=key)
+            return platform.public.post(f"/line/{event}?gets=seat", json=order_body(name), headers=key)
 
         monkeypatch.setattr(QueuedRegistrationOperations, "_free_seats_if_waitlisted", slow_lookup)
         ada = asyncio.create_task(send("Ada"))

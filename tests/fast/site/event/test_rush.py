@@ -12,7 +12,7 @@ import asyncio
 import gc
 from collections import Counter
 
-from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
+from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform
 from veltrix.commands.intake import Intake, Stage
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.web.problems import Problem
@@ -20,7 +20,7 @@ from veltrix.web.problems import Problem
 
 def post_order(platform, event, name):
     return platform.public.post(
-        f"/line/{event}", json=person(name), headers={"idempotency-key": new_idempotency_key()}
+        f"/line/{event}", json=order_body(name), headers={"idempotency-key": new_idempotency_key()}
     )
 
 
@@ -36,7 +36,7 @@ async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeyp
     )
     async with running_platform(fast_settings(line_shown_after_s=600.0)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 3}], waitlist=None)
-        other, queries = await platform.open_event(), platform.service.base.ports.queries
+        other, queries = await platform.open_event(), platform.service.foundation.ports.queries
         query_event, parsed_counts = queries.event, []
 
         async def slow_query(event_id):

@@ -13,9 +13,9 @@ import icalendar
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.series.priced_dates import TIMES
-from tests.support.series.series import create_weekly_series, dates
+from tests.support.series.series import create_weekly_series, fetch_dates
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
@@ -23,9 +23,9 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 async def test_page_lists_available_dates_and_shows_full_ones_only_in_the_calendar():
     async with running_platform() as platform:
         series = await create_weekly_series(platform, rule="FREQ=WEEKLY;COUNT=7")
-        occurrences = [occurrence["event"] for occurrence in await dates(platform, series)]
+        occurrences = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
         for _ in range(3):
-            assert (await platform.register(occurrences[1], person("Ada"))).status_code == 201
+            assert (await platform.register(occurrences[1], order_body("Ada"))).status_code == 201
         page = (await platform.public.get(f"/e/acme/{series}")).text
         next_dates, calendar = page.split('id="month"')
         assert re.findall(r'href="/e/(evt_\w+)', next_dates) == [occurrences[0], *occurrences[2:4]]
@@ -48,7 +48,7 @@ async def test_page_lists_available_dates_and_shows_full_ones_only_in_the_calend
 async def test_time_and_venue_are_shown_once_if_shared_and_otherwise_per_date():
     async with running_platform() as platform:
         series = await create_weekly_series(platform)
-        occurrences = await dates(platform, series)
+        occurrences = await fetch_dates(platform, series)
 
         async def heading_and_dates():
             page = (await platform.public.get(f"/e/acme/{series}?lang=en")).text.split('id="month"')[0]
@@ -79,7 +79,7 @@ async def test_a_postponed_date_is_offered_until_it_begins():
         series = await create_weekly_series(
             platform, event=await platform.open_event(**TIMES), rule="FREQ=WEEKLY;COUNT=3"
         )
-        occurrences = [occurrence["event"] for occurrence in await dates(platform, series)]
+        occurrences = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
         times = {"starts_at": "2031-04-03T19:00", "ends_at": "2031-04-03T21:00"}
         assert (await platform.organizer.patch(f"/v1/events/{occurrences[1]}", json=times)).is_success
         wall_clock.move_to("2031-03-27T12:00")
@@ -108,7 +108,7 @@ async def test_event_list_sorts_series_and_single_events_by_next_start():
 async def test_draft_dates_are_hidden_from_page_and_feed():
     async with running_platform() as platform:
         series = await create_weekly_series(platform, open=False)
-        occurrences = [occurrence["event"] for occurrence in await dates(platform, series)]
+        occurrences = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
         page = (await platform.public.get(f"/e/acme/{series}")).text
         assert set(re.findall(r'href="/e/(evt_\w+)', page)) == {occurrences[0]}
         assert (await platform.public.get(f"/e/acme/{series}/calendar.ics")).text.count("BEGIN:VEVENT") == 1

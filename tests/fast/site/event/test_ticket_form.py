@@ -13,18 +13,18 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import (
     ADA,
     CONFERENCE,
     KINDS,
     availability_notes,
-    details,
+    displayed_total,
+    fetch_details_step,
     fetch_html,
     registrations,
     submit_order_form,
-    total,
 )
 from veltrix.site.event.recent_registrations import cookie_name
 
@@ -33,7 +33,7 @@ async def test_add_ons_are_chosen_with_their_ticket():
     """Only one add-on per group can be chosen, and a ticket shows only compatible add-ons."""
     async with running_platform() as platform:
         event = await platform.open_event(**CONFERENCE)
-        page = await details(platform, event, "n.conf=1&n.day=1&n.go=1")
+        page = await fetch_details_step(platform, event, "n.conf=1&n.day=1&n.go=1")
         assert re.findall(r'type="radio"[^>]* name="s0.g.slot" value="(\w*)"', page) == ["rust", "go", ""]
         assert [name for name in Outline(page).fields if name.startswith("s1.")] == ["s1.a.eat"]
         ordered = await submit_order_form(platform, event, **{"s0.g.slot": "rust", "s0.a.eat": "eat"})
@@ -46,11 +46,13 @@ async def test_a_full_add_on_has_a_waitlist_and_costs_nothing_yet():
     """The page announces the add-on's waitlist in advance, and the main ticket is still confirmed."""
     async with running_platform() as platform:
         event = await platform.open_event(**CONFERENCE)
-        body = person("Eve", category="conf")
+        body = order_body("Eve", category="conf")
         body["seats"] = [{"category": "conf", "addons": ["rust"]}]
         assert (await platform.register(event, body)).status_code == 201
         assert availability_notes(await fetch_html(platform, f"/e/{event}"))[2] == "Waitlist"
-        assert "You pay for a waitlisted extra only if" in await details(platform, event, "n.conf=1&n.rust=1")
+        assert "You pay for a waitlisted extra only if" in await fetch_details_step(
+            platform, event, "n.conf=1&n.rust=1"
+        )
         ordered = await submit_order_form(platform, event, **{"s0.g.slot": "rust"})
         assert ordered.status_code == 303
         assert (await registrations(platform, event))[-1]["status"] == "confirmed"
@@ -77,7 +79,7 @@ async def test_total_includes_tickets_addons_and_discount():
         chosen = {"seats": "2", "s1.category": "conf", "s1.a.eat": "eat", "redraw": "total"}
         for code, expected in (("", "€225.00"), ("half", "€175.00")):
             page = (await platform.public.post(f"/e/{event}", data=ADA | chosen | {"code": code})).text
-            assert total(page) == expected
+            assert displayed_total(page) == expected
         assert "You pay at the door." in page
         assert ">€100.00</s>" in page
         assert "incl. VAT" in page
@@ -144,7 +146,7 @@ async def test_code_with_too_few_uses_is_not_reported_as_used_up():
             response = await platform.public.post(f"/e/{event}", data=sent)
             return response.status_code, response.text
 
-        status, page = await send(await details(platform, event, "code=vip"), 2)
+        status, page = await send(await fetch_details_step(platform, event, "code=vip"), 2)
         assert status == 403
         assert "used up" not in page
         assert "cover that many tickets." in page
@@ -183,7 +185,7 @@ async def test_next_price_step_is_announced_and_applies_when_the_first_sells_out
         assert "Free, then €9" in text and "Standard</b>" not in text
         assert re.search(r">until \d+ \w+( \d{4})?(, [\d:]+)?<", text)
         assert Outline(text).fields == ["n.early"]
-        await platform.register(event, person("Eve", category="early"))
+        await platform.register(event, order_body("Eve", category="early"))
         text = await fetch_html(platform, f"/e/{event}")
         assert (Outline(text).fields, availability_notes(text)) == (["n.std"], ["8 left"])
 
@@ -264,7 +266,7 @@ async def test_transfer_deadline_is_capped_at_the_event_end_with_a_warning():
         }
         payment = {"at_door": True, "transfer": account}
         event = await platform.open_event(**CONFERENCE | times, payment=payment, time_zone="UTC")
-        text = await details(platform, event)
+        text = await fetch_details_step(platform, event)
         ends = f"{begins + timedelta(hours=2):%H:%M}"
         assert "10 days" not in text and re.search(f"Pay by [^.]*{ends}", text)
         assert "It may not arrive before the event." in text

@@ -13,7 +13,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support import draws
-from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
+from tests.support.platform import fast_settings, new_idempotency_key, order_body, running_platform
 from tests.support.site.entrants import create_confirmed_entry, create_unverified_entry, open_draw, pass_time
 from tests.support.site.outline import Outline
 from veltrix.domain.draws.protocol import entry_id, short_entry
@@ -54,7 +54,7 @@ async def test_open_draw_shows_neither_availability_nor_payment_options(guests):
         for number in range(guests):
             added = await platform.organizer.post(
                 f"/v1/events/{event}/registrations",
-                json=person(f"Guest{number}"),
+                json=order_body(f"Guest{number}"),
                 headers={"idempotency-key": new_idempotency_key()},
             )
             assert added.status_code == 201, added.text
@@ -127,7 +127,7 @@ async def test_pages_say_that_entries_are_late_while_waiting_for_the_beacon():
         event_page = await fetch_html(platform, f"/e/{event}")
         assert ENTRY_TEXTS["running"] in event_page and ENTRY_TEXTS["no_advantage"] not in event_page
         assert ENTRY_TEXTS["confirm_late"] in await fetch_html(platform, f"{unconfirmed_path}?code={code}")
-        late_path = f"/r/{(await platform.register(event, person('Cy'))).json()['link']}"
+        late_path = f"/r/{(await platform.register(event, order_body('Cy'))).json()['link']}"
         for path, text_key in ((confirmed_path, "beacon_lead"), (late_path, "late_lead")):
             text = await fetch_html(platform, path)
             assert ENTRY_TEXTS[text_key] in text and "data-stream" not in text
@@ -221,7 +221,7 @@ async def test_entry_page_says_when_the_beacon_is_overdue():
 async def test_oversized_entry_and_email_change_are_refused_immediately():
     async with running_platform() as platform:
         draw = await draws.open_draw(platform)
-        assert "party_too_large" in (await platform.register(draw.event, person("Bob", seats=4))).text
+        assert "party_too_large" in (await platform.register(draw.event, order_body("Bob", seats=4))).text
         link = (await draw.enter())["link"]
         moved = await platform.public.post(
             f"/v1/registrations/{link}/address", json={"email": "b@example.org"}
@@ -239,4 +239,4 @@ async def test_after_closing_an_entry_can_only_be_withdrawn_as_a_whole():
             assert (f"{path}/change" in await fetch_html(platform, path)) == is_open
             cancel = visible_text(await fetch_html(platform, f"{path}/cancel"))
             assert "Withdraw entry" in cancel and ("Give back 1 ticket" in cancel) == is_open
-            await draw.fix_list()
+            await draw.freeze_entry_list()

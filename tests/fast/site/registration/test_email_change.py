@@ -13,7 +13,7 @@ import re
 import pytest
 
 from tests.support.console.browsing import mails
-from tests.support.platform import Platform, fast_settings, new_idempotency_key, person, running_platform
+from tests.support.platform import Platform, fast_settings, new_idempotency_key, order_body, running_platform
 from tests.support.site.links import link_in
 from tests.support.site.my_tickets import wait_for_ticket_mails
 from veltrix.domain import limits
@@ -48,7 +48,7 @@ def test_only_clear_typos_of_well_known_domains_get_a_suggestion(form_data, sugg
 
 async def register_with_email(platform: Platform, event: str, email: str, name: str = "Ada") -> str:
     """Register with this address and return the link."""
-    body = person(name)
+    body = order_body(name)
     body["contact"]["email"] = email
     created = await platform.register(event, body, prefer="wait=10")
     assert created.status_code == 201, created.text
@@ -161,7 +161,7 @@ async def test_email_change_replaces_unclaimed_ticket_links():
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(attendee_names=True)
         tickets = [{"category": "std"}, {"category": "std", "answers_later": True}]
-        created = (await platform.register(event, person() | {"seats": tickets})).json()
+        created = (await platform.register(event, order_body() | {"seats": tickets})).json()
         old_link = created["link"]
         view = (await platform.public.get(f"/v1/registrations/{old_link}")).json()
         _, ticket = view["registration"]["seats"]
@@ -193,7 +193,7 @@ async def test_email_change_invalidates_all_ticket_codes_of_the_order():
         event = await platform.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
         friends = [{"attendee": {"name": "Bob", "email": "bob@example.org"}}, {"answers_later": True}]
         tickets = [{"category": "std"} | item for item in ({}, *friends)]
-        created = (await platform.register(event, person() | {"seats": tickets})).json()
+        created = (await platform.register(event, order_body() | {"seats": tickets})).json()
         form_data = {"key": new_idempotency_key(), "email": "ada@example.com"}
         await platform.public.post(f"/r/{created['link']}/address", data=form_data)
         confirm_link = link_in(mails(platform)[0][1])
@@ -217,7 +217,9 @@ async def test_attendee_email_change_replaces_their_link_and_code():
         event = await platform.open_event()
         friend = {"name": "Bob", "email": "bob@gmial.com"}
         tickets = [{"category": "std"}, {"category": "std", "attendee": friend}]
-        created = (await platform.register(event, person("Ada") | {"seats": tickets})).json()["registration"]
+        created = (await platform.register(event, order_body("Ada") | {"seats": tickets})).json()[
+            "registration"
+        ]
         page_path = (
             f"/r/{platform.signer.ticket_link(created['id'], created['seats'][1]['number'], holder=1)}"
         )
@@ -258,7 +260,7 @@ async def test_api_email_change_is_rate_limited_and_rejects_forged_tokens():
         link = await register_with_email(platform, event, "ada@example.org")
         path = f"/v1/registrations/{link}/address"
         assert (await platform.public.post(path, json={"email": "ada"})).status_code == 422
-        for _ in range(limits.ADDRESS_ASKED_MAX):
+        for _ in range(limits.ADDRESS_CHANGE_BURST):
             assert (await platform.public.post(path, json={"email": "eve@example.org"})).status_code == 204
         assert (await platform.public.post(path, json={"email": "eve@example.org"})).status_code == 429
         confirm_link = link_in(mails(platform)[0][1]).removeprefix("/a/")
@@ -293,7 +295,7 @@ async def test_buyer_can_correct_an_attendee_address_only_after_a_bounce():
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         friends = [{"name": name, "email": f"{name}@gmial.com"} for name in ("bob", "eve")]
         tickets = [{"category": "std"}, *({"category": "std", "attendee": item} for item in friends)]
-        created = (await platform.register(event, person("Ada") | {"seats": tickets})).json()
+        created = (await platform.register(event, order_body("Ada") | {"seats": tickets})).json()
         path, numbers = f"/r/{created['link']}", [item["number"] for item in created["registration"]["seats"]]
         assert "didn’t arrive" not in (await platform.public.get(path)).text
         email_hash = email_hashes(platform.signer, "acme", "bob@gmial.com")[0]
@@ -353,7 +355,7 @@ async def test_ticket_mail_distinguishes_registrations_in_the_page_language():
     async with running_platform() as platform:
         event = await platform.open_event()
         for ticket_count in (1, 2):
-            assert (await platform.register(event, person("Ada", ticket_count))).status_code == 201
+            assert (await platform.register(event, order_body("Ada", ticket_count))).status_code == 201
         response = await platform.public.post("/tickets?lang=fr", data={"email": "ada@example.org"})
         assert response.status_code == 303
         await wait_for_ticket_mails(platform)

@@ -9,7 +9,7 @@ import re
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.site.ticket_form import fetch_html, words
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -29,14 +29,14 @@ COURSE = {
 }
 
 
-async def seated_and_waiting(platform):
+async def create_confirmed_and_waitlisted_orders(platform):
     """Confirm Ada, waitlist Bo, and move the clock to 10 May, between the two days.
 
     Return Ada's order id and the path of Bo's order page.
     """
     event = await platform.open_event(**COURSE)
     tickets = {"seats": [{"category": "std", "addons": ["exam"]}]}
-    orders = [(await platform.register(event, person(name) | tickets)).json() for name in ("Ada", "Bo")]
+    orders = [(await platform.register(event, order_body(name) | tickets)).json() for name in ("Ada", "Bo")]
     confirmed_id, waitlisted_id = (order["registration"]["id"] for order in orders)
     for path in f"{confirmed_id}/approve", f"{confirmed_id}/confirm", f"{waitlisted_id}/approve":
         assert (await platform.organizer.post(f"/v1/registrations/{path}", json={})).is_success
@@ -49,7 +49,7 @@ async def test_waitlisted_ticket_shows_the_prorated_price(rules, price, total):
     """Version 12 of the decision rules still charges the full price."""
     async with running_platform(rules_version=rules) as platform:
         await platform.wait_for_rules_adoption()
-        confirmed_id, page = await seated_and_waiting(platform)
+        confirmed_id, page = await create_confirmed_and_waitlisted_orders(platform)
         assert set(re.findall(r"€\d+", await fetch_html(platform, page))) == {price, "€40"}
         await platform.organizer.post(f"/v1/registrations/{confirmed_id}/cancel")
         assert f"Please transfer {total}" in words(await fetch_html(platform, page))
@@ -59,7 +59,7 @@ async def test_add_on_has_the_same_payment_deadline_as_its_ticket():
     """Applicants have seven days to pay (until 17 May), instead of the five days for other bank transfers."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
-        confirmed_id, page = await seated_and_waiting(platform)
+        confirmed_id, page = await create_confirmed_and_waitlisted_orders(platform)
         await platform.organizer.post(f"/v1/registrations/{confirmed_id}/cancel")
         assert set(re.findall(r"by (\d+) May", await fetch_html(platform, page))) == {"17"}
 
@@ -67,6 +67,6 @@ async def test_add_on_has_the_same_payment_deadline_as_its_ticket():
 async def test_an_application_shows_the_price_of_its_extra():
     """The ticket's price must not seem to include the extra."""
     async with running_platform() as platform:
-        body = person() | {"seats": [{"category": "std", "addons": ["exam"]}]}
+        body = order_body() | {"seats": [{"category": "std", "addons": ["exam"]}]}
         link = (await platform.register(await platform.open_event(**COURSE), body)).json()["link"]
         assert "€180 + €40" in await fetch_html(platform, f"/r/{link}")

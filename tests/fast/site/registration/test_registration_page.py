@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
-from tests.support.platform import Platform, new_idempotency_key, person, running_platform
+from tests.support.platform import Platform, new_idempotency_key, order_body, running_platform
 from tests.support.site.conference import ACCOUNT, BOB, conference
-from tests.support.site.order_page import sums, words_on
+from tests.support.site.order_page import amounts_by_kind, main_text
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import CONFERENCE
 from veltrix.ports.errors import OutcomeUnknown
@@ -51,7 +51,7 @@ async def test_waitlisted_addon_is_shown_not_charged_and_can_be_cancelled():
         created, path = await conference(platform, payment={"at_door": True})
         text = await read(platform, path)
         assert "You’re going" in text
-        assert "Rust Waitlist, number 1" in words_on(text)
+        assert "Rust Waitlist, number 1" in main_text(text)
         assert "€125 to pay at the door" in text
         text = await submit_form(platform, f"{path}/cancel", seat=ticket_number(created, "rust"))
         assert "“Rust” was cancelled." in text
@@ -86,7 +86,8 @@ async def test_waitlist_page_shows_the_position_and_that_payment_comes_later():
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
         assert unwanted_text not in (await platform.public.get(f"/e/{event}")).text
         links = [
-            (await platform.register(event, person(name))).json()["link"] for name in ("Eve", "Bob", "Ada")
+            (await platform.register(event, order_body(name))).json()["link"]
+            for name in ("Eve", "Bob", "Ada")
         ]
         first_page, second_page = [await read(platform, f"/r/{link}") for link in links[1:]]
         assert "You’re next in line." in first_page
@@ -100,7 +101,7 @@ async def test_page_shows_bank_account_reference_and_deadline():
     async with running_platform() as platform:
         _, path = await conference(platform, payment={"transfer": ACCOUNT})
         text = await read(platform, path)
-        assert re.search(r"Please transfer €125 by \d+ \w+", words_on(text))
+        assert re.search(r"Please transfer €125 by \d+ \w+", main_text(text))
         assert "DE89 3704 0044 0532 0130 00" in text
         view = (await platform.public.get(f"/v1{path.replace('/r/', '/registrations/')}")).json()
         assert view["registration"]["payment"]["reference"] in text
@@ -137,7 +138,7 @@ async def test_accepting_an_offer_transfers_the_ticket_and_ends_the_offer():
         }
         tickets = [{"category": "conf", "answers": {"diet": "x"}}] * 2
         event = await platform.open_event(**CONFERENCE, form=form, payment={"at_door": True})
-        created = (await platform.register(event, person("Ada") | {"seats": tickets})).json()
+        created = (await platform.register(event, order_body("Ada") | {"seats": tickets})).json()
         path, second_ticket_number = f"/r/{created['link']}", created["registration"]["seats"][1]["number"]
         offer_dialog = await submit_form(platform, f"{path}/offer", seat=second_ticket_number)
         offer_match = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offer_dialog)
@@ -189,8 +190,10 @@ async def test_offer_for_a_cancelled_event_shows_the_cancellation_instead_of_a_t
 async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():
     async with running_platform() as platform:
         event = await platform.open_event(**CONFERENCE, payment={"at_door": True})
-        await platform.register(event, person("Eve") | {"seats": [{"category": "conf"}] * 9})
-        created = (await platform.register(event, person("Ada") | {"seats": [{"category": "conf"}]})).json()
+        await platform.register(event, order_body("Eve") | {"seats": [{"category": "conf"}] * 9})
+        created = (
+            await platform.register(event, order_body("Ada") | {"seats": [{"category": "conf"}]})
+        ).json()
         offer_dialog = await submit_form(
             platform, f"/r/{created['link']}/offer", seat=ticket_number(created, "conf")
         )
@@ -296,7 +299,8 @@ async def test_accepting_an_offer_is_idempotent_only_for_the_same_key(is_waitlis
             **CONFERENCE | {"pools": [{"key": "hall", "capacity": 1}], "categories": [{"key": "conf"}]}
         )
         created = [
-            (await platform.register(event, person(name, category="conf"))).json() for name in ("Eve", "Ada")
+            (await platform.register(event, order_body(name, category="conf"))).json()
+            for name in ("Eve", "Ada")
         ][1 if is_waitlisted else 0]
         registration_path = f"/v1/registrations/{created['link']}"
         first_ticket_number = created["registration"]["seats"][0]["number"]
@@ -353,7 +357,7 @@ async def test_guest_and_offer_recipient_are_not_sent_to_the_decision_url(lost):
 async def test_saving_the_same_answers_changes_nothing():
     async with running_platform() as platform:
         event = await platform.open_event()
-        link = (await platform.register(event, person())).json()["link"]
+        link = (await platform.register(event, order_body())).json()["link"]
         for name, version in (("Ada", 1), ("Ada King", 2)):
             await submit_form(platform, f"/r/{link}/change?lang=en", name=name)
             view = (await platform.public.get(f"/v1/registrations/{link}")).json()
@@ -367,10 +371,12 @@ async def test_first_person_to_submit_a_claim_link_gets_the_ticket():
             attendee_names=True, form={"version": 1, "questions": [question]}, venue="Old Town Hall"
         )
         buyer_ticket, guest_ticket = {"category": "std", "answers": {"diet": "all"}}, {"category": "std"}
-        refused = await platform.register(event, person() | {"seats": [buyer_ticket, guest_ticket]})
+        refused = await platform.register(event, order_body() | {"seats": [buyer_ticket, guest_ticket]})
         assert refused.status_code == 422
         guest_ticket["answers_later"] = True
-        created = (await platform.register(event, person() | {"seats": [buyer_ticket, guest_ticket]})).json()
+        created = (
+            await platform.register(event, order_body() | {"seats": [buyer_ticket, guest_ticket]})
+        ).json()
         tickets = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
             "seats"
         ]
@@ -432,7 +438,7 @@ async def test_each_cancellation_option_has_its_own_refund_and_form():
         assert "option" not in Outline(dialog).values, "nothing is preselected"
         options = dialog.rpartition('<div class="actions">')[0].split('<div class="option">')[1:]
         assert [
-            re.findall(r"You get (\S+) back.* Give back (.+)", words_on(option)) for option in options
+            re.findall(r"You get (\S+) back.* Give back (.+)", main_text(option)) for option in options
         ] == [
             [("€225", "2 tickets")],
             [("€125", "1 ticket")],
@@ -440,7 +446,7 @@ async def test_each_cancellation_option_has_its_own_refund_and_form():
             [("€100", "1 ticket")],
         ]
         text = await submit_form(platform, f"{path}/cancel", **Outline(options[-1]).hidden)
-        assert (sums(text)["You get back"], text.count('class="qr"')) == ("€100.00", 1)
+        assert (amounts_by_kind(text)["You get back"], text.count('class="qr"')) == ("€100.00", 1)
 
 
 @pytest.mark.parametrize(
@@ -472,6 +478,6 @@ async def test_a_ticket_link_opens_no_dialog_of_the_buyer():
                 "location"
             ] == f"{ticket_path}?lang=en"
         for dialog in ("cancel", "details", "offer"):
-            text = words_on(await read(platform, f"{ticket_path}/{dialog}"))
+            text = main_text(await read(platform, f"{ticket_path}/{dialog}"))
             assert "Conference" in text
             assert "ada" not in text.lower()

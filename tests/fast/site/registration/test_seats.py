@@ -12,7 +12,7 @@ from tests.support.platform import running_platform
 from tests.support.printing import pages_of, text_of
 from tests.support.seats import THEATRE, party
 from tests.support.site.outline import Outline
-from veltrix.domain.facts import SPOTS_CHANGED
+from veltrix.domain.facts import SEATS_CHANGED
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.seats.hall import parse_hall
 from veltrix.formatting.seat_labels import reserved_seats_label
@@ -72,7 +72,7 @@ def test_the_mail_marks_every_changed_seat():
         for row in "AB"
     )
     data = notice_data(NoticeKind.MOVED, about=after)
-    data.fact.reason, data.fact.previous = SPOTS_CHANGED, before
+    data.fact.reason, data.fact.previous = SEATS_CHANGED, before
     assert ["(changed)" in line for line in render_notice(data).text.splitlines() if "Row B" in line] == [
         True,
         True,
@@ -119,7 +119,7 @@ async def test_seats_in_a_large_hall_are_changed_without_a_script():
 def test_seat_maps_of_one_hall_show_their_own_selection_and_free_seats():
     """Only hall parts in the ticket's price area are offered, and section names are escaped."""
     hall = parse_hall('= <"Box">\nA: 1-3\n= Gallery\n[gallery]\nA: 1-3')
-    first, second, third, *_ = hall.spots
+    first, second, third, *_ = hall.seats
     for selected, taken in ((first, {second, third}), (second, set())):
         ticket = MapTicket("spot", "", selected)
         seat_map = SeatMap(hall, taken, [ticket], "", "en")

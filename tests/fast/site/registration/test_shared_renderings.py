@@ -16,7 +16,7 @@ import pytest
 
 from tests.support.invoices.business import SELLER
 from tests.support.payments.shop import start_online_payment
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.seats import THEATRE
 from tests.support.site.conference import ACCOUNT
 from tests.support.site.ticket_form import CONFERENCE
@@ -91,11 +91,11 @@ async def test_shared_rendering_equals_the_plain_one_and_runs_the_template_once(
     async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         event = await platform.open_event(**event_fields)
-        await platform.register(event, person("Eve") | order_fields)
+        await platform.register(event, order_body("Eve") | order_fields)
         paths = []
         for number, name in enumerate(NAMES):
             contact = {"contact": {"name": name, "email": f"reader{number}@example.org"}}
-            created = await platform.register(event, person("Ada") | contact | order_fields)
+            created = await platform.register(event, order_body("Ada") | contact | order_fields)
             paths.append(f"/r/{created.json()['link']}?done=register")
         with patch.object(PageFiles, "render", autospec=True, side_effect=PageFiles.render) as render:
             shared = [(await platform.public.get(path)).text for path in paths]
@@ -125,7 +125,7 @@ async def change_at_random(platform, rng: random.Random, order: dict) -> bool:
             ("cancel", {}),
             ("cancel", {"seat": order["seats"][-1]["number"]}),
             ("payments", {"amount_minor": 100}),
-            ("transfer", {"seat": order["seats"][-1]["number"], "contact": person("Eve")["contact"]}),
+            ("transfer", {"seat": order["seats"][-1]["number"], "contact": order_body("Eve")["contact"]}),
         ]
     )
     return (await platform.organizer.post(f"/v1/registrations/{order['id']}/{action}", json=body)).is_success
@@ -177,7 +177,7 @@ async def test_a_personal_value_without_a_placeholder_prevents_the_sharing():
         async with running_platform() as platform:
             event = await platform.open_event(**EVENTS_BY_SCENARIO["free"])
             for name in ("Ada", "Bob", "Eve"):
-                link = (await platform.register(event, person(name))).json()["link"]
+                link = (await platform.register(event, order_body(name))).json()["link"]
                 for _ in range(3):
                     assert f"For {name}" in (await platform.public.get(f"/r/{link}")).text
 
@@ -201,7 +201,9 @@ async def test_waitlisted_orders_share_a_skeleton_and_show_their_own_positions()
     view = RegistrationViewBuilder.view
     async with running_platform() as platform:
         event = await platform.open_event(**ONE_SEAT_EVENT)
-        _, *links = [(await platform.register(event, person(f"Guest{n}"))).json()["link"] for n in range(5)]
+        _, *links = [
+            (await platform.register(event, order_body(f"Guest{n}"))).json()["link"] for n in range(5)
+        ]
 
         async def read_pages() -> list[str]:
             return [
@@ -221,7 +223,7 @@ async def test_waitlisted_orders_share_a_skeleton_and_show_their_own_positions()
 async def test_skeleton_is_refreshed_every_second():
     async with running_platform() as platform:
         event = await platform.open_event(**EVENTS_BY_SCENARIO["free"])
-        links = [(await platform.register(event, person(f"Guest{n}"))).json()["link"] for n in range(3)]
+        links = [(await platform.register(event, order_body(f"Guest{n}"))).json()["link"] for n in range(3)]
         next_minute_ms = (platform.clock.now_ms() // 60_000 + 1) * 60_000
         for second in range(3):
             with (

@@ -11,7 +11,7 @@ from random import Random
 
 import pytest
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.seats import THEATRE, party
 from tests.support.series.subscriptions import (
     MASSAGE,
@@ -25,7 +25,7 @@ from tests.support.series.subscriptions import (
     submit,
     three_dates,
 )
-from tests.support.site.order_page import words_on
+from tests.support.site.order_page import main_text
 from tests.support.site.outline import Outline
 from veltrix.series.bookings.operations import BookingOperations
 
@@ -75,7 +75,7 @@ async def place_competing_orders(platform, events, random):
             ticket = {"category": random.choice(["early", "std"]), "addons": random.choice([[], ["mat"]])}
             await platform.register(
                 event,
-                person(f"Guest{number}", payment="at_door", access_code=random.choice([None, "MEMBER"]))
+                order_body(f"Guest{number}", payment="at_door", access_code=random.choice([None, "MEMBER"]))
                 | {"seats": [ticket]},
             )
 
@@ -87,7 +87,7 @@ async def buy(platform, path, selection, typed):
         page = await details_page(platform, path, selection | {"code": ""})
     page = (await submit(platform, path, page, typed | {"redraw": "en"})).text
     ordered = await submit(platform, path, page)
-    assert ordered.status_code == 303, words_on(ordered.text)
+    assert ordered.status_code == 303, main_text(ordered.text)
     fields = {name for name in Outline(first_page + page).fields if not name.startswith("d.")}
     fields |= {"seat map"} if 'value="spots"' in page else set()
     return {name.replace("n.std", "n.early") for name in fields}, int(Outline(page).hidden["total"])
@@ -138,12 +138,12 @@ async def test_summary_names_the_date_on_which_code_and_add_on_are_unavailable(w
         path, events = await three_dates(platform, **YOGA, waitlist=waitlist)
         await platform.register(
             events[1],
-            person("Bo", access_code="MEMBER") | {"seats": [{"category": "std", "addons": ["mat"]}]},
+            order_body("Bo", access_code="MEMBER") | {"seats": [{"category": "std", "addons": ["mat"]}]},
         )
         page = await details_page(platform, path, {"n.std": 1, "n.mat": 1, "code": "MEMBER"})
-        assert "19:00 · €20 · without Rental mat, MEMBER" in words_on(page)
-        assert "1 × Rental mat, 2 dates €6.00 €3.00" in words_on(page)
-        assert "Total €43.00" in words_on(page)
+        assert "19:00 · €20 · without Rental mat, MEMBER" in main_text(page)
+        assert "1 × Rental mat, 2 dates €6.00 €3.00" in main_text(page)
+        assert "Total €43.00" in main_text(page)
         first, second = [await submit(platform, path, page) for _ in range(2)]
         assert first.headers["location"] == second.headers["location"]
         assert [total for total, *_ in await order_summaries(platform, events)] == [1150, 2000, 1150]
@@ -178,7 +178,7 @@ async def test_a_price_that_rises_after_the_page_checked_it_books_nothing(monkey
         monkeypatch.setattr(BookingOperations, "create_booking", raise_price_then_book)
         refused = await submit(platform, path, page)
         assert refused.status_code == 409
-        assert "Total €61.00" in words_on(refused.text)
+        assert "Total €61.00" in main_text(refused.text)
         assert [(await platform.ledger.event(event)).pools[0].taken for event in events] == [0] * 3
         assert (await submit(platform, path, refused.text)).status_code == 303
 
@@ -193,8 +193,8 @@ async def test_a_buyer_who_just_misses_the_early_price_sees_the_new_total(monkey
         faster, slower = [await details_page(platform, path, {"n.early": 1}) for _ in range(2)]
         await submit(platform, path, faster, {"email": "bo@example.org"})
         refused = await submit(platform, path, slower)
-        assert "Total €60.00" in words_on(refused.text)
-        assert "prices have changed" in words_on(refused.text)
+        assert "Total €60.00" in main_text(refused.text)
+        assert "prices have changed" in main_text(refused.text)
         assert (await submit(platform, path, refused.text)).status_code == 303
 
 
@@ -221,9 +221,9 @@ async def test_a_ticket_that_one_date_lacks_is_not_replaced_by_another():
     async with running_platform() as platform:
         box = STANDARD | {"key": "box", "pools": ["mats"]}
         path, events = await three_dates(platform, **YOGA | {"categories": [STANDARD, box]})
-        await platform.register(events[0], person("Bo", category="box"))
+        await platform.register(events[0], order_body("Bo", category="box"))
         page = await details_page(platform, path, {"n.box": 1})
-        assert "19:00: only 0 left." in words_on(page)
+        assert "19:00: only 0 left." in main_text(page)
         assert 'name="email"' not in page
 
 
@@ -280,4 +280,4 @@ async def test_extras_show_the_full_price_for_tickets_beyond_the_uses_of_a_code(
         )
         for checkout in path, f"/e/{events[0]}":
             page = await details_page(platform, checkout, {"n.std": 2, "n.mat": 1, "code": "MEMBER"})
-            assert re.findall(r"€([0-9.]+)", words_on(page).partition("Ticket 1 of 2")[2])[:4] == prices
+            assert re.findall(r"€([0-9.]+)", main_text(page).partition("Ticket 1 of 2")[2])[:4] == prices

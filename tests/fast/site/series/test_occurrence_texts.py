@@ -1,7 +1,7 @@
 """Tests the texts that attendees see when dates of a series are cancelled, rebooked, full or over.
 
 The sample series has six €25 Tuesdays from 18 March to 22 April 2031. A course is a series sold only as a
-whole, and a pass is a ticket for several visits. `sums` extracts the labelled amounts from a page.
+whole, and a pass is a ticket for several visits. `amounts_by_kind` extracts the labelled amounts from a page.
 """
 
 import re
@@ -9,7 +9,7 @@ import re
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.payments.shop import TERMS as ONLINE
+from tests.support.payments.shop import ONLINE_PAYMENT as ONLINE
 from tests.support.payments.shop import (
     create_held_order,
     eventually,
@@ -17,16 +17,16 @@ from tests.support.payments.shop import (
     send_payment_webhook,
     start_online_payment,
 )
-from tests.support.platform import new_idempotency_key, person, running_platform
-from tests.support.series.bookings import book, booking
+from tests.support.platform import new_idempotency_key, order_body, running_platform
+from tests.support.series.bookings import book, booking_body
 from tests.support.series.course_transfers import book_course_by_transfer
 from tests.support.series.courses import create_course_series
 from tests.support.series.date_changes import submit_date_change
 from tests.support.series.passes import book as book_visit
 from tests.support.series.passes import buy_pass, create_pass_sale, post_as_holder
 from tests.support.series.priced_dates import PRICED, TIMES
-from tests.support.series.series import create_weekly_series, dates
-from tests.support.site.order_page import sums
+from tests.support.series.series import create_weekly_series, fetch_dates
+from tests.support.site.order_page import amounts_by_kind
 from veltrix.commands.booked_occurrences import decrypt_contact
 from veltrix.encoding.encryption import DateBefore
 
@@ -46,13 +46,13 @@ async def create_individually_sold_dates(platform, **changes):
     series = await create_weekly_series(
         platform, event=await platform.open_event(**TIMES, **PRICED), **changes
     )
-    return series, [item["event"] for item in await dates(platform, series)]
+    return series, [item["event"] for item in await fetch_dates(platform, series)]
 
 
 async def test_a_course_by_transfer_has_one_amount_to_pay():
     async with running_platform() as platform:
         page_path, _, _ = await book_course_by_transfer(platform)
-        assert sums(await fetch_html(platform, page_path)) == {"To pay": "€150.00"}
+        assert amounts_by_kind(await fetch_html(platform, page_path)) == {"To pay": "€150.00"}
 
 
 async def test_a_full_course_offers_no_waitlist():
@@ -60,7 +60,7 @@ async def test_a_full_course_offers_no_waitlist():
         series, events = await create_course_series(
             platform, pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5}
         )
-        assert (await book(platform, booking(events, payment="at_door"))).is_success
+        assert (await book(platform, booking_body(events, payment="at_door"))).is_success
         page = await fetch_html(platform, f"/e/acme/{series}")
         assert "The course is full." in page
         assert "Waitlist" not in page
@@ -70,7 +70,7 @@ async def test_a_full_course_offers_no_waitlist():
 async def test_a_course_says_that_it_has_begun_or_is_over():
     async with running_platform() as platform:
         series, events = await create_course_series(platform)
-        link = (await book(platform, booking(events, payment="at_door"))).json()["dates"][-1]["link"]
+        link = (await book(platform, booking_body(events, payment="at_door"))).json()["dates"][-1]["link"]
         for local in ("2031-03-19T12:00", "2031-04-22T20:00"):
             freeze_clock_at(platform, local)
             page = await fetch_html(platform, f"/e/acme/{series}")
@@ -98,13 +98,13 @@ async def test_calendar_without_open_dates_starts_at_the_next_cancelled_one():
 async def test_attendee_can_claim_a_refund_only_for_a_cancelled_date():
     async with running_platform() as platform:
         _, events = await create_individually_sold_dates(platform)
-        created = (await platform.register(events[0], person("Ada", payment="at_door"))).json()
+        created = (await platform.register(events[0], order_body("Ada", payment="at_door"))).json()
         page_path, paid = f"/r/{created['link']}", {"amount_minor": 2500, "source": "transfer"}
         await platform.organizer.post(
             f"/v1/registrations/{created['registration']['id']}/payments", json=paid
         )
         await platform.public.post(f"{page_path}/money-back", data={"key": new_idempotency_key()})
-        assert "You get back" not in sums(await fetch_html(platform, page_path))
+        assert "You get back" not in amounts_by_kind(await fetch_html(platform, page_path))
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         page = await fetch_html(platform, page_path)
         assert "Choose another date" in page
@@ -115,7 +115,7 @@ async def test_attendee_can_claim_a_refund_only_for_a_cancelled_date():
                 await platform.public.post(f"{page_path}/money-back", data={"key": new_idempotency_key()})
             ).is_redirect
         page = await fetch_html(platform, page_path)
-        assert sums(page)["You get back"] == "€25.00"
+        assert amounts_by_kind(page)["You get back"] == "€25.00"
         assert "Which account should it go to?" in page
         assert "/money-back" not in page
 
@@ -129,7 +129,7 @@ async def test_claimed_refund_of_an_online_payment_is_sent_automatically():
         await send_payment_webhook(platform, payment["id"])
 
         async def shows(label):
-            return label in sums(await fetch_html(platform, f"/r/{link}"))
+            return label in amounts_by_kind(await fetch_html(platform, f"/r/{link}"))
 
         await eventually(lambda: shows("Paid"))
         assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).is_success
@@ -142,7 +142,7 @@ async def test_claimed_refund_of_an_online_payment_is_sent_automatically():
 async def test_attendee_cannot_claim_a_refund_for_a_cancelled_standalone_event():
     async with running_platform() as platform:
         event = await platform.open_event(**TIMES, **PRICED)
-        created = (await platform.register(event, person("Ada", payment="at_door"))).json()
+        created = (await platform.register(event, order_body("Ada", payment="at_door"))).json()
         page_path, path = (
             f"/r/{created['link']}",
             f"/v1/registrations/{created['registration']['id']}/payments",
@@ -159,7 +159,7 @@ async def test_visit_page_links_to_its_pass_and_says_when_the_visit_is_restored(
         assert ">All dates<" in await fetch_html(platform, f"/e/{sale}")
         pass_link, events = (
             await buy_pass(platform, sale),
-            [item["event"] for item in await dates(platform, series)],
+            [item["event"] for item in await fetch_dates(platform, series)],
         )
         links = [(await book_visit(platform, pass_link, item)).json()["link"] for item in events[:2]]
         page = await fetch_html(platform, f"/r/{links[0]}")
@@ -178,7 +178,7 @@ async def test_visit_page_links_to_its_pass_and_says_when_the_visit_is_restored(
 async def test_rebooked_registration_records_the_date_it_replaces():
     async with running_platform() as platform:
         _, events = await create_individually_sold_dates(platform, changeable_until=24)
-        link = (await platform.register(events[0], person("Ada", payment="at_door"))).json()["link"]
+        link = (await platform.register(events[0], order_body("Ada", payment="at_door"))).json()["link"]
         for event, previous_start in ((events[1], "2031-03-18T19:00"), (events[2], "2031-03-25T19:00")):
             link = (
                 (await submit_date_change(platform, link, event))
@@ -188,7 +188,7 @@ async def test_rebooked_registration_records_the_date_it_replaces():
             )
             created = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
             contact = await decrypt_contact(
-                platform.service.base.ports.vault, await platform.ledger.registration(created["id"])
+                platform.service.foundation.ports.vault, await platform.ledger.registration(created["id"])
             )
             assert contact.instead_of == DateBefore(previous_start, booked=False)
 
@@ -198,8 +198,8 @@ async def test_cancelled_held_date_links_to_the_payment_for_the_other_dates():
         series = await create_weekly_series(
             platform, event=await platform.open_event(slug="clay", **TIMES, **ONLINE)
         )
-        events = [item["event"] for item in await dates(platform, series)][:3]
-        links = [item["link"] for item in (await book(platform, booking(events))).json()["dates"]]
+        events = [item["event"] for item in await fetch_dates(platform, series)][:3]
+        links = [item["link"] for item in (await book(platform, booking_body(events))).json()["dates"]]
         assert (await post_as_holder(platform, links[0], "cancel")).is_success
         page = await fetch_html(platform, f"/r/{links[0]}")
         assert f"/r/{links[1]}/pay" in page
@@ -210,7 +210,7 @@ async def test_check_in_for_the_wrong_date_reports_the_tickets_date():
     """All dates have the same title."""
     async with running_platform() as platform:
         _, events = await create_individually_sold_dates(platform)
-        created = (await platform.register(events[1], person("Ada", payment="at_door"))).json()
+        created = (await platform.register(events[1], order_body("Ada", payment="at_door"))).json()
         scan = {"scan_id": "a", "ticket": created["registration"]["seats"][0]["ticket"]}
         refused = await platform.organizer.post(f"/v1/events/{events[0]}/check-ins", json=scan)
         assert refused.json()["other_event"]["starts_at"] == "2031-03-25T19:00"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from veltrix.domain import limits
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notices import NoticeFilter
@@ -19,7 +19,7 @@ ADA = {"email": " Ada@Example.org"}
 async def test_response_is_identical_for_known_unknown_and_repeated_addresses():
     async with running_platform() as platform:
         event = await platform.open_event()
-        created = (await platform.register(event, person("Ada"))).json()
+        created = (await platform.register(event, order_body("Ada"))).json()
         assert f'href="/tickets/{event}' in (await platform.public.get(f"/e/{event}")).text
         responses = [
             await platform.public.post(f"/tickets/{event}", data={"email": email})
@@ -63,15 +63,15 @@ async def test_invalid_address_is_redisplayed_with_an_error():
 
 async def test_distinct_addresses_are_rate_limited_per_client_and_event(monkeypatch):
     """After the limit is reached, an address that was already requested and another event still work."""
-    monkeypatch.setattr(limits, "TICKETS_ASKED_S", 600)
-    monkeypatch.setattr(limits, "TICKETS_ASKED_MAX", 10)
+    monkeypatch.setattr(limits, "TICKET_REQUEST_INTERVAL_S", 600)
+    monkeypatch.setattr(limits, "TICKET_REQUEST_BURST", 10)
     async with running_platform() as platform:
         event = await platform.open_event()
         responses = [
             await platform.public.post(f"/tickets/{event}", data={"email": f"a{number}@example.org"})
-            for number in range(limits.TICKETS_ASKED_MAX + 1)
+            for number in range(limits.TICKET_REQUEST_BURST + 1)
         ]
-        assert [response.status_code for response in responses] == [303] * limits.TICKETS_ASKED_MAX + [429]
+        assert [response.status_code for response in responses] == [303] * limits.TICKET_REQUEST_BURST + [429]
         assert int(responses[-1].headers["retry-after"]) > 0
         for event_id, email in ((event, "a1@example.org"), (await platform.open_event(), "a10@example.org")):
             assert (

@@ -1,7 +1,7 @@
 """Tests for downloading tickets as PDF and calendar files from the in-memory platform.
 
-`/r/{link}` is the buyer's order page, where `link` is the order's secret token. `person("Ada", 2)` orders two
-tickets.
+`/r/{link}` is the buyer's order page, where `link` is the order's secret token. `order_body("Ada", 2)` orders
+two tickets.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import asyncio
 import icalendar
 import zxingcpp
 
-from tests.support.platform import person, running_platform, until
+from tests.support.platform import order_body, running_platform, until
 from tests.support.printing import pages_of, text_of
 from veltrix.domain import limits
 from veltrix.ports.isolation import Limit, TaskFailed
@@ -21,7 +21,7 @@ async def test_a_printed_ticket_can_be_scanned_at_the_door():
     """The PDF has every ticket with its own code, which checks it in."""
     async with running_platform() as platform:
         event = await platform.open_event(title={"default": "en", "values": {"en": "Party", "de": "Feier"}})
-        created = (await platform.register(event, person("Ada", 2))).json()
+        created = (await platform.register(event, order_body("Ada", 2))).json()
         assert (
             f"/r/{created['link']}/tickets.pdf?lang=de"
             in (await platform.public.get(f"/r/{created['link']}?lang=de")).text
@@ -84,11 +84,11 @@ class BlockingIsolation:
     """A fake isolated task runner whose tasks block until `released` is set, and then fail."""
 
     def __init__(self):
-        self.running, self.free = 0, asyncio.Event()
+        self.running, self.released = 0, asyncio.Event()
 
     async def run(self, task, content, limits):
         self.running += 1
-        await self.free.wait()
+        await self.released.wait()
         raise TaskFailed(Limit.TIME)
 
 
@@ -101,7 +101,7 @@ async def test_too_many_concurrent_pdf_requests_get_503():
         await until(lambda: isolation.running == len(waiting))
         refused = await platform.public.get(path)
         assert (refused.status_code, refused.headers["retry-after"]) == (503, "5")
-        isolation.free.set()
+        isolation.released.set()
         await asyncio.gather(*waiting)
         assert isolation.running == len(waiting)
         await platform.public.get(path)

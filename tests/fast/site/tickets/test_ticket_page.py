@@ -10,7 +10,7 @@ import re
 
 import pytest
 
-from tests.support.platform import fast_settings, person, running_platform
+from tests.support.platform import fast_settings, order_body, running_platform
 from tests.support.site.event_times import times
 
 IPHONE = "Mozilla/5.0 (iPhone; CPU iPhone OS 18_0 like Mac OS X) Safari/604.1"
@@ -22,7 +22,7 @@ async def test_link_redirects_to_the_tickets_on_the_day_of_the_event(starts_in_h
     """There is no redirect with `all=1`, or if a status message must be shown."""
     async with running_platform() as platform:
         event = await platform.open_event(**times(starts_in_h))
-        link = (await platform.register(event, person("Ada", 2))).json()["link"]
+        link = (await platform.register(event, order_body("Ada", 2))).json()["link"]
         response = await platform.public.get(f"/r/{link}?lang=de")
         location = response.headers.get("location", "")
         assert location == (f"/r/{link}/tickets?lang=de" if redirects else "")
@@ -57,7 +57,7 @@ async def test_phone_is_offered_its_own_wallet_and_other_devices_both():
         fast_settings(apple_passes=FakeWalletPasses(), google_passes=FakeWalletPasses())
     ) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
-        single_link, double_link = [(await platform.register(event, person(name, count))).json()["link"]
+        single_link, double_link = [(await platform.register(event, order_body(name, count))).json()["link"]
                     for name, count in (("Ada", 1), ("Bob", 2))]  # fmt: skip
         for user_agent, expected in ((IPHONE, ["apple"]), (ANDROID, ["google"]), ("", ["apple", "google"])):
             phone = platform.client(**{"user-agent": user_agent})
@@ -90,7 +90,7 @@ async def test_day_ticket_shows_only_the_day_it_is_valid_for():
         event = await platform.open_event(**conference)
 
         async def date_badges(*tickets):
-            body = person("Ada") | {"seats": [{"category": ticket_type} for ticket_type in tickets]}
+            body = order_body("Ada") | {"seats": [{"category": ticket_type} for ticket_type in tickets]}
             link = (await platform.register(event, body)).json()["link"]
             page = (await platform.public.get(f"/r/{link}/tickets?lang=en")).text.replace("\u00a0", " ")
             return re.findall(r'<time class="badge plain"(?: datetime="([^"]*)")?[^>]*>([^<]*)', page)
@@ -115,7 +115,7 @@ async def test_tickets_keep_their_numbers_after_a_partial_cancellation(path):
     """Dialogs and mails name a ticket by its original position in the order."""
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
-        created = (await platform.register(event, person("Ada", 3))).json()
+        created = (await platform.register(event, order_body("Ada", 3))).json()
         link, first = created["link"], created["registration"]["seats"][0]["number"]
 
         async def labels() -> set[str]:

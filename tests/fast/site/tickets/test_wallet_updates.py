@@ -16,10 +16,10 @@ import pytest
 
 from tests.support.conformance.certificates import Authority
 from tests.support.payments.shop import eventually
-from tests.support.platform import fast_settings, person, running_platform
+from tests.support.platform import fast_settings, order_body, running_platform
 from tests.support.site.wallet_servers import apple_push_server, google_wallet_server
 from tests.support.site.wallet_settings import settings_with_wallets, wallet_files
-from tests.support.slots import MUSEUM, visit
+from tests.support.slots import MUSEUM, slot_order_body
 from veltrix.app import service_settings
 from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
 from veltrix.wallets.google import SAVE_URL
@@ -79,7 +79,7 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settin
         settings = updating_settings(push_url, "http://127.0.0.1:9")
         async with running_platform(settings) as platform:
             event = await platform.open_event()
-            created = (await platform.register(event, person("Ada"))).json()
+            created = (await platform.register(event, order_body("Ada"))).json()
             original_pass = read_pass_json(
                 await platform.public.get(f"/r/{created['link']}/apple-wallet/1?lang=en")
             )
@@ -145,7 +145,7 @@ async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating_
         running_platform(updating_settings("http://127.0.0.1:9", url)) as platform,
     ):
         event = await platform.open_event(title="W" * 200, venue="W" * 200)
-        created = (await platform.register(event, person("A" * 60))).json()
+        created = (await platform.register(event, order_body("A" * 60))).json()
         path = f"/r/{created['link']}/google-wallet/1?lang=en"
         location = (await platform.public.get(path)).headers["location"]
         assert len(location) < 1_200
@@ -168,7 +168,7 @@ async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating_
         await eventually(is_inactive)
         assert "barcode" not in google_server.objects[ticket["id"]]
         google_server.is_down = True
-        bob_link = (await platform.register(event, person("Bob"))).json()["link"]
+        bob_link = (await platform.register(event, order_body("Bob"))).json()["link"]
         location = (await platform.public.get(f"/r/{bob_link}/google-wallet/2")).headers["location"]
         token = location.removeprefix(SAVE_URL)
         assert len(token) <= GOOGLE_TOKEN_MAX_CHARS, "the fallback link with the whole pass must fit"
@@ -192,7 +192,7 @@ def test_long_texts_are_truncated_to_fit_a_google_wallet_link(files):
     url = f"https://tickets.example.org/t/{'a' * 26}/{'T' * 25}"
     content = WalletPassContent(
         f"reg_{'0' * 32}",
-        seat=1,
+        ticket_number=1,
         holder=0,
         event=f"evt_{'0' * 32}",
         title=long_text,
@@ -202,8 +202,8 @@ def test_long_texts_are_truncated_to_fit_a_google_wallet_link(files):
         ends_at=ends_at,
         name=long_text,
         category=long_text,
-        code=url,
-        ticket="T" * 25,
+        qr_url=url,
+        ticket_code="T" * 25,
         colour="#336699",
         language="en",
     )
@@ -224,7 +224,7 @@ async def test_each_google_pass_has_the_time_of_its_own_ticket(files, updating_s
     ):
         event = await platform.open_event(**MUSEUM)
         for number, name in enumerate(("Ada", "Bob"), 1):
-            link = (await platform.register(event, visit(name, f"entry/{number}"))).json()["link"]
+            link = (await platform.register(event, slot_order_body(name, f"entry/{number}"))).json()["link"]
             await platform.public.get(f"/r/{link}/google-wallet/{number}")
 
         def start_times():

@@ -68,20 +68,20 @@ async def test_closed_api_key_store_raises_unavailable(access: AdapterUnderTest[
             await call
 
 
-async def test_api_keys_and_revocations_survive_reopening(lasting_access: AdapterUnderTest[Access]):
-    await lasting_access.adapter.add(api_key("a"))
-    await lasting_access.adapter.add(api_key("b"))
-    await lasting_access.adapter.revoke("a")
-    access = await lasting_access.reopen()
+async def test_api_keys_and_revocations_survive_reopening(persistent_access: AdapterUnderTest[Access]):
+    await persistent_access.adapter.add(api_key("a"))
+    await persistent_access.adapter.add(api_key("b"))
+    await persistent_access.adapter.revoke("a")
+    access = await persistent_access.reopen()
     assert await access.keys() == [api_key("b")]
 
 
 async def test_api_key_changes_by_another_process_are_visible_immediately(
-    lasting_access: AdapterUnderTest[Access],
+    persistent_access: AdapterUnderTest[Access],
 ):
     """The command line adds and revokes keys while the platform runs."""
-    other_instance = await lasting_access.another()
+    other_instance = await persistent_access.open_second_instance()
     await other_instance.add(api_key("a"))
-    assert await lasting_access.adapter.find("a") == api_key("a")
+    assert await persistent_access.adapter.find("a") == api_key("a")
     await other_instance.revoke("a")
-    assert await lasting_access.adapter.find("a") is None
+    assert await persistent_access.adapter.find("a") is None

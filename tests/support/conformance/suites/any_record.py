@@ -20,7 +20,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.support.conformance.adapters import LEDGERS, WholeLedger
+from tests.support.conformance.adapters import LEDGERS, LedgerAdapter
 from tests.support.conformance.any_record import letters
 from tests.support.domain.partition import ORGANIZER, Partition, dummy_payload, event_spec
 from tests.support.manual_clock import ManualClock
@@ -44,7 +44,7 @@ from veltrix.processing.relay import Relay
 
 REAL_LEDGERS = [name for name in LEDGERS if name != "simulated"]
 NO_SYNC_OPTIONS = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability
-Opener = Callable[..., Awaitable[WholeLedger]]
+Opener = Callable[..., Awaitable[LedgerAdapter]]
 
 
 arbitrary_json_values = st.one_of(
@@ -69,7 +69,7 @@ class SampleLog:
         self.partition.registered(self.event, person="cyd")
 
     @property
-    def values(self) -> list[bytes]:
+    def records(self) -> list[bytes]:
         """The records so far."""
         return [encode_command(envelope) for envelope, _ in self.partition.log]
 
@@ -152,15 +152,15 @@ class CommitWatcher(NullMetrics):
     def __init__(self, count: int) -> None:
         super().__init__()
         self.remaining = count
-        self.all = asyncio.Event()
+        self.all_decided = asyncio.Event()
 
     def batch(self, partition: int, size: int, load_s: float, decide_s: float, commit_s: float) -> None:
         self.remaining -= size
         if not self.remaining:
-            self.all.set()
+            self.all_decided.set()
 
 
-async def decide(ledger: WholeLedger, clock: ManualClock, records: Sequence[bytes]) -> None:
+async def process_and_verify(ledger: LedgerAdapter, clock: ManualClock, records: Sequence[bytes]) -> None:
     """Process the records, and assert that all are decided and published and that a replay agrees."""
     log, coordinator, metrics = MemoryLog(clock=clock), MemoryCoordinator(), CommitWatcher(len(records))
     for value in records:
@@ -169,7 +169,7 @@ async def decide(ledger: WholeLedger, clock: ManualClock, records: Sequence[byte
     relay = Relay(0, grant, ledger, MemoryFeed(), MemoryVault(), clock, metrics)
     processor = Processor(0, grant, log, ledger, MemoryReplies(), relay, clock, metrics)
     running = asyncio.create_task(processor.run())
-    all_decided = asyncio.create_task(metrics.all.wait())
+    all_decided = asyncio.create_task(metrics.all_decided.wait())
     async with asyncio.timeout(60):
         await asyncio.wait({running, all_decided}, return_when=asyncio.FIRST_COMPLETED)
         all_decided.cancel()
@@ -207,7 +207,7 @@ def test_records_with_arbitrary_field_values_are_decided(
     open_ledger: Opener, rules: int, data: st.DataObject
 ):
     sample_log = SampleLog(rules)
-    records = sample_log.values
+    records = sample_log.records
     for number in range(data.draw(st.integers(1, 4))):
         command = sample_log.command(data.draw(st.sampled_from(sorted(KINDS))), number)
         for _ in range(data.draw(st.integers(1, 3))):
@@ -220,7 +220,7 @@ def test_records_with_arbitrary_field_values_are_decided(
         clock = ManualClock()
         ledger = await open_ledger(directory, clock=clock)
         try:
-            await decide(ledger, clock, records)
+            await process_and_verify(ledger, clock, records)
             decision, _ = await ledger.decision(command_id(["registered"])) or (None, None)
             assert decision is not None
             assert decision.outcome is Outcome.ACCEPTED
@@ -254,7 +254,7 @@ async def test_extreme_values_in_all_fields_are_decided(
 ):
     """An extreme value may move log time, so a `CorrectTime` command follows, as the ticker would send it."""
     sample_log = SampleLog(rules)
-    records = sample_log.values
+    records = sample_log.records
     for number, value in enumerate(values):
         for kind in sorted(KINDS.keys() - {"adopt_rules"}):
             records.append(
@@ -264,7 +264,7 @@ async def test_extreme_values_in_all_fields_are_decided(
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
         correction = encode_command(sample_log.envelope(commands.CorrectTime(clock.ms), "right"))
-        await decide(ledger, clock, [*records, correction, *sample_log.final_records()])
+        await process_and_verify(ledger, clock, [*records, correction, *sample_log.final_records()])
         decision, _ = await ledger.decision(command_id(["registered"])) or (None, None)
         assert decision is not None
         assert decision.outcome is Outcome.ACCEPTED, decision.detail
@@ -273,7 +273,7 @@ async def test_extreme_values_in_all_fields_are_decided(
 
 
 async def test_skipping_a_record_quarantines_it_and_fences_the_owner(open_ledger: Opener, tmp_path: Path):
-    clock, records = ManualClock(), SampleLog(rules=1).values
+    clock, records = ManualClock(), SampleLog(rules=1).records
     log = MemoryLog(clock=clock)
     for value in records:
         await log.append(0, Record(value))
@@ -323,7 +323,7 @@ async def test_oversized_person_id_does_not_halt_the_partition(
     clock = ManualClock()
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
-        await decide(ledger, clock, [*sample_log.values, record, *sample_log.final_records()])
+        await process_and_verify(ledger, clock, [*sample_log.records, record, *sample_log.final_records()])
         decision, _ = await ledger.decision(command_id(["register/0"])) or (None, None)
         assert decision is not None
         if rules == NEWEST_RULES:

@@ -21,13 +21,13 @@ async def test_free_resource_is_granted_immediately(coordinator: AdapterUnderTes
     grant = await coordinator.adapter.acquire("partition/3")
     assert (grant.resource, grant.owner) == ("partition/3", coordinator.adapter.member)
     assert not grant.lost.is_set()
-    assert (await coordinator.another()).member != coordinator.adapter.member
+    assert (await coordinator.open_second_instance()).member != coordinator.adapter.member
 
 
 async def test_members_of_this_release_report_the_newest_rules_version(
     coordinator: AdapterUnderTest[Coordinator],
 ):
-    await coordinator.another()
+    await coordinator.open_second_instance()
     assert await coordinator.adapter.rules_known() == NEWEST_RULES
 
 
@@ -113,11 +113,13 @@ async def test_closing_coordinator_loses_grants_and_fails_waiters(coordinator: A
         await coordinator.adapter.acquire("partition/0")
 
 
-async def test_terms_increase_across_restarts(lasting_coordinator: AdapterUnderTest[Coordinator]):
-    terms = [(await lasting_coordinator.adapter.acquire(f"partition/{number}")).term for number in range(3)]
-    successor = await lasting_coordinator.another()
+async def test_terms_increase_across_restarts(persistent_coordinator: AdapterUnderTest[Coordinator]):
+    terms = [
+        (await persistent_coordinator.adapter.acquire(f"partition/{number}")).term for number in range(3)
+    ]
+    successor = await persistent_coordinator.open_second_instance()
     terms.append((await successor.acquire("partition/3")).term)
-    reopened = await lasting_coordinator.reopen()
+    reopened = await persistent_coordinator.reopen()
     terms.append((await reopened.acquire("partition/0")).term)
     assert terms == sorted(set(terms))
 

@@ -16,8 +16,15 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.conformance.adapters import AdapterUnderTest, WholeNotices
-from tests.support.conformance.delivery_examples import AMPLE_LIMITS, LEASE_MS, hook, mail, plan, result
+from tests.support.conformance.adapters import AdapterUnderTest, NoticeStoreAdapter
+from tests.support.conformance.delivery_examples import (
+    AMPLE_LIMITS,
+    LEASE_MS,
+    attempt_result,
+    enqueue_notices,
+    mail,
+    webhook_notice,
+)
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.mail.kinds import NoticeKind
@@ -27,8 +34,12 @@ from veltrix.ports.notification.admin_actions import (
     AdminActionKind,
     Progress,
 )
-from veltrix.ports.notification.channel import Sent
-from veltrix.ports.notification.notice_partitions import ACTION_PARTITION, FOLLOW_UPS, MESSAGE_PARTITION
+from veltrix.ports.notification.channel import SendOutcome
+from veltrix.ports.notification.notice_partitions import (
+    ACTION_PARTITION,
+    FOLLOW_UP_PARTITION_BASE,
+    MESSAGE_PARTITION,
+)
 from veltrix.ports.notification.notices import (
     HELD_UNKNOWN,
     LEASE_LOST,
@@ -36,7 +47,7 @@ from veltrix.ports.notification.notices import (
     AttemptRow,
     Backlog,
     Bounce,
-    Claimed,
+    ClaimedNotice,
     ConcurrencyLimit,
     ConcurrencyLimits,
     NoticeFilter,
@@ -46,36 +57,49 @@ from veltrix.ports.notification.notices import (
 
 
 async def claim(
-    store: WholeNotices, now_ms: int = 1_000, concurrency_limits: ConcurrencyLimits = AMPLE_LIMITS
-) -> list[Claimed]:
+    store: NoticeStoreAdapter, now_ms: int = 1_000, concurrency_limits: ConcurrencyLimits = AMPLE_LIMITS
+) -> list[ClaimedNotice]:
     """Claim all notices that are due."""
     return await store.claim(now_ms, 100, LEASE_MS, concurrency_limits)
 
 
 async def claim_and_finish(
-    store: WholeNotices, status: NoticeStatus = NoticeStatus.ACCEPTED, now_ms: int = 1_000
+    store: NoticeStoreAdapter, status: NoticeStatus = NoticeStatus.ACCEPTED, now_ms: int = 1_000
 ) -> list[int]:
     """Claim all due notices, finish them with `status`, and return their sequence numbers."""
     claimed = await claim(store, now_ms)
     await store.finish(
-        [result(lease, status, now_ms, next_ms=None, outcome=Sent.ACCEPTED) for lease in claimed]
+        [
+            attempt_result(lease, status, now_ms, next_ms=None, outcome=SendOutcome.ACCEPTED)
+            for lease in claimed
+        ]
     )
     return [lease.notice.seq for lease in claimed]
 
 
 async def test_attempts_are_recorded_unless_the_notice_was_requeued_untried(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    await plan(deliveries.adapter, mail(1))
+    await enqueue_notices(deliveries.adapter, mail(1))
     (first,) = await claim(deliveries.adapter)
     await deliveries.adapter.finish(
-        [result(first, NoticeStatus.PENDING, at_ms=1_030, next_ms=2_000, outcome=Sent.NOT_SENT)]
+        [
+            attempt_result(
+                first, NoticeStatus.PENDING, at_ms=1_030, next_ms=2_000, outcome=SendOutcome.NOT_SENT
+            )
+        ]
     )
     (second,) = await claim(deliveries.adapter, now_ms=2_000)
-    await deliveries.adapter.finish([result(second, NoticeStatus.PENDING, at_ms=2_010, next_ms=3_000)])
+    await deliveries.adapter.finish(
+        [attempt_result(second, NoticeStatus.PENDING, at_ms=2_010, next_ms=3_000)]
+    )
     (third,) = await claim(deliveries.adapter, now_ms=3_000)
     await deliveries.adapter.finish(
-        [result(third, NoticeStatus.ACCEPTED, at_ms=3_040, next_ms=None, outcome=Sent.ACCEPTED)]
+        [
+            attempt_result(
+                third, NoticeStatus.ACCEPTED, at_ms=3_040, next_ms=None, outcome=SendOutcome.ACCEPTED
+            )
+        ]
     )
     assert [lease.attempt for lease in (first, second, third)] == [1, 2, 2]
     rows = await deliveries.adapter.attempts(mail(1).id)
@@ -104,7 +128,9 @@ async def test_attempts_are_recorded_unless_the_notice_was_requeued_untried(
     assert (stored.attempts, stored.status, stored.tried_ms) == (2, NoticeStatus.ACCEPTED, 3_040)
 
 
-async def test_notices_of_a_message_or_fact_are_counted_by_status(deliveries: AdapterUnderTest[WholeNotices]):
+async def test_notices_of_a_message_or_fact_are_counted_by_status(
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
+):
     message_mails = [
         replace(mail(7), id=f"ntc_{name}", partition=MESSAGE_PARTITION, recipient=name) for name in "abc"
     ]
@@ -112,9 +138,9 @@ async def test_notices_of_a_message_or_fact_are_counted_by_status(deliveries: Ad
     await deliveries.adapter.carry_out(
         action, Progress(), now_ms=100, notices=[*message_mails, message_mails[0]]
     )
-    await plan(deliveries.adapter, mail(1))
+    await enqueue_notices(deliveries.adapter, mail(1))
     claimed = await deliveries.adapter.claim(1_000, 2, LEASE_MS, AMPLE_LIMITS)
-    await deliveries.adapter.finish([result(claimed[0], NoticeStatus.ACCEPTED)])
+    await deliveries.adapter.finish([attempt_result(claimed[0], NoticeStatus.ACCEPTED)])
     counts = await deliveries.adapter.statuses(MESSAGE_PARTITION, seq=7)
     assert counts == {NoticeStatus.ACCEPTED: 1, NoticeStatus.ATTEMPTING: 1, NoticeStatus.PENDING: 1}
     assert await deliveries.adapter.statuses(0, seq=1) == {NoticeStatus.PENDING: 1}
@@ -122,11 +148,11 @@ async def test_notices_of_a_message_or_fact_are_counted_by_status(deliveries: Ad
 
 
 async def test_held_and_pending_notices_record_when_they_were_planned(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
     await deliveries.adapter.hold(0, upto_seq=1)
     before_ms = time.time() * 1000
-    await plan(deliveries.adapter, mail(1), mail(2))
+    await enqueue_notices(deliveries.adapter, mail(1), mail(2))
     after_ms = time.time() * 1000
     stored = await deliveries.adapter.search(NoticeFilter(), before=None, limit=5)
     assert len(stored) == 2
@@ -136,79 +162,98 @@ async def test_held_and_pending_notices_record_when_they_were_planned(
 
 
 async def test_expired_lease_counts_as_unknown_attempt_and_is_retried_or_held(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    await plan(deliveries.adapter, mail(1), hook(2))
+    await enqueue_notices(deliveries.adapter, mail(1), webhook_notice(2))
     mail_claim, webhook_claim = await claim(deliveries.adapter)
     holding_limits = ConcurrencyLimits(ConcurrencyLimit(100), {"ep_1": ConcurrencyLimit(100, hold=True)})
     (retry,) = await claim(deliveries.adapter, now_ms=1_000 + LEASE_MS, concurrency_limits=holding_limits)
     assert (retry.notice.id, retry.attempt) == (mail(1).id, 2)
     assert (
         await deliveries.adapter.finish(
-            [result(mail_claim, NoticeStatus.ACCEPTED, at_ms=1, next_ms=None, outcome=Sent.ACCEPTED)]
+            [
+                attempt_result(
+                    mail_claim, NoticeStatus.ACCEPTED, at_ms=1, next_ms=None, outcome=SendOutcome.ACCEPTED
+                )
+            ]
         )
         == 0
     )
     (row,) = await deliveries.adapter.attempts(mail(1).id)
     assert (row.number, row.started_ms, row.outcome, row.detail) == (1, 1_000, "unknown", LEASE_LOST)
     (held,) = await deliveries.adapter.search(NoticeFilter(held=True), before=None, limit=5)
-    assert (held.notice.id, held.detail, held.held) == (hook(2).id, HELD_UNKNOWN, True)
+    assert (held.notice.id, held.detail, held.held) == (webhook_notice(2).id, HELD_UNKNOWN, True)
     assert (
         await deliveries.adapter.finish(
-            [result(webhook_claim, NoticeStatus.ACCEPTED, at_ms=1, next_ms=None, outcome=Sent.ACCEPTED)]
+            [
+                attempt_result(
+                    webhook_claim, NoticeStatus.ACCEPTED, at_ms=1, next_ms=None, outcome=SendOutcome.ACCEPTED
+                )
+            ]
         )
         == 0
     )
 
 
 async def test_unknown_attempts_stay_searchable_after_a_successful_retry(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
     """Notice 2 reports an unknown outcome, and the leases of notices 3 and 4 expire."""
-    await plan(deliveries.adapter, mail(1), mail(2), hook(3), hook(4))
+    await enqueue_notices(deliveries.adapter, mail(1), mail(2), webhook_notice(3), webhook_notice(4))
     assert await deliveries.adapter.unknown_attempts() == 0
     claims = await claim(deliveries.adapter)
     await deliveries.adapter.finish(
-        [result(claims[0], NoticeStatus.ACCEPTED, at_ms=1_010, next_ms=None, outcome=Sent.ACCEPTED)]
+        [
+            attempt_result(
+                claims[0], NoticeStatus.ACCEPTED, at_ms=1_010, next_ms=None, outcome=SendOutcome.ACCEPTED
+            )
+        ]
     )
     await deliveries.adapter.finish(
-        [result(claims[1], NoticeStatus.UNKNOWN, at_ms=1_010, next_ms=2_000, outcome=Sent.UNKNOWN)]
+        [
+            attempt_result(
+                claims[1], NoticeStatus.UNKNOWN, at_ms=1_010, next_ms=2_000, outcome=SendOutcome.UNKNOWN
+            )
+        ]
     )
     assert await claim_and_finish(deliveries.adapter, now_ms=1_000 + LEASE_MS) == [2, 3, 4]
     assert (await deliveries.adapter.counts())[NoticeStatus.ACCEPTED] == 4
     assert await deliveries.adapter.unknown_attempts() == 3
-    stored = await deliveries.adapter.search(NoticeFilter(outcome=Sent.UNKNOWN), before=None, limit=10)
+    stored = await deliveries.adapter.search(NoticeFilter(outcome=SendOutcome.UNKNOWN), before=None, limit=10)
     assert [delivery.notice.seq for delivery in stored] == [4, 3, 2]
     mails = await deliveries.adapter.search(
-        NoticeFilter(outcome=Sent.UNKNOWN, channel="email"), before=None, limit=10
+        NoticeFilter(outcome=SendOutcome.UNKNOWN, channel="email"), before=None, limit=10
     )
     assert [delivery.notice.seq for delivery in mails] == [2]
     assert (
-        len(await deliveries.adapter.search(NoticeFilter(outcome=Sent.ACCEPTED), before=None, limit=10)) == 4
+        len(
+            await deliveries.adapter.search(NoticeFilter(outcome=SendOutcome.ACCEPTED), before=None, limit=10)
+        )
+        == 4
     )
 
 
-async def test_only_the_latest_attempts_are_kept(deliveries: AdapterUnderTest[WholeNotices]):
-    await plan(deliveries.adapter, hook(1))
+async def test_only_the_latest_attempts_are_kept(deliveries: AdapterUnderTest[NoticeStoreAdapter]):
+    await enqueue_notices(deliveries.adapter, webhook_notice(1))
     for number in range(limits.ATTEMPTS_KEPT_MAX + 3):
         (claimed,) = await claim(deliveries.adapter, now_ms=1_000 + number)
         await deliveries.adapter.finish(
             [
-                result(
+                attempt_result(
                     claimed,
                     NoticeStatus.PENDING,
                     at_ms=1_000 + number,
                     next_ms=1_001 + number,
-                    outcome=Sent.NOT_SENT,
+                    outcome=SendOutcome.NOT_SENT,
                 )
             ]
         )
-    numbers = [row.number for row in await deliveries.adapter.attempts(hook(1).id)]
+    numbers = [row.number for row in await deliveries.adapter.attempts(webhook_notice(1).id)]
     assert numbers == list(range(4, limits.ATTEMPTS_KEPT_MAX + 4))
 
 
-async def test_expired_notice_is_not_claimed(deliveries: AdapterUnderTest[WholeNotices]):
-    await plan(deliveries.adapter, mail(1, expires_ms=900), mail(2, expires_ms=1_001), mail(3))
+async def test_expired_notice_is_not_claimed(deliveries: AdapterUnderTest[NoticeStoreAdapter]):
+    await enqueue_notices(deliveries.adapter, mail(1, expires_ms=900), mail(2, expires_ms=1_001), mail(3))
     assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [2, 3]
     counts = await deliveries.adapter.counts()
     assert (counts[NoticeStatus.EXPIRED], counts[NoticeStatus.ATTEMPTING]) == (1, 2)
@@ -219,12 +264,12 @@ async def test_expired_notice_is_not_claimed(deliveries: AdapterUnderTest[WholeN
 
 
 async def test_claim_respects_the_concurrency_limit_of_each_target(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    await plan(
+    await enqueue_notices(
         deliveries.adapter,
-        *(hook(seq, "ep_1") for seq in range(1, 9)),
-        *(hook(9, "ep_2"), mail(10, created_ms=300)),
+        *(webhook_notice(seq, "ep_1") for seq in range(1, 9)),
+        *(webhook_notice(9, "ep_2"), mail(10, created_ms=300)),
     )
     concurrency_limits = ConcurrencyLimits(ConcurrencyLimit(3), {"ep_2": ConcurrencyLimit(0)})
     taken = await claim(deliveries.adapter, now_ms=1_000, concurrency_limits=concurrency_limits)
@@ -236,16 +281,18 @@ async def test_claim_respects_the_concurrency_limit_of_each_target(
 
 
 async def test_rate_limit_applies_across_claims_and_restarts(
-    lasting_deliveries: AdapterUnderTest[WholeNotices],
+    persistent_deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    await plan(lasting_deliveries.adapter, *(hook(seq) for seq in range(1, 12)))
-    concurrency_limits = ConcurrencyLimits(ConcurrencyLimit(most=100, rate_per_s=2.0, burst=3))
+    await enqueue_notices(persistent_deliveries.adapter, *(webhook_notice(seq) for seq in range(1, 12)))
+    concurrency_limits = ConcurrencyLimits(ConcurrencyLimit(max_concurrent=100, rate_per_s=2.0, burst=3))
     assert (
-        len(await claim(lasting_deliveries.adapter, now_ms=10_000, concurrency_limits=concurrency_limits))
+        len(await claim(persistent_deliveries.adapter, now_ms=10_000, concurrency_limits=concurrency_limits))
         == 3
     )
-    assert await claim(lasting_deliveries.adapter, now_ms=10_000, concurrency_limits=concurrency_limits) == []
-    reopened = await lasting_deliveries.reopen()
+    assert (
+        await claim(persistent_deliveries.adapter, now_ms=10_000, concurrency_limits=concurrency_limits) == []
+    )
+    reopened = await persistent_deliveries.reopen()
     assert await claim(reopened, now_ms=10_499, concurrency_limits=concurrency_limits) == []
     assert len(await claim(reopened, now_ms=10_500, concurrency_limits=concurrency_limits)) == 1
     assert len(await claim(reopened, now_ms=12_000, concurrency_limits=concurrency_limits)) == 3
@@ -253,9 +300,11 @@ async def test_rate_limit_applies_across_claims_and_restarts(
 
 
 async def test_open_circuit_breaker_allows_one_probe_after_its_pause(
-    lasting_deliveries: AdapterUnderTest[WholeNotices],
+    persistent_deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    await plan(lasting_deliveries.adapter, hook(1), hook(2), hook(3, "ep_2"))
+    await enqueue_notices(
+        persistent_deliveries.adapter, webhook_notice(1), webhook_notice(2), webhook_notice(3, "ep_2")
+    )
     open_breaker = Target(
         "ep_1",
         TargetState.OPEN,
@@ -265,8 +314,8 @@ async def test_open_circuit_breaker_allows_one_probe_after_its_pause(
         opened=1,
         blocked_until_ms=5_000,
     )
-    assert await lasting_deliveries.adapter.change_target(open_breaker)
-    reopened = await lasting_deliveries.reopen()
+    assert await persistent_deliveries.adapter.change_target(open_breaker)
+    reopened = await persistent_deliveries.reopen()
     assert [lease.notice.seq for lease in await claim(reopened)] == [3]
     (probe,) = await claim(reopened, now_ms=5_000)
     assert (probe.notice.seq, probe.attempt) == (1, 1)
@@ -279,7 +328,7 @@ async def test_open_circuit_breaker_allows_one_probe_after_its_pause(
     assert [stored.name for stored in await reopened.targets()] == ["ep_1"]
 
 
-async def test_only_one_concurrent_target_update_succeeds(deliveries: AdapterUnderTest[WholeNotices]):
+async def test_only_one_concurrent_target_update_succeeds(deliveries: AdapterUnderTest[NoticeStoreAdapter]):
     changes = [deliveries.adapter.change_target(Target("ep_1", failures=n)) for n in range(1, 6)]
     assert sum(await asyncio.gather(*changes)) == 1
     (target,) = await deliveries.adapter.targets()
@@ -287,9 +336,9 @@ async def test_only_one_concurrent_target_update_succeeds(deliveries: AdapterUnd
 
 
 async def test_notices_to_disabled_target_are_dead_until_enabled_and_replayed(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    await plan(deliveries.adapter, hook(1), hook(2), mail(3))
+    await enqueue_notices(deliveries.adapter, webhook_notice(1), webhook_notice(2), mail(3))
     disabled = Target("ep_1", TargetState.DISABLED, since_ms=900, why="410 Gone")
     await deliveries.adapter.change_target(disabled)
     assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [3]
@@ -310,10 +359,12 @@ async def test_notices_to_disabled_target_are_dead_until_enabled_and_replayed(
 
 
 async def test_ordered_notices_are_claimed_one_at_a_time_per_event_and_endpoint(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    await plan(deliveries.adapter, *(hook(seq, ordered=True) for seq in (1, 2, 3)))
-    await plan(deliveries.adapter, hook(4, event="other", ordered=True), hook(2, "ep_2"))
+    await enqueue_notices(deliveries.adapter, *(webhook_notice(seq, ordered=True) for seq in (1, 2, 3)))
+    await enqueue_notices(
+        deliveries.adapter, webhook_notice(4, event="other", ordered=True), webhook_notice(2, "ep_2")
+    )
     assert await claim_and_finish(deliveries.adapter, NoticeStatus.REFUSED) == [
         1,
         2,
@@ -322,9 +373,13 @@ async def test_ordered_notices_are_claimed_one_at_a_time_per_event_and_endpoint(
     (second,) = await claim(deliveries.adapter)
     assert (second.notice.target, second.notice.seq) == ("ep_1", 2)
     await deliveries.adapter.finish(
-        [result(second, NoticeStatus.PENDING, at_ms=1_000, next_ms=9_000, outcome=Sent.NOT_SENT)]
+        [
+            attempt_result(
+                second, NoticeStatus.PENDING, at_ms=1_000, next_ms=9_000, outcome=SendOutcome.NOT_SENT
+            )
+        ]
     )
-    await plan(deliveries.adapter, hook(5, ordered=True))
+    await enqueue_notices(deliveries.adapter, webhook_notice(5, ordered=True))
     assert await claim(deliveries.adapter, now_ms=8_999) == []
     assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [2]
     assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [3]
@@ -334,16 +389,18 @@ async def test_ordered_notices_are_claimed_one_at_a_time_per_event_and_endpoint(
 
 @pytest.mark.parametrize("by_action", [False, True])
 async def test_ordered_notices_released_together_keep_their_order(
-    deliveries: AdapterUnderTest[WholeNotices], by_action: bool
+    deliveries: AdapterUnderTest[NoticeStoreAdapter], by_action: bool
 ):
-    await plan(deliveries.adapter, *(hook(seq, ordered=True) for seq in (1, 2, 3)), hook(4))
+    await enqueue_notices(
+        deliveries.adapter, *(webhook_notice(seq, ordered=True) for seq in (1, 2, 3)), webhook_notice(4)
+    )
     assert await deliveries.adapter.hold(0, upto_seq=4) == 4
     if by_action:
         release = AdminAction(AdminActionKind.RELEASE, "org", created_ms=1_000, wanted=NoticeFilter(), seq=1)
         await deliveries.adapter.carry_out(release, Progress(), now_ms=1_000)
     else:
         assert await deliveries.adapter.release(send=True) == 4
-    await plan(deliveries.adapter, hook(5, ordered=True))
+    await enqueue_notices(deliveries.adapter, webhook_notice(5, ordered=True))
     assert (await deliveries.adapter.counts())[NoticeStatus.PENDING] == 4
     assert sorted(await claim_and_finish(deliveries.adapter, now_ms=1_000)) == [1, 4]  # 4 is not ordered
     for seq in (2, 3, 5):
@@ -351,27 +408,31 @@ async def test_ordered_notices_released_together_keep_their_order(
 
 
 async def test_held_ordered_notice_blocks_later_ones_until_dropped(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    await plan(deliveries.adapter, hook(1, ordered=True), hook(2, ordered=True))
+    await enqueue_notices(
+        deliveries.adapter, webhook_notice(1, ordered=True), webhook_notice(2, ordered=True)
+    )
     (first,) = await claim(deliveries.adapter)
     await deliveries.adapter.finish(
-        [result(first, NoticeStatus.UNKNOWN, at_ms=1_000, next_ms=None, outcome=Sent.UNKNOWN)]
+        [attempt_result(first, NoticeStatus.UNKNOWN, at_ms=1_000, next_ms=None, outcome=SendOutcome.UNKNOWN)]
     )
     assert await claim(deliveries.adapter, now_ms=2_000) == []
     drop = AdminAction(
-        AdminActionKind.DROP, "org", created_ms=3_000, wanted=NoticeFilter(ids=(hook(1).id,)), seq=1
+        AdminActionKind.DROP, "org", created_ms=3_000, wanted=NoticeFilter(ids=(webhook_notice(1).id,)), seq=1
     )
     await deliveries.adapter.carry_out(drop, Progress(), now_ms=3_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=3_000) == [2]
 
 
 async def test_concurrent_workers_deliver_ordered_notices_in_order(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
     events, per_event = 4, 6
     for seq in range(1, events * per_event + 1):
-        await plan(deliveries.adapter, hook(seq, event=f"evt{seq % events}", ordered=True))
+        await enqueue_notices(
+            deliveries.adapter, webhook_notice(seq, event=f"evt{seq % events}", ordered=True)
+        )
     delivered: list[tuple[str, int]] = []
 
     async def work() -> None:
@@ -380,7 +441,9 @@ async def test_concurrent_workers_deliver_ordered_notices_in_order(
             delivered.extend((lease.notice.event, lease.notice.seq) for lease in claimed)
             await deliveries.adapter.finish(
                 [
-                    result(lease, NoticeStatus.ACCEPTED, at_ms=1_000, next_ms=None, outcome=Sent.ACCEPTED)
+                    attempt_result(
+                        lease, NoticeStatus.ACCEPTED, at_ms=1_000, next_ms=None, outcome=SendOutcome.ACCEPTED
+                    )
                     for lease in claimed
                 ]
             )
@@ -393,8 +456,14 @@ async def test_concurrent_workers_deliver_ordered_notices_in_order(
     assert sum(map(len, by_event)) == events * per_event
 
 
-async def test_search_filters_and_pages_newest_first(deliveries: AdapterUnderTest[WholeNotices]):
-    await plan(deliveries.adapter, mail(1), mail(2, created_ms=200), hook(3), hook(4, "ep_2", "other"))
+async def test_search_filters_and_pages_newest_first(deliveries: AdapterUnderTest[NoticeStoreAdapter]):
+    await enqueue_notices(
+        deliveries.adapter,
+        mail(1),
+        mail(2, created_ms=200),
+        webhook_notice(3),
+        webhook_notice(4, "ep_2", "other"),
+    )
     store = deliveries.adapter
 
     async def seqs(notice_filter: NoticeFilter, before: int | None = None, limit: int = 10) -> list[int]:
@@ -411,20 +480,20 @@ async def test_search_filters_and_pages_newest_first(deliveries: AdapterUnderTes
     assert await seqs(NoticeFilter(target="ep_2")) == [4]
     assert await seqs(NoticeFilter(target="email", kind="confirmed")) == [2, 1]
     assert await seqs(NoticeFilter(since_ms=103, until_ms=200)) == [4, 3]
-    assert await seqs(NoticeFilter(ids=(mail(1).id, hook(3).id))) == [3, 1]
+    assert await seqs(NoticeFilter(ids=(mail(1).id, webhook_notice(3).id))) == [3, 1]
     assert await seqs(NoticeFilter(statuses=frozenset({NoticeStatus.DEAD}))) == []
     assert await seqs(NoticeFilter(held=True)) == []
 
 
 async def test_replay_requeues_the_organizers_finished_notices_except_suppressed(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    await plan(deliveries.adapter, hook(1), hook(2), hook(3))
+    await enqueue_notices(deliveries.adapter, webhook_notice(1), webhook_notice(2), webhook_notice(3))
     claimed = await claim(deliveries.adapter)
     statuses = (NoticeStatus.DEAD, NoticeStatus.ACCEPTED, NoticeStatus.SUPPRESSED)
     await deliveries.adapter.finish(
         [
-            result(lease, status, at_ms=1_000, next_ms=None, outcome=Sent.REFUSED)
+            attempt_result(lease, status, at_ms=1_000, next_ms=None, outcome=SendOutcome.REFUSED)
             for lease, status in zip(claimed, statuses, strict=True)
         ]
     )
@@ -437,11 +506,15 @@ async def test_replay_requeues_the_organizers_finished_notices_except_suppressed
     )
     assert await deliveries.adapter.carry_out(replay_dead, Progress(), now_ms=2_000) == Progress(seq=1)
     (retry,) = await claim(deliveries.adapter, now_ms=2_000)
-    assert (retry.notice, retry.attempt) == (hook(1), 1)
+    assert (retry.notice, retry.attempt) == (webhook_notice(1), 1)
     await deliveries.adapter.finish(
-        [result(retry, NoticeStatus.ACCEPTED, at_ms=2_000, next_ms=None, outcome=Sent.ACCEPTED)]
+        [
+            attempt_result(
+                retry, NoticeStatus.ACCEPTED, at_ms=2_000, next_ms=None, outcome=SendOutcome.ACCEPTED
+            )
+        ]
     )
-    assert [row.number for row in await deliveries.adapter.attempts(hook(1).id)] == [1, 2]
+    assert [row.number for row in await deliveries.adapter.attempts(webhook_notice(1).id)] == [1, 2]
     replay_all = AdminAction(
         AdminActionKind.REPLAY, "org", created_ms=3_000, wanted=NoticeFilter(since_ms=0), seq=2
     )
@@ -466,26 +539,30 @@ async def test_replay_requeues_the_organizers_finished_notices_except_suppressed
 
 
 async def test_each_page_of_an_admin_action_is_executed_once(
-    lasting_deliveries: AdapterUnderTest[WholeNotices],
+    persistent_deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
     count = limits.ACTION_PAGE + 20
-    await plan(lasting_deliveries.adapter, *(hook(seq) for seq in range(1, count + 1)))
-    while claimed := await lasting_deliveries.adapter.claim(
+    await enqueue_notices(
+        persistent_deliveries.adapter, *(webhook_notice(seq) for seq in range(1, count + 1))
+    )
+    while claimed := await persistent_deliveries.adapter.claim(
         1_000, 500, LEASE_MS, ConcurrencyLimits(ConcurrencyLimit(500))
     ):
-        await lasting_deliveries.adapter.finish(
+        await persistent_deliveries.adapter.finish(
             [
-                result(lease, NoticeStatus.DEAD, at_ms=1_000, next_ms=None, outcome=Sent.NOT_SENT)
+                attempt_result(
+                    lease, NoticeStatus.DEAD, at_ms=1_000, next_ms=None, outcome=SendOutcome.NOT_SENT
+                )
                 for lease in claimed
             ]
         )
     action = AdminAction(AdminActionKind.REPLAY, "org", created_ms=2_000, wanted=NoticeFilter(), seq=1)
-    tries = [lasting_deliveries.adapter.carry_out(action, Progress(), now_ms=2_000) for _ in range(4)]
+    tries = [persistent_deliveries.adapter.carry_out(action, Progress(), now_ms=2_000) for _ in range(4)]
     results = await asyncio.gather(*tries, return_exceptions=True)
     (progress,) = [outcome for outcome in results if isinstance(outcome, Progress)]
     assert sum(isinstance(outcome, Fenced) for outcome in results) == 3
     assert progress.seq == 0
-    reopened = await lasting_deliveries.reopen()
+    reopened = await persistent_deliveries.reopen()
     assert await reopened.progress() == progress
     assert (await reopened.counts())[NoticeStatus.PENDING] == limits.ACTION_PAGE
     with pytest.raises(Fenced):
@@ -497,7 +574,7 @@ async def test_each_page_of_an_admin_action_is_executed_once(
 
 
 async def test_admin_action_progress_rewinds_only_from_its_current_value(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
     ping = AdminAction(AdminActionKind.PING, "org", created_ms=100, target="ep_1", seq=1)
     await deliveries.adapter.carry_out(ping, Progress(), now_ms=200)
@@ -506,8 +583,10 @@ async def test_admin_action_progress_rewinds_only_from_its_current_value(
     assert await deliveries.adapter.carry_out(ping, Progress(), now_ms=200) == Progress(seq=1)
 
 
-async def test_admin_action_ignores_notices_created_after_it(deliveries: AdapterUnderTest[WholeNotices]):
-    await plan(deliveries.adapter, mail(1), mail(2), mail(3, created_ms=5_000))
+async def test_admin_action_ignores_notices_created_after_it(
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
+):
+    await enqueue_notices(deliveries.adapter, mail(1), mail(2), mail(3, created_ms=5_000))
     await deliveries.adapter.hold(0, upto_seq=3)
     action = AdminAction(
         AdminActionKind.RELEASE,
@@ -525,8 +604,10 @@ async def test_admin_action_ignores_notices_created_after_it(deliveries: Adapter
     assert (counts[NoticeStatus.SUPPRESSED], counts[NoticeStatus.ACCEPTED]) == (2, 1)
 
 
-async def test_ping_action_stores_its_notice(deliveries: AdapterUnderTest[WholeNotices]):
-    ping = replace(hook(1), id="ntc_ping", partition=ACTION_PARTITION, kind="ping", event="", registration="")
+async def test_ping_action_stores_its_notice(deliveries: AdapterUnderTest[NoticeStoreAdapter]):
+    ping = replace(
+        webhook_notice(1), id="ntc_ping", partition=ACTION_PARTITION, kind="ping", event="", registration=""
+    )
     action = AdminAction(AdminActionKind.PING, "org", created_ms=100, target="ep_1", seq=1)
     assert await deliveries.adapter.carry_out(action, Progress(), now_ms=200, notices=[ping]) == Progress(
         seq=1
@@ -535,18 +616,22 @@ async def test_ping_action_stores_its_notice(deliveries: AdapterUnderTest[WholeN
 
 
 async def test_bounces_are_kept_by_organizer_and_address_until_cleared(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    await plan(deliveries.adapter, mail(1), mail(2))
+    await enqueue_notices(deliveries.adapter, mail(1), mail(2))
     first, second = await claim(deliveries.adapter)
     await deliveries.adapter.finish(
         [
             replace(
-                result(first, NoticeStatus.REFUSED, at_ms=700, next_ms=None, outcome=Sent.REFUSED),
+                attempt_result(
+                    first, NoticeStatus.REFUSED, at_ms=700, next_ms=None, outcome=SendOutcome.REFUSED
+                ),
                 bounced="a1",
             ),
             replace(
-                result(second, NoticeStatus.REFUSED, at_ms=800, next_ms=None, outcome=Sent.REFUSED),
+                attempt_result(
+                    second, NoticeStatus.REFUSED, at_ms=800, next_ms=None, outcome=SendOutcome.REFUSED
+                ),
                 bounced="b2",
             ),
         ]
@@ -562,11 +647,13 @@ async def test_bounces_are_kept_by_organizer_and_address_until_cleared(
     assert [bounce.address for bounce in await deliveries.adapter.bounces("org", after="", limit=5)] == ["b2"]
 
 
-async def test_backlog_is_reported_per_target(deliveries: AdapterUnderTest[WholeNotices]):
-    await plan(deliveries.adapter, mail(1), mail(2, created_ms=200), hook(3), hook(4))
+async def test_backlog_is_reported_per_target(deliveries: AdapterUnderTest[NoticeStoreAdapter]):
+    await enqueue_notices(
+        deliveries.adapter, mail(1), mail(2, created_ms=200), webhook_notice(3), webhook_notice(4)
+    )
     first, *_ = await deliveries.adapter.claim(150, 1, LEASE_MS, AMPLE_LIMITS)
     await deliveries.adapter.finish(
-        [result(first, NoticeStatus.PENDING, at_ms=160, next_ms=900, outcome=Sent.NOT_SENT)]
+        [attempt_result(first, NoticeStatus.PENDING, at_ms=160, next_ms=900, outcome=SendOutcome.NOT_SENT)]
     )
     assert await deliveries.adapter.backlog() == [
         Backlog("email", "email", waiting=2, oldest_created_ms=100, oldest_due_ms=200),
@@ -578,16 +665,16 @@ async def test_backlog_is_reported_per_target(deliveries: AdapterUnderTest[Whole
 
 
 async def test_reroute_moves_mails_to_organizers_account_except_sign_in_links(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
     store, organizer = deliveries.adapter, mail(1).organizer
     account = account_target(organizer)
-    await plan(
+    await enqueue_notices(
         store,
         mail(1),
         mail(2),
         replace(mail(3), kind=NoticeKind.SIGN_IN),
-        hook(4),
+        webhook_notice(4),
         replace(mail(5), own_account=True),
     )
     await store.claim(
@@ -603,11 +690,15 @@ async def test_reroute_moves_mails_to_organizers_account_except_sign_in_links(
     assert await store.reroute(organizer, own_account=False) == 3
 
 
-async def test_mails_only_written_to_files_are_listed_as_unsent(deliveries: AdapterUnderTest[WholeNotices]):
+async def test_mails_only_written_to_files_are_listed_as_unsent(
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
+):
     store, organizer = deliveries.adapter, mail(1).organizer
-    await plan(store, mail(1), mail(2), mail(3), replace(mail(4), kind="message"))
+    await enqueue_notices(store, mail(1), mail(2), mail(3), replace(mail(4), kind="message"))
     results = [
-        result(claimed, NoticeStatus.ACCEPTED, at_ms=1_000, next_ms=None, outcome=Sent.ACCEPTED)
+        attempt_result(
+            claimed, NoticeStatus.ACCEPTED, at_ms=1_000, next_ms=None, outcome=SendOutcome.ACCEPTED
+        )
         for claimed in await claim(store)
     ]
     await store.finish([results[0], *(replace(later, detail=WRITTEN_TO_FILE) for later in results[1:])])
@@ -620,40 +711,54 @@ async def test_mails_only_written_to_files_are_listed_as_unsent(deliveries: Adap
 
 
 async def test_attempts_and_notice_fields_survive_reopening(
-    lasting_deliveries: AdapterUnderTest[WholeNotices],
+    persistent_deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    await plan(lasting_deliveries.adapter, mail(1, expires_ms=5_000), hook(2, ordered=True))
-    claimed = await claim(lasting_deliveries.adapter)
-    await lasting_deliveries.adapter.finish(
+    await enqueue_notices(
+        persistent_deliveries.adapter, mail(1, expires_ms=5_000), webhook_notice(2, ordered=True)
+    )
+    claimed = await claim(persistent_deliveries.adapter)
+    await persistent_deliveries.adapter.finish(
         [
-            result(lease, NoticeStatus.PENDING, at_ms=1_000, next_ms=1_000, outcome=Sent.NOT_SENT)
+            attempt_result(
+                lease, NoticeStatus.PENDING, at_ms=1_000, next_ms=1_000, outcome=SendOutcome.NOT_SENT
+            )
             for lease in claimed
         ]
     )
-    reopened = await lasting_deliveries.reopen()
+    reopened = await persistent_deliveries.reopen()
     assert [len(await reopened.attempts(lease.notice.id)) for lease in claimed] == [1, 1]
     assert [lease.notice for lease in await claim(reopened, now_ms=2_000)] == [
         mail(1, expires_ms=5_000),
-        hook(2, ordered=True),
+        webhook_notice(2, ordered=True),
     ]
 
 
-async def test_correct_times_resets_deadlines_set_by_a_fast_clock(deliveries: AdapterUnderTest[WholeNotices]):
+async def test_correct_times_resets_deadlines_set_by_a_fast_clock(
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
+):
     """The clock was a day ahead. Untried notices become due now, and retry delays and leases restart now.
 
     Times that were written with the correct clock do not change.
     """
     store, now_ms, day_ms = deliveries.adapter, 1_000, 86_400_000
     reminder = replace(
-        mail(5, created_ms=2 * day_ms), partition=FOLLOW_UPS
+        mail(5, created_ms=2 * day_ms), partition=FOLLOW_UP_PARTITION_BASE
     )  # rightly scheduled in the future
-    await plan(store, mail(1, day_ms), mail(2, day_ms), mail(3, created_ms=0), mail(4, day_ms), reminder)
+    await enqueue_notices(
+        store, mail(1, day_ms), mail(2, day_ms), mail(3, created_ms=0), mail(4, day_ms), reminder
+    )
     (old,) = await claim(store, now_ms=900)
-    await store.finish([result(old, NoticeStatus.PENDING, at_ms=900, next_ms=5_000, outcome=Sent.NOT_SENT)])
+    await store.finish(
+        [attempt_result(old, NoticeStatus.PENDING, at_ms=900, next_ms=5_000, outcome=SendOutcome.NOT_SENT)]
+    )
     first, second, third = await store.claim(day_ms, 3, LEASE_MS, AMPLE_LIMITS)
     assert [lease.notice.seq for lease in (first, second, third)] == [3, 1, 2]
-    await store.finish([result(first, NoticeStatus.PENDING, at_ms=900, next_ms=5_000, outcome=Sent.NOT_SENT)])
-    await store.finish([result(second, NoticeStatus.PENDING, day_ms, day_ms + 30_000, Sent.NOT_SENT)])
+    await store.finish(
+        [attempt_result(first, NoticeStatus.PENDING, at_ms=900, next_ms=5_000, outcome=SendOutcome.NOT_SENT)]
+    )
+    await store.finish(
+        [attempt_result(second, NoticeStatus.PENDING, day_ms, day_ms + 30_000, SendOutcome.NOT_SENT)]
+    )
     paused = Target(
         "ep_1", TargetState.OPEN, day_ms, "no answer", failures=5, opened=1, blocked_until_ms=day_ms + 60_000
     )

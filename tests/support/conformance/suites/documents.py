@@ -27,7 +27,7 @@ JOB = Document("acme", "job", "n1", b"job", created_ms=15, due_ms=5)
 
 
 @pytest.fixture
-async def filled(documents):
+async def filled_store(documents):
     """Return a store that contains the five sample documents."""
     assert (
         await documents.adapter.add([FIRST_NOTE, SECOND_NOTE, THIRD_NOTE, OTHER_ORGANIZERS_NOTE, JOB])
@@ -36,27 +36,27 @@ async def filled(documents):
     return documents.adapter
 
 
-async def test_duplicate_document_is_refused_and_the_rest_of_its_batch_is_stored(filled):
+async def test_duplicate_document_is_refused_and_the_rest_of_its_batch_is_stored(filled_store):
     new = replace(FIRST_NOTE, id="n9")
-    assert await filled.add([replace(FIRST_NOTE, content=b"no"), new]) == [False, True]
-    assert await filled.document("acme", "note", "n1") == FIRST_NOTE
-    assert await filled.document("acme", "note", "n9") == new
-    assert await filled.document("acme", "note", "n8") is None
-    assert await filled.add([]) == []
+    assert await filled_store.add([replace(FIRST_NOTE, content=b"no"), new]) == [False, True]
+    assert await filled_store.document("acme", "note", "n1") == FIRST_NOTE
+    assert await filled_store.document("acme", "note", "n9") == new
+    assert await filled_store.document("acme", "note", "n8") is None
+    assert await filled_store.add([]) == []
 
 
-async def test_document_update_needs_current_version_and_keeps_immutable_fields(filled):
+async def test_document_update_needs_current_version_and_keeps_immutable_fields(filled_store):
     changed = replace(FIRST_NOTE, content=b"new", due_ms=7, expires_ms=8, created_ms=99, event="x", about="y")
-    assert [await filled.change(changed) for _ in range(2)] == [True, False]
+    assert [await filled_store.change(changed) for _ in range(2)] == [True, False]
     expected = replace(FIRST_NOTE, content=b"new", due_ms=7, expires_ms=8, version=2)
-    assert await filled.document("acme", "note", "n1") == expected
-    assert not await filled.change(replace(FIRST_NOTE, id="n8"))
+    assert await filled_store.document("acme", "note", "n1") == expected
+    assert not await filled_store.change(replace(FIRST_NOTE, id="n8"))
 
 
-async def test_documents_are_listed_in_pages_newest_first(filled):
+async def test_documents_are_listed_in_pages_newest_first(filled_store):
 
     async def ids(limit=9, **filters):
-        stored = await filled.documents(Selection("acme", "note", **filters), limit)
+        stored = await filled_store.documents(Selection("acme", "note", **filters), limit)
         return [document.id for document in stored]
 
     assert await ids() == ["n3", "n2", "n1"]
@@ -67,31 +67,39 @@ async def test_documents_are_listed_in_pages_newest_first(filled):
     assert await ids(event="evt_1", about="reg_1", before=(20, "")) == ["n1"]
 
 
-async def test_latest_returns_the_newest_document_of_each_subject(filled):
+async def test_latest_returns_the_newest_document_of_each_subject(filled_store):
     newer = replace(SECOND_NOTE, id="n4")
-    await filled.add([newer])
-    stored = await filled.latest("acme", "note", ["reg_1", "reg_2", "reg_2", "reg_3", ""])
+    await filled_store.add([newer])
+    stored = await filled_store.latest("acme", "note", ["reg_1", "reg_2", "reg_2", "reg_3", ""])
     assert sorted(stored, key=lambda document: document.id) == [THIRD_NOTE, newer]
-    assert await filled.latest("acme", "job", ["reg_1"]) == await filled.latest("acme", "note", []) == []
+    assert (
+        await filled_store.latest("acme", "job", ["reg_1"])
+        == await filled_store.latest("acme", "note", [])
+        == []
+    )
 
 
-async def test_due_documents_of_all_organizers_are_listed_earliest_first(filled):
-    assert await filled.due("note", now_ms=40, limit=9) == [THIRD_NOTE, SECOND_NOTE, OTHER_ORGANIZERS_NOTE]
-    assert await filled.due("note", now_ms=30, limit=1) == [THIRD_NOTE]
-    assert await filled.change(replace(THIRD_NOTE, due_ms=0))
-    assert await filled.due("note", now_ms=30, limit=9) == [SECOND_NOTE]
+async def test_due_documents_of_all_organizers_are_listed_earliest_first(filled_store):
+    assert await filled_store.due("note", now_ms=40, limit=9) == [
+        THIRD_NOTE,
+        SECOND_NOTE,
+        OTHER_ORGANIZERS_NOTE,
+    ]
+    assert await filled_store.due("note", now_ms=30, limit=1) == [THIRD_NOTE]
+    assert await filled_store.change(replace(THIRD_NOTE, due_ms=0))
+    assert await filled_store.due("note", now_ms=30, limit=9) == [SECOND_NOTE]
 
 
-async def test_documents_are_deleted_by_id_subject_or_expiry(filled):
-    assert [await filled.remove("acme", "job", "n1") for _ in range(2)] == [True, False]
-    assert await filled.forget("acme", about="") == 0
-    assert await filled.forget("acme", "reg_1") == 2
-    assert await filled.document("other", "note", "n1") == OTHER_ORGANIZERS_NOTE
-    await filled.add([FIRST_NOTE, THIRD_NOTE])
-    assert await filled.expire(now_ms=499, limit=9) == 0
-    assert await filled.expire(now_ms=600, limit=1) == 1
-    assert await filled.expire(now_ms=600, limit=9) == 1
-    assert await filled.document("acme", "note", "n2") == SECOND_NOTE
+async def test_documents_are_deleted_by_id_subject_or_expiry(filled_store):
+    assert [await filled_store.remove("acme", "job", "n1") for _ in range(2)] == [True, False]
+    assert await filled_store.forget("acme", about="") == 0
+    assert await filled_store.forget("acme", "reg_1") == 2
+    assert await filled_store.document("other", "note", "n1") == OTHER_ORGANIZERS_NOTE
+    await filled_store.add([FIRST_NOTE, THIRD_NOTE])
+    assert await filled_store.expire(now_ms=499, limit=9) == 0
+    assert await filled_store.expire(now_ms=600, limit=1) == 1
+    assert await filled_store.expire(now_ms=600, limit=9) == 1
+    assert await filled_store.document("acme", "note", "n2") == SECOND_NOTE
 
 
 async def test_closed_document_store_raises_unavailable(documents):

@@ -17,8 +17,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.support.conformance.adapters import LEDGERS, WholeLedger
-from tests.support.conformance.batches import LOG, TERM, in_batches, rows
+from tests.support.conformance.adapters import LEDGERS, LedgerAdapter
+from tests.support.conformance.batches import LOG, TERM, in_batches, ledger_rows
 from tests.support.domain.partition import Partition
 from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from tests.support.manual_clock import ManualClock
@@ -26,7 +26,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
-from veltrix.domain.state import Needs, PartitionState, collect_needs
+from veltrix.domain.state import PartitionState, RequiredKeys, collect_needs
 from veltrix.ports.log import LogRecord
 from veltrix.ports.queries import Filter
 from veltrix.processing.batch import decide_batch, forget_touched, read_entries
@@ -55,7 +55,7 @@ def random_partition(random: Random, length: int) -> Partition:
     return partition
 
 
-async def replay(ledger: WholeLedger, batches: list[list[LogRecord]], events_cached: int) -> None:
+async def replay(ledger: LedgerAdapter, batches: list[list[LogRecord]], events_cached: int) -> None:
     """Process the batches and commit the results. A command that changes an event starts a new batch."""
     head = await ledger.take_over(0, TERM, "me", LOG)
     state = PartitionState(0, next_offset=head.next_offset, next_seq=head.next_seq)
@@ -70,9 +70,9 @@ async def replay(ledger: WholeLedger, batches: list[list[LogRecord]], events_cac
             remaining = remaining[len(entries) :]
 
 
-async def query_results(ledger: WholeLedger, log: list[tuple[Envelope, int]]) -> list[object]:
+async def query_results(ledger: LedgerAdapter, log: list[tuple[Envelope, int]]) -> list[object]:
     """Query the ledger about everything that the log mentions."""
-    needs = Needs()
+    needs = RequiredKeys()
     for envelope, _ in log:
         collect_needs(envelope, needs)
     loaded = await ledger.load(0, needs)
@@ -114,7 +114,7 @@ async def query_results(ledger: WholeLedger, log: list[tuple[Envelope, int]]) ->
 
 
 @pytest.fixture(scope="module", params=OTHER_LEDGERS)
-def open_other(request) -> Callable[..., Awaitable[WholeLedger]]:
+def open_other(request) -> Callable[..., Awaitable[LedgerAdapter]]:
     """Return a function that opens the ledger to compare with the in-memory one."""
     entry = LEDGERS[request.param]
     return partial(entry.open, **entry.options(request), **NO_SYNC_OPTIONS.get(request.param, {}))
@@ -128,7 +128,7 @@ def open_other(request) -> Callable[..., Awaitable[WholeLedger]]:
     events_cached=st.sampled_from([0, 1, limits.EVENTS_CACHED]),
 )
 def test_ledger_matches_memory_ledger_for_any_log_and_batching(
-    open_other: Callable[..., Awaitable[WholeLedger]],
+    open_other: Callable[..., Awaitable[LedgerAdapter]],
     random: Random,
     length: int,
     sizes: list[int],
@@ -143,7 +143,7 @@ def test_ledger_matches_memory_ledger_for_any_log_and_batching(
         try:
             await replay(memory, in_batches(partition.log, [1_000]), limits.EVENTS_CACHED)
             await replay(other, in_batches(partition.log, sizes), events_cached)
-            assert await rows(other) == await rows(memory)
+            assert await ledger_rows(other) == await ledger_rows(memory)
             clock.ms *= 2  # skip past all hold expiries, whose exact times depend on the batching
             for due_ms in (partition.now_ms, 10**15):
                 assert await other.due(0, due_ms, limit=5) == await memory.due(0, due_ms, limit=5)

@@ -84,7 +84,7 @@ CURSORS = {0: Cursor(seq=3, mark="c"), 1: Cursor(seq=7, mark="g")}
 
 
 @pytest.fixture
-async def filled(journal_store):
+async def filled_store(journal_store):
     """Return a store that contains the five sample rows, in two partitions."""
     store = journal_store.adapter
     first = JournalBatch(
@@ -98,16 +98,16 @@ async def filled(journal_store):
     return store
 
 
-async def test_rows_are_listed_by_time_across_partitions(filled):
-    assert await filled.rows(ACME, after=None, limit=10) == [
+async def test_rows_are_listed_by_time_across_partitions(filled_store):
+    assert await filled_store.rows(ACME, after=None, limit=10) == [
         CHARGED,
         PAID,
         OTHER_PARTITIONS_CHARGE,
         PAID_FOR_OTHER_ORDER,
     ]
-    assert await filled.rows(ACME, CHARGED.position, limit=2) == [PAID, OTHER_PARTITIONS_CHARGE]
-    assert await filled.rows(ACME, PAID_FOR_OTHER_ORDER.position, limit=2) == []
-    assert await filled.rows(RowFilter("other"), after=None, limit=10) == [OTHER_ORGANIZERS_CHARGE]
+    assert await filled_store.rows(ACME, CHARGED.position, limit=2) == [PAID, OTHER_PARTITIONS_CHARGE]
+    assert await filled_store.rows(ACME, PAID_FOR_OTHER_ORDER.position, limit=2) == []
+    assert await filled_store.rows(RowFilter("other"), after=None, limit=10) == [OTHER_ORGANIZERS_CHARGE]
 
 
 @pytest.mark.parametrize(
@@ -119,54 +119,65 @@ async def test_rows_are_listed_by_time_across_partitions(filled):
         ({"order": "ord_a", "events": frozenset({"evt_1"}), "last_day": "2031-01-30"}, [PAID]),
     ],
 )
-async def test_row_filters_combine_and_day_ranges_are_inclusive(filled, conditions, expected):
-    assert await filled.rows(replace(ACME, **conditions), after=None, limit=10) == expected
+async def test_row_filters_combine_and_day_ranges_are_inclusive(filled_store, conditions, expected):
+    assert await filled_store.rows(replace(ACME, **conditions), after=None, limit=10) == expected
 
 
-async def test_cash_rows_are_listed_newest_day_first_without_charges_or_allocations(filled):
+async def test_cash_rows_are_listed_newest_day_first_without_charges_or_allocations(filled_store):
     late = replace(PAID, seq=4, at_ms=400, row=entry("ord_a", "ord_a", "2031-01-31"))
     allocated = replace(late, index=2, row=structs.replace(late.row, kind=EntryKind.ALLOCATION))
-    assert await filled.append(0, CURSORS[0], Cursor(seq=4, mark="d"), JournalBatch([late, allocated]))
-    assert await filled.cash_rows(MonthFilter("acme"), before=None, limit=10) == [
+    assert await filled_store.append(0, CURSORS[0], Cursor(seq=4, mark="d"), JournalBatch([late, allocated]))
+    assert await filled_store.cash_rows(MonthFilter("acme"), before=None, limit=10) == [
         PAID_FOR_OTHER_ORDER,
         late,
         PAID,
     ]
-    assert await filled.cash_rows(MonthFilter("acme"), PAID_FOR_OTHER_ORDER.cash_position, limit=1) == [late]
-    assert await filled.cash_rows(MonthFilter("acme", month="2031-01"), before=None, limit=10) == [late, PAID]
-    assert await filled.cash_rows(MonthFilter("acme", frozenset({"evt_2"})), before=None, limit=10) == []
+    assert await filled_store.cash_rows(MonthFilter("acme"), PAID_FOR_OTHER_ORDER.cash_position, limit=1) == [
+        late
+    ]
+    assert await filled_store.cash_rows(MonthFilter("acme", month="2031-01"), before=None, limit=10) == [
+        late,
+        PAID,
+    ]
+    assert (
+        await filled_store.cash_rows(MonthFilter("acme", frozenset({"evt_2"})), before=None, limit=10) == []
+    )
 
 
-async def test_totals_reflect_appended_rows_and_resets(filled):
+async def test_totals_reflect_appended_rows_and_resets(filled_store):
     """There are three payments of 5, two of them in January, against a charge of 2**40.
 
     The month filter applies only to money received and returned, not to the amount due.
     """
-    assert await filled.append(0, CURSORS[0], Cursor(seq=4, mark="d"), JournalBatch([replace(PAID, seq=4)]))
+    assert await filled_store.append(
+        0, CURSORS[0], Cursor(seq=4, mark="d"), JournalBatch([replace(PAID, seq=4)])
+    )
     second_event_totals = {("evt_2", "EUR"): Totals(due_minor=2**40)}
     for month, received_minor in (("", 15), ("2031-01", 10), ("2031-03", 0)):
         expected = {("evt_1", "EUR"): Totals(received_minor, due_minor=2**40 - 15)} | second_event_totals
-        assert await filled.totals(MonthFilter("acme", month=month)) == expected
-    assert await filled.totals(MonthFilter("acme", frozenset({"evt_2", "evt_3"}))) == second_event_totals
-    assert await filled.reset(0, Cursor(seq=4, mark="d"))
-    assert await filled.totals(MonthFilter("acme")) == second_event_totals
+        assert await filled_store.totals(MonthFilter("acme", month=month)) == expected
+    assert (
+        await filled_store.totals(MonthFilter("acme", frozenset({"evt_2", "evt_3"}))) == second_event_totals
+    )
+    assert await filled_store.reset(0, Cursor(seq=4, mark="d"))
+    assert await filled_store.totals(MonthFilter("acme")) == second_event_totals
 
 
-async def test_registrations_of_an_order_include_those_it_paid_for(filled):
-    assert await filled.registrations_of("acme", "ord_a", limit=10) == ["reg_9", "reg_5", "reg_1"]
-    assert await filled.registrations_of("acme", "ord_a", limit=1) == ["reg_9"]
-    assert await filled.registrations_of("acme", "ord_b", limit=10) == ["reg_1"]
-    assert await filled.registrations_of("acme", "ord_c", limit=10) == []
+async def test_registrations_of_an_order_include_those_it_paid_for(filled_store):
+    assert await filled_store.registrations_of("acme", "ord_a", limit=10) == ["reg_9", "reg_5", "reg_1"]
+    assert await filled_store.registrations_of("acme", "ord_a", limit=1) == ["reg_9"]
+    assert await filled_store.registrations_of("acme", "ord_b", limit=10) == ["reg_1"]
+    assert await filled_store.registrations_of("acme", "ord_c", limit=10) == []
 
 
 @pytest.mark.parametrize("stale", [Cursor(), Cursor(seq=2, mark="c"), Cursor(seq=3, mark="another fact")])
-async def test_append_and_reset_with_a_stale_cursor_change_nothing(filled, stale):
+async def test_append_and_reset_with_a_stale_cursor_change_nothing(filled_store, stale):
     batch = JournalBatch([replace(CHARGED, seq=4)], {"reg_9": None})
-    assert not await filled.append(0, stale, Cursor(seq=4, mark="d"), batch)
-    assert not await filled.reset(0, stale)
-    assert await filled.cursors() == CURSORS
-    assert len(await filled.rows(ACME, after=None, limit=10)) == 4
-    assert await filled.states(0, ["reg_9"]) == {"reg_9": b"account"}
+    assert not await filled_store.append(0, stale, Cursor(seq=4, mark="d"), batch)
+    assert not await filled_store.reset(0, stale)
+    assert await filled_store.cursors() == CURSORS
+    assert len(await filled_store.rows(ACME, after=None, limit=10)) == 4
+    assert await filled_store.states(0, ["reg_9"]) == {"reg_9": b"account"}
 
 
 async def test_only_one_concurrent_journal_append_succeeds(journal_store):
@@ -181,25 +192,28 @@ async def test_only_one_concurrent_journal_append_succeeds(journal_store):
     assert [row.seq for row in await store.rows(ACME, after=None, limit=10)] == [1, 2]
 
 
-async def test_large_batch_replaces_and_deletes_states(filled):
+async def test_large_batch_replaces_and_deletes_states(filled_store):
     """A state of None is deleted. The organizer has four rows before the 120 new ones."""
     new_states = {f"reg_{number}0": b"new" for number in range(120)}
     rows = [replace(CHARGED, seq=4, index=index) for index in range(120)]
     batch = JournalBatch(rows, new_states | {"evt_1": b"changed", "reg_9": None, "reg_8": None})
-    assert await filled.append(0, CURSORS[0], Cursor(seq=4, mark="d"), batch)
-    assert await filled.states(0, [*new_states, "evt_1", "evt_2", "reg_9"]) == new_states | {
+    assert await filled_store.append(0, CURSORS[0], Cursor(seq=4, mark="d"), batch)
+    assert await filled_store.states(0, [*new_states, "evt_1", "evt_2", "reg_9"]) == new_states | {
         "evt_1": b"changed"
     }
-    assert await filled.states(0, []) == {}
-    assert len(await filled.rows(ACME, after=None, limit=500)) == 124
+    assert await filled_store.states(0, []) == {}
+    assert len(await filled_store.rows(ACME, after=None, limit=500)) == 124
 
 
-async def test_a_reset_empties_one_partition(filled):
-    assert await filled.reset(0, CURSORS[0])
-    assert await filled.cursors() == {1: CURSORS[1]}
-    assert await filled.rows(ACME, after=None, limit=10) == [OTHER_PARTITIONS_CHARGE]
-    assert (await filled.states(0, ["evt_1"]), await filled.states(1, ["evt_2"])) == ({}, {"evt_2": b"other"})
-    assert await filled.append(0, Cursor(), Cursor(seq=1, mark="a"), JournalBatch([CHARGED]))
+async def test_a_reset_empties_one_partition(filled_store):
+    assert await filled_store.reset(0, CURSORS[0])
+    assert await filled_store.cursors() == {1: CURSORS[1]}
+    assert await filled_store.rows(ACME, after=None, limit=10) == [OTHER_PARTITIONS_CHARGE]
+    assert (await filled_store.states(0, ["evt_1"]), await filled_store.states(1, ["evt_2"])) == (
+        {},
+        {"evt_2": b"other"},
+    )
+    assert await filled_store.append(0, Cursor(), Cursor(seq=1, mark="a"), JournalBatch([CHARGED]))
 
 
 async def test_closed_journal_store_raises_unavailable(journal_store):

@@ -19,8 +19,15 @@ from itertools import product
 
 import pytest
 
-from tests.support.conformance.adapters import AdapterUnderTest, WholeLedger
-from tests.support.conformance.batches import LOG, TERM, CommandGateway, build_changes, gateway, rows
+from tests.support.conformance.adapters import AdapterUnderTest, LedgerAdapter
+from tests.support.conformance.batches import (
+    LOG,
+    TERM,
+    PartitionOwner,
+    build_changes,
+    ledger_rows,
+    new_partition_owner,
+)
 from tests.support.conformance.ledger_examples import decision
 from tests.support.domain.partition import (
     ORGANIZER,
@@ -68,18 +75,18 @@ from veltrix.domain.identifiers import first_offset, split_arrival
 from veltrix.domain.orders.registration import ACTIVE, Origin, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.rules_versions import Fix, Since
-from veltrix.domain.state import Needs, Person
+from veltrix.domain.state import Person, RequiredKeys
 from veltrix.encoding.wire import PENDING_DRAW
 from veltrix.lab.invariants.draws import check_draws
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
-from veltrix.ports.ledger import Due, PoolRow, Term
+from veltrix.ports.ledger import DueItem, PoolRow, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.queries import Filter
 
 FAR_FUTURE_MS = 10**15
 
 
-async def test_new_partition_starts_at_offset_zero(ledger: AdapterUnderTest[WholeLedger]):
+async def test_new_partition_starts_at_offset_zero(ledger: AdapterUnderTest[LedgerAdapter]):
     assert await ledger.adapter.head(0) is None
     head = await ledger.adapter.take_over(0, TERM, "me", LOG)
     assert (head.next_offset, head.next_seq, head.relayed_seq, head.last_hash) == (0, 1, 0, "")
@@ -88,7 +95,7 @@ async def test_new_partition_starts_at_offset_zero(ledger: AdapterUnderTest[Whol
     assert await ledger.adapter.head(1) is None
 
 
-async def test_only_the_same_owner_can_repeat_a_takeover(ledger: AdapterUnderTest[WholeLedger]):
+async def test_only_the_same_owner_can_repeat_a_takeover(ledger: AdapterUnderTest[LedgerAdapter]):
     """The owner must be able to retry after a lost response."""
     await ledger.adapter.take_over(0, Term(epoch=1, revision=5), "me", LOG)
     await ledger.adapter.take_over(0, Term(epoch=1, revision=5), "me", LOG)
@@ -105,7 +112,7 @@ async def test_only_the_same_owner_can_repeat_a_takeover(ledger: AdapterUnderTes
 
 
 async def test_takeover_with_another_log_or_fewer_partitions_is_a_mismatch(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
     await ledger.adapter.take_over(3, TERM, "me", LOG)
     with pytest.raises(Mismatch, match="log-1"):
@@ -117,8 +124,10 @@ async def test_takeover_with_another_log_or_fewer_partitions_is_a_mismatch(
         await ledger.adapter.take_over(0, TERM, "me", LOG)
 
 
-async def test_commit_advances_the_head_and_stores_facts_and_decisions(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_commit_advances_the_head_and_stores_facts_and_decisions(
+    ledger: AdapterUnderTest[LedgerAdapter],
+):
+    owner = await new_partition_owner(ledger.adapter)
     changes = await owner.decide(owner.envelope(CreateEvent(event_spec(), "key_hash")), b"garbage")
     head = await ledger.adapter.head(0)
     assert head is not None
@@ -126,13 +135,13 @@ async def test_commit_advances_the_head_and_stores_facts_and_decisions(ledger: A
     assert (head.log_time_ms, head.term) == (changes.log_time_ms, TERM)
     assert await ledger.adapter.facts(0, after_seq=0, limit=10) == changes.facts
     assert [
-        (partition, offset) for _, (partition, offset, *_) in await rows(ledger.adapter, "decisions")
+        (partition, offset) for _, (partition, offset, *_) in await ledger_rows(ledger.adapter, "decisions")
     ] == [(0, 0), (0, 1)]
 
 
-async def test_an_organizers_facts_are_read_from_any_position(ledger: AdapterUnderTest[WholeLedger]):
-    await (await gateway(ledger.adapter)).create()
-    owner = await gateway(ledger.adapter, partition=1)
+async def test_an_organizers_facts_are_read_from_any_position(ledger: AdapterUnderTest[LedgerAdapter]):
+    await (await new_partition_owner(ledger.adapter)).create()
+    owner = await new_partition_owner(ledger.adapter, partition=1)
     event = await owner.create(
         replace(event_spec(), slug="full", pools=(PoolSpec("main", capacity=1),), waitlist=Waitlist(5))
     )
@@ -151,25 +160,25 @@ async def test_an_organizers_facts_are_read_from_any_position(ledger: AdapterUnd
         )
 
 
-async def test_writes_under_an_older_term_are_fenced(ledger: AdapterUnderTest[WholeLedger]):
-    old_owner = await gateway(ledger.adapter)
+async def test_writes_under_an_older_term_are_fenced(ledger: AdapterUnderTest[LedgerAdapter]):
+    old_owner = await new_partition_owner(ledger.adapter)
     event = await old_owner.create()
     stale_batch = await old_owner.prepare(old_owner.register(event))
     await ledger.adapter.take_over(0, Term(epoch=1, revision=2), "you", LOG)
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     with pytest.raises(Fenced):
         await ledger.adapter.commit(stale_batch)
     with pytest.raises(Fenced):
         await ledger.adapter.relayed(0, TERM, seq=1)
-    assert await rows(ledger.adapter) == before
+    assert await ledger_rows(ledger.adapter) == before
     head = await ledger.adapter.head(0)
     assert head is not None and head.relayed_seq == 0
 
 
-async def test_repeated_or_misplaced_batch_is_fenced(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_repeated_or_misplaced_batch_is_fenced(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     changes = await owner.decide(b"garbage", b"more")
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     valid = build_changes(owner, decision(owner))
     behind = replace(valid, old_offset=valid.old_offset - 1)
     ahead = replace(valid, old_offset=valid.old_offset + 1, new_offset=valid.new_offset + 1)
@@ -178,37 +187,37 @@ async def test_repeated_or_misplaced_batch_is_fenced(ledger: AdapterUnderTest[Wh
             await ledger.adapter.commit(invalid)
     with pytest.raises(Fenced):
         await ledger.adapter.commit(replace(build_changes(owner, decision(owner)), partition=2))
-    assert await rows(ledger.adapter) == before
+    assert await ledger_rows(ledger.adapter) == before
 
 
-async def test_batch_that_oversells_a_pool_is_rejected(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_batch_that_oversells_a_pool_is_rejected(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(2))
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     for taken in (3, -1, 10**6):
         changes = await owner.prepare(owner.register(event))
         changes.pools = [PoolRow(event, "main", capacity=2, taken=taken)]
         with pytest.raises(Rejected):
             await ledger.adapter.commit(changes)
-        assert await rows(ledger.adapter) == before
+        assert await ledger_rows(ledger.adapter) == before
         await owner.take_over()
     for pools in ([PoolRow(event, "main", -1, taken=0)], [PoolRow(event, "other", capacity=2, taken=3)]):
         with pytest.raises(Rejected):
             await ledger.adapter.commit(build_changes(owner, decision(owner), pools=pools))
-    assert await rows(ledger.adapter) == before
+    assert await ledger_rows(ledger.adapter) == before
 
 
-async def test_lowering_capacity_keeps_taken_seats(ledger: AdapterUnderTest[WholeLedger]):
+async def test_lowering_capacity_keeps_taken_seats(ledger: AdapterUnderTest[LedgerAdapter]):
     """Rows are (capacity, taken, ceiling), where the ceiling is the enforced limit on taken seats.
 
     After the capacity is lowered, the ceiling falls with each freed seat until it equals the capacity.
     """
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(5))
     registrations = [await owner.create_registration(event) for _ in range(4)]
 
     async def pool() -> tuple[object, ...]:
-        return (await rows(ledger.adapter, "pools"))[0][1][2:]
+        return (await ledger_rows(ledger.adapter, "pools"))[0][1][2:]
 
     assert await pool() == (5, 4, 5)
     spec = with_capacity(event_spec(5), main=2)
@@ -228,29 +237,29 @@ async def test_lowering_capacity_keeps_taken_seats(ledger: AdapterUnderTest[Whol
     assert await pool() == (7, 0, 7)
 
 
-async def test_only_an_unused_pool_can_be_removed(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_only_an_unused_pool_can_be_removed(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     two_pools = event_spec(
         pools=(PoolSpec("main", capacity=5), PoolSpec("side", capacity=5)),
         categories=(make_ticket_type("std"), make_ticket_type("extra", "side")),
     )
     created = await owner.decide(owner.envelope(CreateEvent(two_pools, "key_hash")))
     event = created.decisions[0].event
-    assert len(await rows(ledger.adapter, "pools")) == 2
+    assert len(await ledger_rows(ledger.adapter, "pools")) == 2
     await owner.decide(owner.envelope(ChangeEvent(event_spec(5), if_version=1), event))
-    assert [pool_key for _, (_, pool_key, *_) in await rows(ledger.adapter, "pools")] == ["main"]
+    assert [pool_key for _, (_, pool_key, *_) in await ledger_rows(ledger.adapter, "pools")] == ["main"]
     await owner.decide(owner.envelope(OpenEvent(), event))
     await owner.create_registration(event)
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     with pytest.raises(Rejected):
         await ledger.adapter.commit(build_changes(owner, decision(owner), pools_removed=[(event, "main")]))
-    assert await rows(ledger.adapter) == before
+    assert await ledger_rows(ledger.adapter) == before
 
 
 async def test_time_slots_load_as_pools_but_are_listed_separately_in_views(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner, spec = await gateway(ledger.adapter), event_spec(5)
+    owner, spec = await new_partition_owner(ledger.adapter), event_spec(5)
     await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES)))
     item = ProgrammeItem(
         "10:00",
@@ -264,24 +273,24 @@ async def test_time_slots_load_as_pools_but_are_listed_separately_in_views(
     view = await ledger.adapter.event(event)
     assert view is not None
     assert ([pool.key for pool in view.pools], view.slots_taken) == (["main"], {"entry/1": 1})
-    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
+    state = (await ledger.adapter.load(0, RequiredKeys(events={event}))).events[event]
     assert state is not None
     assert {key: pool.free for key, pool in state.pools.items()} == {"main": 4, "entry/1": 0, "entry/2": 0}
 
 
-async def test_second_original_decision_for_a_command_is_rejected(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_second_original_decision_for_a_command_is_rejected(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     command = owner.envelope(CreateEvent(event_spec(), "key_hash"))
     await owner.decide(command)
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     with pytest.raises(Rejected):
         await ledger.adapter.commit(build_changes(owner, decision(owner, command=command.id)))
     twice = [decision(owner, ahead, command="cmd_new") for ahead in (0, 1)]
     with pytest.raises(Rejected):
         await ledger.adapter.commit(build_changes(owner, *twice))
-    assert await rows(ledger.adapter) == before
+    assert await ledger_rows(ledger.adapter) == before
     await owner.decide(command, command)
-    assert [outcome for _, (_, _, outcome, *_) in await rows(ledger.adapter, "decisions")] == [
+    assert [outcome for _, (_, _, outcome, *_) in await ledger_rows(ledger.adapter, "decisions")] == [
         "accepted",
         "duplicate",
         "duplicate",
@@ -289,19 +298,19 @@ async def test_second_original_decision_for_a_command_is_rejected(ledger: Adapte
 
 
 async def test_batch_without_exactly_one_decision_per_offset_is_rejected(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     for decisions in ([decision(owner, 1)], [decision(owner), decision(owner)], []):
         changes = build_changes(owner, *decisions)
         changes.new_offset = max(changes.new_offset, changes.old_offset + 1)
         with pytest.raises(Rejected):
             await ledger.adapter.commit(changes)
-    assert await rows(ledger.adapter, "decisions") == []
+    assert await ledger_rows(ledger.adapter, "decisions") == []
 
 
-async def test_batch_with_a_gap_in_fact_numbers_is_rejected(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_batch_with_a_gap_in_fact_numbers_is_rejected(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     changes = await owner.prepare(owner.envelope(CreateEvent(event_spec(), "key_hash")))
     gap = replace(changes, facts=[replace(changes.facts[0], seq=2)], next_seq=3)
     too_far = replace(changes, next_seq=3)
@@ -309,15 +318,15 @@ async def test_batch_with_a_gap_in_fact_numbers_is_rejected(ledger: AdapterUnder
     for invalid in (gap, too_far, elsewhere):
         with pytest.raises(Rejected):
             await ledger.adapter.commit(invalid)
-    assert await rows(ledger.adapter, "facts", "events") == []
+    assert await ledger_rows(ledger.adapter, "facts", "events") == []
     await ledger.adapter.commit(changes)
 
 
-async def test_duplicate_ticket_number_is_rejected(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_duplicate_ticket_number_is_rejected(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     first = await owner.create_registration(event)
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     changes = await owner.prepare(owner.register(event), owner.register(event))
     second, third = changes.registrations
     for invalid in (
@@ -327,18 +336,18 @@ async def test_duplicate_ticket_number_is_rejected(ledger: AdapterUnderTest[Whol
     ):
         with pytest.raises(Rejected):
             await ledger.adapter.commit(replace(changes, registrations=invalid))
-        assert await rows(ledger.adapter) == before
+        assert await ledger_rows(ledger.adapter) == before
     await ledger.adapter.commit(changes)
 
 
 async def test_changing_event_or_arrival_number_of_a_registration_is_rejected(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     other = await owner.create(event_spec(slug="other"))
     first = await owner.create_registration(event)
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     for invalid in (
         replace(first, event=other),
         replace(first, arrival=first.arrival + 50),
@@ -346,24 +355,27 @@ async def test_changing_event_or_arrival_number_of_a_registration_is_rejected(
     ):
         with pytest.raises(Rejected):
             await ledger.adapter.commit(build_changes(owner, decision(owner), registrations=[invalid]))
-    assert await rows(ledger.adapter) == before
+    assert await ledger_rows(ledger.adapter) == before
 
 
-async def test_duplicate_slug_is_rejected_across_partitions(ledger: AdapterUnderTest[WholeLedger]):
-    owner, other_owner = await gateway(ledger.adapter), await gateway(ledger.adapter, partition=1)
+async def test_duplicate_slug_is_rejected_across_partitions(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner, other_owner = (
+        await new_partition_owner(ledger.adapter),
+        await new_partition_owner(ledger.adapter, partition=1),
+    )
     first_batch = await owner.prepare(owner.envelope(CreateEvent(event_spec(), "key_hash")))
     second_batch = await other_owner.prepare(other_owner.envelope(CreateEvent(event_spec(), "key_hash")))
     await ledger.adapter.commit(first_batch)
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     with pytest.raises(Rejected):
         await ledger.adapter.commit(second_batch)
-    assert await rows(ledger.adapter) == before
+    assert await ledger_rows(ledger.adapter) == before
 
 
 async def test_deleted_event_frees_its_slug_and_keeps_its_row_for_the_audit(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(VERSION_7)))
     create_command = CreateEvent(event_spec(), "key_hash")
     first = (await owner.decide(owner.envelope(create_command))).decisions[0].event
@@ -374,16 +386,16 @@ async def test_deleted_event_frees_its_slug_and_keeps_its_row_for_the_audit(
     assert stored is not None and stored.event.id == second
     assert [view.event.id for view in await ledger.adapter.events(ORGANIZER, after="", limit=10)] == [second]
     assert await ledger.adapter.event(first) is None
-    assert len(await rows(ledger.adapter, "events")) == 2
+    assert len(await ledger_rows(ledger.adapter, "events")) == 2
     await owner.decide(owner.envelope(DeleteEvent(), second))
     third = (await owner.decide(owner.envelope(create_command))).decisions[0]
     assert third.refusal is None
 
 
 async def test_deleted_registration_is_hidden_but_keeps_its_row_for_the_audit(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(VERSION_7)))
     priced = (replace(make_ticket_type("std"), price_minor=500),)
     event = await owner.create(event_spec(categories=priced, payment=PaymentTerms(online=OnlinePayment())))
@@ -399,28 +411,28 @@ async def test_deleted_registration_is_hidden_but_keeps_its_row_for_the_audit(
             registration.id for registration in await ledger.adapter.registrations(query, after=-1, limit=10)
         ] == [second.id]
     assert await ledger.adapter.registrations(Filter(event, person=first.person), after=-1, limit=10) == []
-    assert len(await rows(ledger.adapter, "registrations")) == 2
+    assert len(await ledger_rows(ledger.adapter, "registrations")) == 2
 
 
 async def test_one_per_email_constraint_rejects_a_second_active_registration(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(one_per_email=True))
     first = await owner.create_registration(event, "anna")
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     changes = await owner.prepare(owner.register(event, "berta"))
     forged = [replace(changes.registrations[0], person="anna")]
     with pytest.raises(Rejected):
         await ledger.adapter.commit(replace(changes, registrations=forged))
-    assert await rows(ledger.adapter) == before
+    assert await ledger_rows(ledger.adapter) == before
     cancelled = replace(first, status=RegistrationStatus.CANCELLED, version=2)
     await ledger.adapter.commit(replace(changes, registrations=[*forged, cancelled]))
 
 
-async def test_registrations_can_swap_persons_within_a_batch(ledger: AdapterUnderTest[WholeLedger]):
+async def test_registrations_can_swap_persons_within_a_batch(ledger: AdapterUnderTest[LedgerAdapter]):
     """The one-per-email constraint is checked only at the end of a batch."""
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(one_per_email=True))
     anna, berta = (
         await owner.create_registration(event, "anna"),
@@ -435,8 +447,8 @@ async def test_registrations_can_swap_persons_within_a_batch(ledger: AdapterUnde
         await ledger.adapter.commit(build_changes(owner, decision(owner), registrations=forged))
 
 
-async def test_one_per_email_does_not_apply_to_earlier_registrations(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_one_per_email_does_not_apply_to_earlier_registrations(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     first, second = (
         await owner.create_registration(event, "anna"),
@@ -456,8 +468,8 @@ async def test_one_per_email_does_not_apply_to_earlier_registrations(ledger: Ada
     assert (await owner.create_registration(event, "anna")).status is RegistrationStatus.CONFIRMED
 
 
-async def test_a_rejected_batch_leaves_the_partition_usable(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_a_rejected_batch_leaves_the_partition_usable(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(1))
     with pytest.raises(Rejected):
         await ledger.adapter.commit(
@@ -466,13 +478,13 @@ async def test_a_rejected_batch_leaves_the_partition_usable(ledger: AdapterUnder
     assert (await owner.create_registration(event)).status is RegistrationStatus.CONFIRMED
 
 
-async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(1, waitlist=Waitlist(5)))
     await owner.create_registration(event)
     waiting = [await owner.create_registration(event) for _ in range(3)]
     await owner.decide(owner.envelope(Cancel(waiting[1].id), event))
-    loaded = await ledger.adapter.load(0, Needs(events={event, "evt_none"}))
+    loaded = await ledger.adapter.load(0, RequiredKeys(events={event, "evt_none"}))
     assert loaded.events["evt_none"] is None
     state = loaded.events[event]
     assert state is not None
@@ -483,15 +495,15 @@ async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: Adapt
     ]
     assert state.registrations == {registration.id: registration for registration in (waiting[0], waiting[2])}
     await owner.decide(owner.envelope(ChangeEvent(event_spec(1), state.event.version), event))
-    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
+    state = (await ledger.adapter.load(0, RequiredKeys(events={event}))).events[event]
     assert state is not None
     assert state.event.spec.waitlist is None
     assert len(state.registrations) == 2, "disabling the waitlist keeps its registrations"
 
 
-async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: AdapterUnderTest[WholeLedger]):
+async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: AdapterUnderTest[LedgerAdapter]):
     """An order's origin is the buyer's network and mailbox. Cancelled tickets do not count as unpaid."""
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(11)))
     spec = event_spec(2, categories=(make_ticket_type("std", price_minor=100),), waitlist=Waitlist(5))
     event = await owner.create(replace(spec, payment=PaymentTerms(at_door=True), unpaid_limit=UnpaidLimit()))
@@ -503,20 +515,20 @@ async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: AdapterUnde
         owner.envelope(RecordPayment(paid.id, paid.person, amount_minor=100), event),
         owner.envelope(Cancel(cancelled.id), event),
     )
-    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
+    state = (await ledger.adapter.load(0, RequiredKeys(events={event}))).events[event]
     assert state is not None
     assert state.unpaid == {"network": 2, "mailbox 1": 1, "mailbox 3": 1}
 
 
-async def test_approved_application_joins_the_end_of_the_waitlist(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_approved_application_joins_the_end_of_the_waitlist(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
     orders = [replace(owner.register(event, name), actor=Actor.REGISTRANT) for name in ("ada", "bob")]
     ada, _ = (await owner.decide(*orders)).registrations
     _, waitlisted = [await owner.create_registration(event) for _ in range(2)]
     await owner.decide(owner.envelope(Approve(ada.id), event))
-    loaded = await ledger.adapter.load(0, Needs(events={event}, people={(event, "bob")}))
+    loaded = await ledger.adapter.load(0, RequiredKeys(events={event}, people={(event, "bob")}))
     state = loaded.events[event]
     assert state is not None
     assert (state.pools["main"].taken, state.counters.open_applications) == (1, 1)
@@ -528,16 +540,16 @@ async def test_approved_application_joins_the_end_of_the_waitlist(ledger: Adapte
 
 
 async def test_declined_then_approved_application_joins_the_end_of_the_waitlist(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(Since.ERASURE_WITHDRAWS_APPLICATIONS)))
     event = await owner.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
     (ada,) = (await owner.decide(replace(owner.register(event, "ada"), actor=Actor.REGISTRANT))).registrations
     await owner.decide(owner.envelope(Decline(ada.id, ada.person), event))
     _, waitlisted = [await owner.create_registration(event) for _ in range(2)]
     await owner.decide(owner.envelope(Approve(ada.id, ada.person), event))
-    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
+    state = (await ledger.adapter.load(0, RequiredKeys(events={event}))).events[event]
     assert state is not None
     assert [registration_id for _, line in state.waiting.lines() for _, registration_id in line] == [
         waitlisted.id,
@@ -545,8 +557,8 @@ async def test_declined_then_approved_application_joins_the_end_of_the_waitlist(
     ]
 
 
-async def test_open_events_are_listed_by_their_end(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_open_events_are_listed_by_their_end(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     late = await owner.create(replace(event_spec(slug="late"), ends_local="2040-01-01T00:00"))
     soon, closed = await owner.create(event_spec(slug="soon")), await owner.create(event_spec(slug="closed"))
     await owner.decide(owner.envelope(CloseEvent(), closed))
@@ -555,7 +567,7 @@ async def test_open_events_are_listed_by_their_end(ledger: AdapterUnderTest[Whol
 
 
 async def test_draw_resumes_from_the_ledger_after_each_takeover(
-    ledger: AdapterUnderTest[WholeLedger], monkeypatch: pytest.MonkeyPatch
+    ledger: AdapterUnderTest[LedgerAdapter], monkeypatch: pytest.MonkeyPatch
 ):
     """Six of seven entries are verified.
 
@@ -564,7 +576,7 @@ async def test_draw_resumes_from_the_ledger_after_each_takeover(
     The entry list keeps all six throughout.
     """
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 2)
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(draw_spec(1, beacon=False))
     await owner.create(event_spec(slug="other", metadata=(("draw_pending", PENDING_DRAW),)))
@@ -590,9 +602,9 @@ async def test_draw_resumes_from_the_ledger_after_each_takeover(
     assert (len(places), places) == (5, sorted(places))
 
 
-async def test_draw_changes_only_the_ticket_rows_of_winners(ledger: AdapterUnderTest[WholeLedger]):
+async def test_draw_changes_only_the_ticket_rows_of_winners(ledger: AdapterUnderTest[LedgerAdapter]):
     """A draw visits entries in random order, so each changed row costs a disk page."""
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(draw_spec(1, beacon=False))
     orders = [replace(owner.register(event), actor=Actor.REGISTRANT) for _ in range(3)]
@@ -600,18 +612,20 @@ async def test_draw_changes_only_the_ticket_rows_of_winners(ledger: AdapterUnder
     await owner.decide(
         *(owner.envelope(VerifyEntry(entry.id, entry.person, entry.person), event) for entry in entries)
     )
-    before = await rows(ledger.adapter, "seats")
+    before = await ledger_rows(ledger.adapter, "seats")
     owner.now_ms += OPEN_FOR_MS
     await owner.decide(
         *(owner.envelope(step, event) for step in (CloseDraw(), RevealDraw(SECRET), ContinuePromotions()))
     )
-    assert [row[1][3] for row in await rows(ledger.adapter, "seats") if row not in before] == ["confirmed"]
+    assert [row[1][3] for row in await ledger_rows(ledger.adapter, "seats") if row not in before] == [
+        "confirmed"
+    ]
 
 
 async def test_draw_allows_duplicate_address_if_rule_was_dropped_before_verification(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(draw_spec(beacon=False, one_per_email=True))
     orders = [replace(owner.register(event, "ada"), actor=Actor.REGISTRANT) for _ in range(2)]
@@ -624,31 +638,31 @@ async def test_draw_allows_duplicate_address_if_rule_was_dropped_before_verifica
     assert [registration.status for registration in changes.registrations] == ["confirmed"] * 2
 
 
-async def test_mutating_loaded_state_does_not_change_the_ledger(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_mutating_loaded_state_does_not_change_the_ledger(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
-    before = await rows(ledger.adapter)
-    loaded = await ledger.adapter.load(0, Needs(events={event}, people={(event, "anna")}))
+    before = await ledger_rows(ledger.adapter)
+    loaded = await ledger.adapter.load(0, RequiredKeys(events={event}, people={(event, "anna")}))
     state = loaded.events[event]
     assert state is not None
     state.pools["main"].taken = 7
     state.code_uses["x"] = 1
     loaded.people[event, "anna"].seats = 9
-    reloaded = await ledger.adapter.load(0, Needs(events={event}, people={(event, "anna")}))
+    reloaded = await ledger.adapter.load(0, RequiredKeys(events={event}, people={(event, "anna")}))
     assert reloaded.people[event, "anna"] == Person()
-    assert await rows(ledger.adapter) == before
+    assert await ledger_rows(ledger.adapter) == before
 
 
 async def test_load_returns_requested_commands_slugs_registrations_people_and_tickets(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     command = owner.register(event, "anna", "std", "std")
     (registration,) = (await owner.decide(command)).registrations
     cancelled = await owner.create_registration(event, "anna")
     await owner.decide(owner.envelope(Cancel(cancelled.id), event), command)
-    needs = Needs(
+    needs = RequiredKeys(
         commands={command.id, "cmd_none"},
         events={event},
         slugs={("org_1", "conf"), ("org_1", "none")},
@@ -677,13 +691,15 @@ async def test_load_returns_requested_commands_slugs_registrations_people_and_ti
     assert state.seat_owners == {2: registration.id, 99: None}
 
 
-async def test_transferred_registration_counts_for_its_current_holder(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_transferred_registration_counts_for_its_current_holder(
+    ledger: AdapterUnderTest[LedgerAdapter],
+):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     first = await owner.create_registration(event, "anna", "std", "std")
 
     async def counts_of(person: str) -> Person:
-        loaded = await ledger.adapter.load(0, Needs(people={(event, person)}))
+        loaded = await ledger.adapter.load(0, RequiredKeys(people={(event, person)}))
         return loaded.people[event, person]
 
     transfer = owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b")), event)
@@ -701,8 +717,8 @@ async def test_transferred_registration_counts_for_its_current_holder(ledger: Ad
     assert (await counts_of("anna"), await counts_of("berta")) == (Person(registrations=1, seats=1), Person())
 
 
-async def test_facts_are_paged_by_sequence_number(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_facts_are_paged_by_sequence_number(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     changes = await owner.decide(*(owner.register(event) for _ in range(5)))
     assert [fact.seq for fact in await ledger.adapter.facts(0, after_seq=0, limit=3)] == [1, 2, 3]
@@ -711,9 +727,9 @@ async def test_facts_are_paged_by_sequence_number(ledger: AdapterUnderTest[Whole
     assert await ledger.adapter.facts(1, after_seq=0, limit=10) == []
 
 
-async def test_relayed_position_never_decreases(ledger: AdapterUnderTest[WholeLedger]):
+async def test_relayed_position_never_decreases(ledger: AdapterUnderTest[LedgerAdapter]):
     """The relayed position is the number of the last fact that was published to subscribers."""
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     await owner.create()
     for seq, expected in ((2, 2), (1, 2)):
         await ledger.adapter.relayed(0, TERM, seq)
@@ -722,10 +738,10 @@ async def test_relayed_position_never_decreases(ledger: AdapterUnderTest[WholeLe
 
 
 async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
-    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
+    ledger: AdapterUnderTest[LedgerAdapter], clock: ManualClock
 ):
     """`times(partition, offset, seq)` returns when a command was committed and when a fact was published."""
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     clock.ms += 1_000
     commit_ms = clock.ms
@@ -736,11 +752,11 @@ async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
     await ledger.adapter.relayed(0, TERM, seqs[-1], [(seqs[0], commit_ms + 5), (seqs[-1], commit_ms + 7)])
     clock.ms += 1_000
     await owner.decide(owner.register(event))
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     await ledger.adapter.relayed(
         0, TERM, seqs[-1] + 1, [(seqs[-1], commit_ms + 8), (seqs[-1] + 1, commit_ms + 9)]
     )
-    assert await rows(ledger.adapter) == before
+    assert await ledger_rows(ledger.adapter) == before
     for offset, seq, expected in (
         (0, 1, (commit_ms - 1_000, None)),
         (1, seqs[0] - 1, (commit_ms - 1_000, None)),
@@ -755,15 +771,15 @@ async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
 
 
 async def test_hold_is_due_only_after_its_full_duration_since_commit(
-    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
+    ledger: AdapterUnderTest[LedgerAdapter], clock: ManualClock
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(holds=Holds(ttl_s=60)))
     clock.ms = owner.now_ms + 30_000  # the commit happens 30 s after the request
     held = await owner.create_registration(event)
     deadline = owner.now_ms + 60_000
     assert held.hold_deadline_ms == deadline
-    due = Due("org_1", event, held.id, hold_number=1, due_ms=deadline)
+    due = DueItem("org_1", event, held.id, hold_number=1, due_ms=deadline)
     clock.ms = owner.now_ms + 60_001
     assert await ledger.adapter.due(0, clock.ms, limit=10) == []
     await owner.decide(
@@ -776,10 +792,10 @@ async def test_hold_is_due_only_after_its_full_duration_since_commit(
 
 
 async def test_holds_after_finds_holds_created_while_log_time_was_ahead(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
     """`holds_after` finds the holds whose deadlines need correcting after a clock ran a day ahead."""
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(holds=Holds(ttl_s=60)))
     await owner.create_registration(event)
     now_ms = owner.now_ms
@@ -788,7 +804,7 @@ async def test_holds_after_finds_holds_created_while_log_time_was_ahead(
     await owner.decide(owner.envelope(ConfirmHold((await owner.create_registration(event)).id), event))
     deadline_ms = owner.now_ms + 60_000
     expected = [
-        Due("org_1", event, registration, hold_number=1, due_ms=deadline_ms)
+        DueItem("org_1", event, registration, hold_number=1, due_ms=deadline_ms)
         for registration in sorted((first.id, second.id))
     ]
     assert await ledger.adapter.holds_after(0, now_ms, limit=10) == expected
@@ -801,9 +817,9 @@ async def test_holds_after_finds_holds_created_while_log_time_was_ahead(
 
 
 async def test_hold_extension_counts_from_its_own_commit(
-    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
+    ledger: AdapterUnderTest[LedgerAdapter], clock: ManualClock
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(holds=Holds(ttl_s=60)))
     clock.ms = owner.now_ms
     held, cancelled = await owner.create_registration(event), await owner.create_registration(event)
@@ -814,7 +830,7 @@ async def test_hold_extension_counts_from_its_own_commit(
     )
     clock.ms += 99_999
     assert await ledger.adapter.due(0, FAR_FUTURE_MS - 1, limit=10) == [
-        Due("org_1", event, "", hold_number=0, due_ms=event_spec().ends_ms())
+        DueItem("org_1", event, "", hold_number=0, due_ms=event_spec().ends_ms())
     ]
     clock.ms += 1
     due = await ledger.adapter.due(0, FAR_FUTURE_MS - 1, limit=10)
@@ -822,8 +838,8 @@ async def test_hold_extension_counts_from_its_own_commit(
     assert await ledger.adapter.due(0, FAR_FUTURE_MS, limit=1) == due[:1]
 
 
-async def test_open_and_closed_events_are_due_after_their_end(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_open_and_closed_events_are_due_after_their_end(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     opened = await owner.create(event_spec(slug="a"))
     closed = await owner.create(event_spec(slug="b"))
     await owner.decide(owner.envelope(CloseEvent(), closed))
@@ -831,15 +847,15 @@ async def test_open_and_closed_events_are_due_after_their_end(ledger: AdapterUnd
     ends_ms = event_spec().ends_ms()
     assert await ledger.adapter.due(0, ends_ms, limit=10) == []
     assert await ledger.adapter.due(0, ends_ms + 1, limit=10) == [
-        Due("org_1", event, "", hold_number=0, due_ms=ends_ms) for event in sorted((opened, closed))
+        DueItem("org_1", event, "", hold_number=0, due_ms=ends_ms) for event in sorted((opened, closed))
     ]
 
 
 async def test_holds_that_outlast_their_event_are_due_just_before_it(
-    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
+    ledger: AdapterUnderTest[LedgerAdapter], clock: ManualClock
 ):
     """Holds sort first, so that a full page delays the end of the event rather than its holds."""
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     holds = Holds(ttl_s=60 * 24 * 3600)
     ended, ongoing = [await owner.create(event_spec(slug=slug, holds=holds)) for slug in ("a", "b")]
     clock.ms = owner.now_ms
@@ -855,8 +871,8 @@ async def test_holds_that_outlast_their_event_are_due_just_before_it(
     clock.ms, ends_ms = earlier_spec.ends_ms() + 1, earlier_spec.ends_ms()
     assert await ledger.adapter.due(0, ends_ms, limit=10, outlasting=True) == []
     expected = [
-        Due("org_1", ended, held.id, hold_number=1, due_ms=ends_ms - 1),
-        Due("org_1", ended, "", hold_number=0, due_ms=ends_ms),
+        DueItem("org_1", ended, held.id, hold_number=1, due_ms=ends_ms - 1),
+        DueItem("org_1", ended, "", hold_number=0, due_ms=ends_ms),
     ]
     assert await ledger.adapter.due(0, ends_ms + 1, limit=10, outlasting=True) == expected
     assert await ledger.adapter.due(0, ends_ms + 1, limit=1, outlasting=True) == expected[:1]
@@ -864,10 +880,10 @@ async def test_holds_that_outlast_their_event_are_due_just_before_it(
 
 
 async def test_unsent_reminder_is_due_until_event_starts_and_follows_rescheduling(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
     """`reminders` are hours before the start. The event is later postponed by two hours."""
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(Since.REMINDERS)))
     event = await owner.create(event_spec(slug="a", reminders=(48, 1)))
     await owner.create(event_spec(slug="b", reminders=()))
@@ -876,7 +892,7 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     await owner.decide(owner.envelope(CancelEvent(), cancelled))
     starts_ms = event_spec().starts_ms()
     first_reminder_ms, second_reminder_ms = starts_ms - 48 * 3_600_000, starts_ms - 3_600_000
-    due = [Due("org_1", event, "", hold_number=0, due_ms=first_reminder_ms, remind=True)]
+    due = [DueItem("org_1", event, "", hold_number=0, due_ms=first_reminder_ms, remind=True)]
     assert await ledger.adapter.due(0, first_reminder_ms, limit=10) == []
     assert await ledger.adapter.due(0, first_reminder_ms + 1, limit=10) == due
     assert await ledger.adapter.due(0, starts_ms - 1, limit=10) == due
@@ -890,16 +906,16 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     assert view is not None and view.event.reminded_ms == first_reminder_ms + 5
     assert await ledger.adapter.due(0, second_reminder_ms, limit=10) == []
     assert await ledger.adapter.due(0, second_reminder_ms + 1, limit=10) == [
-        Due("org_1", event, "", hold_number=0, due_ms=second_reminder_ms, remind=True)
+        DueItem("org_1", event, "", hold_number=0, due_ms=second_reminder_ms, remind=True)
     ]
     later = event_spec(slug="a", starts_local="2027-05-01T12:00", reminders=(1,))
     await owner.decide(owner.envelope(ChangeEvent(later, view.event.version), event))
     assert await ledger.adapter.due(0, second_reminder_ms + 1, limit=10) == []
     moved_reminder_ms = second_reminder_ms + 2 * 3_600_000
     assert await ledger.adapter.due(0, moved_reminder_ms + 1, limit=10) == [
-        Due("org_1", event, "", hold_number=0, due_ms=moved_reminder_ms, remind=True)
+        DueItem("org_1", event, "", hold_number=0, due_ms=moved_reminder_ms, remind=True)
     ]
-    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
+    state = (await ledger.adapter.load(0, RequiredKeys(events={event}))).events[event]
     assert state is not None and state.event.reminded_ms == first_reminder_ms + 5
     await owner.decide(owner.envelope(AdoptRules(Fix.ANNOUNCED_CHANGES.since)))
     moved = await owner.decide(
@@ -909,9 +925,9 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     assert view is not None and view.event.changes and view.event == moved.facts[0].fact.event_after
 
 
-async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: AdapterUnderTest[WholeLedger]):
+async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: AdapterUnderTest[LedgerAdapter]):
     """Each command's personal data has its own encryption key, which an erasure must find."""
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(2))
     other = await owner.create(event_spec(slug="other"))
     first = owner.register(event, "anna")
@@ -939,10 +955,10 @@ async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: Adap
 
 
 async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
     """Offsets 0 to 2 create the event and sell its only seat, so the encryption keys at 3 to 6 are unused."""
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(1))
     accepted = owner.register(event)
     refused = [owner.register(event) for _ in range(3)]
@@ -960,20 +976,20 @@ async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(
     assert await swept_keys(ledger.adapter, 1, -1, FAR_FUTURE_MS, 10) == []
 
 
-async def test_check_in_time_is_stored_in_the_ticket_row(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_check_in_time_is_stored_in_the_ticket_row(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     first = await owner.create_registration(event, "anna")
     await owner.decide(owner.envelope(CheckIn(seat=1, holder=1, scan_id="scan"), event, Actor.ORGANIZER))
-    (row,) = await rows(ledger.adapter, "seats")
+    (row,) = await ledger_rows(ledger.adapter, "seats")
     assert row[1] == (event, 1, first.id, "confirmed", "std", 0, "EUR", 1, owner.now_ms)
 
 
-async def test_partitions_commit_concurrently(ledger: AdapterUnderTest[WholeLedger]):
+async def test_partitions_commit_concurrently(ledger: AdapterUnderTest[LedgerAdapter]):
     """Each partition gets 17 commands: two for the event, and 15 registrations for its 10 seats."""
-    owners = [await gateway(ledger.adapter, partition) for partition in range(4)]
+    owners = [await new_partition_owner(ledger.adapter, partition) for partition in range(4)]
 
-    async def work(owner: CommandGateway) -> str:
+    async def work(owner: PartitionOwner) -> str:
         event = await owner.create(event_spec(slug=f"conf-{owner.partition}"))
         for _ in range(5):
             await owner.decide(*(owner.register(event) for _ in range(3)))
@@ -986,8 +1002,8 @@ async def test_partitions_commit_concurrently(ledger: AdapterUnderTest[WholeLedg
         assert (view.partition, view.pools[0].taken, view.next_offset) == (partition, 10, 17)
 
 
-async def test_cancelled_commit_is_atomic(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_cancelled_commit_is_atomic(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     changes = await owner.prepare(*(owner.register(event) for _ in range(5)))
     committing = asyncio.create_task(ledger.adapter.commit(changes))
@@ -998,20 +1014,24 @@ async def test_cancelled_commit_is_atomic(ledger: AdapterUnderTest[WholeLedger])
     assert head is not None
     if head.next_offset == changes.old_offset:
         await ledger.adapter.commit(changes)
-    assert len(await rows(ledger.adapter, "registrations")) == len(await rows(ledger.adapter, "seats")) == 5
+    assert (
+        len(await ledger_rows(ledger.adapter, "registrations"))
+        == len(await ledger_rows(ledger.adapter, "seats"))
+        == 5
+    )
     assert (await owner.take_over()).next_offset == changes.new_offset
     await owner.create_registration(event)
 
 
-async def test_closed_ledger_raises_unavailable(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_closed_ledger_raises_unavailable(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     changes = await owner.prepare(b"garbage")
     await ledger.adapter.close()
     await ledger.adapter.close()
     for call in (
         ledger.adapter.commit(changes),
         ledger.adapter.head(0),
-        ledger.adapter.load(0, Needs(commands={"cmd"})),
+        ledger.adapter.load(0, RequiredKeys(commands={"cmd"})),
         ledger.adapter.relayed(0, TERM, seq=1),
         ledger.adapter.take_over(0, TERM, "me", LOG),
         ledger.adapter.due(0, before_ms=1, limit=1),
@@ -1020,34 +1040,36 @@ async def test_closed_ledger_raises_unavailable(ledger: AdapterUnderTest[WholeLe
             await call
 
 
-async def test_committed_batches_survive_a_reopening(lasting_ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(lasting_ledger.adapter)
+async def test_committed_batches_survive_a_reopening(persistent_ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(persistent_ledger.adapter)
     event = await owner.create(event_spec(3, waitlist=Waitlist(5), holds=Holds(ttl_s=60)))
     for _ in range(5):
         await owner.create_registration(event)
-    await lasting_ledger.adapter.relayed(0, TERM, seq=3)
-    before = await rows(lasting_ledger.adapter)
-    owner.ledger = await lasting_ledger.reopen()
-    assert await rows(owner.ledger) == before
+    await persistent_ledger.adapter.relayed(0, TERM, seq=3)
+    before = await ledger_rows(persistent_ledger.adapter)
+    owner.ledger = await persistent_ledger.reopen()
+    assert await ledger_rows(owner.ledger) == before
     with pytest.raises(Fenced):
         await owner.ledger.take_over(0, Term(epoch=1, revision=0), "me", LOG)
     assert (await owner.take_over()).relayed_seq == 3
     assert (await owner.create_registration(event)).status is RegistrationStatus.WAITLISTED
 
 
-async def test_takeover_by_another_process_fences_the_first(lasting_ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(lasting_ledger.adapter)
+async def test_takeover_by_another_process_fences_the_first(
+    persistent_ledger: AdapterUnderTest[LedgerAdapter],
+):
+    owner = await new_partition_owner(persistent_ledger.adapter)
     event = await owner.create()
     stale_batch = await owner.prepare(owner.register(event))
-    successor = await lasting_ledger.another()
-    await gateway(successor, term=Term(epoch=1, revision=2), owner="you")
+    successor = await persistent_ledger.open_second_instance()
+    await new_partition_owner(successor, term=Term(epoch=1, revision=2), owner="you")
     with pytest.raises(Fenced):
-        await lasting_ledger.adapter.commit(stale_batch)
-    assert await rows(successor, "registrations") == []
+        await persistent_ledger.adapter.commit(stale_batch)
+    assert await ledger_rows(successor, "registrations") == []
 
 
-async def test_accepted_erasures_are_listed_in_pages(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_accepted_erasures_are_listed_in_pages(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     await owner.create_registration(event, "anna")
     for person in ("anna", "berta"):
@@ -1061,9 +1083,9 @@ async def test_accepted_erasures_are_listed_in_pages(ledger: AdapterUnderTest[Wh
 
 
 async def test_ledger_rebound_to_a_new_log_continues_at_its_first_offset(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     await owner.create_registration(event)
     before = await ledger.adapter.head(0)
@@ -1082,7 +1104,7 @@ async def test_ledger_rebound_to_a_new_log_continues_at_its_first_offset(
     assert (head.next_seq, head.log_time_ms) == (before.next_seq, before.log_time_ms)
     new_head = await ledger.adapter.rebind(2, Term(epoch=2, revision=2), "me", new_log)
     assert (new_head.partition, new_head.next_offset, new_head.next_seq) == (2, first_offset(1), 1)
-    successor = CommandGateway(ledger.adapter, term=Term(epoch=2, revision=1), asked=100)
+    successor = PartitionOwner(ledger.adapter, term=Term(epoch=2, revision=1), envelope_count=100)
     successor.state = replace(
         successor.state, next_offset=first_offset(1), next_seq=head.next_seq, generation=1
     )

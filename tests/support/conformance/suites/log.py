@@ -12,7 +12,7 @@ import time
 import pytest
 
 from tests.support.conformance.adapters import AdapterUnderTest
-from tests.support.conformance.log_examples import records, values
+from tests.support.conformance.log_examples import read_values, records
 from tests.support.manual_clock import ManualClock
 from veltrix.domain import limits
 from veltrix.ports.errors import LogBehind, Mismatch, Rejected, Unavailable
@@ -49,8 +49,8 @@ async def test_appended_records_are_read_back_unchanged(log: AdapterUnderTest[Lo
 async def test_each_partition_has_its_own_offsets(log: AdapterUnderTest[Log]):
     for number in range(3):
         await log.adapter.append(number % 2, Record(b"%d" % number))
-    assert await values(log.adapter, 0) == [b"0", b"2"]
-    assert await values(log.adapter, 1) == [b"1"]
+    assert await read_values(log.adapter, 0) == [b"0", b"2"]
+    assert await read_values(log.adapter, 1) == [b"1"]
     assert [await log.adapter.bounds(partition) for partition in (0, 1)] == [(0, 2), (0, 1)]
 
 
@@ -141,14 +141,14 @@ async def test_cancelled_read_does_not_affect_other_readers(log: AdapterUnderTes
     assert len(await reads[1]) == 1
 
 
-async def test_closing_completes_pending_appends(lasting_log: AdapterUnderTest[Log]):
-    appends = [asyncio.create_task(lasting_log.adapter.append(0, record)) for record in records(20)]
+async def test_closing_completes_pending_appends(persistent_log: AdapterUnderTest[Log]):
+    appends = [asyncio.create_task(persistent_log.adapter.append(0, record)) for record in records(20)]
     await asyncio.sleep(0)
-    await lasting_log.adapter.close()
+    await persistent_log.adapter.close()
     assert len(await asyncio.gather(*appends)) == 20
     with pytest.raises(Unavailable):
-        await lasting_log.adapter.append(0, Record(b"late"))
-    assert await values(await lasting_log.reopen()) == [record.value for record in records(20)]
+        await persistent_log.adapter.append(0, Record(b"late"))
+    assert await read_values(await persistent_log.reopen()) == [record.value for record in records(20)]
 
 
 async def test_closed_log_raises_unavailable(log: AdapterUnderTest[Log]):
@@ -164,22 +164,22 @@ async def test_closed_log_raises_unavailable(log: AdapterUnderTest[Log]):
         await log.adapter.read(0, offset=0, max_records=10, wait_s=0)
 
 
-async def test_acknowledged_records_survive_a_reopening(lasting_log: AdapterUnderTest[Log]):
-    identity = lasting_log.adapter.identity
+async def test_acknowledged_records_survive_a_reopening(persistent_log: AdapterUnderTest[Log]):
+    identity = persistent_log.adapter.identity
     for record in records(5):
-        await lasting_log.adapter.append(1, record)
-    log = await lasting_log.reopen()
+        await persistent_log.adapter.append(1, record)
+    log = await persistent_log.reopen()
     assert log.identity == identity
     assert await log.bounds(1) == (0, 5)
-    assert await values(log, 1, 2) == [record.value for record in records(3, 2)]
+    assert await read_values(log, 1, 2) == [record.value for record in records(3, 2)]
     assert (await log.append(1, Record(b"next"))).offset == 5
 
 
-async def test_partitions_can_be_added_but_not_removed(lasting_log: AdapterUnderTest[Log]):
-    await lasting_log.adapter.append(1, Record(b"old"))
-    log = await lasting_log.reopen(partitions=3)
+async def test_partitions_can_be_added_but_not_removed(persistent_log: AdapterUnderTest[Log]):
+    await persistent_log.adapter.append(1, Record(b"old"))
+    log = await persistent_log.reopen(partitions=3)
     assert log.identity.partitions == 3
     assert (await log.append(2, Record(b"new"))).offset == 0
-    assert await values(log, 1) == [b"old"]
+    assert await read_values(log, 1) == [b"old"]
     with pytest.raises(Mismatch, match="set at least 3"):
-        await lasting_log.another()
+        await persistent_log.open_second_instance()

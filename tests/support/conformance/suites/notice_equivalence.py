@@ -19,22 +19,22 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.support.conformance.adapters import DELIVERIES, WholeNotices
+from tests.support.conformance.adapters import DELIVERIES, NoticeStoreAdapter
 from tests.support.manual_clock import ManualClock
 from veltrix.domain import circuit_breakers
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.identifiers import notice_id
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notices import (
-    Claimed,
+    ClaimedNotice,
     ConcurrencyLimit,
     ConcurrencyLimits,
     Delivery,
     Notice,
     NoticeFilter,
     NoticeStatus,
-    Planned,
+    PlannedNotices,
     Result,
 )
 
@@ -46,10 +46,10 @@ WEBHOOK_ENDPOINTS = ("hook_1", "hook_2")
 TARGETS = ("email", *WEBHOOK_ENDPOINTS)
 RATES_PER_S = (0.0, 0.0, 0.7, 3.0, 11.0)
 STATUSES_BY_OUTCOME = {
-    Sent.ACCEPTED: (NoticeStatus.ACCEPTED,),
-    Sent.REFUSED: (NoticeStatus.REFUSED, NoticeStatus.DEAD),
-    Sent.NOT_SENT: (NoticeStatus.PENDING, NoticeStatus.DEAD),
-    Sent.UNKNOWN: (NoticeStatus.UNKNOWN,),
+    SendOutcome.ACCEPTED: (NoticeStatus.ACCEPTED,),
+    SendOutcome.REFUSED: (NoticeStatus.REFUSED, NoticeStatus.DEAD),
+    SendOutcome.NOT_SENT: (NoticeStatus.PENDING, NoticeStatus.DEAD),
+    SendOutcome.UNKNOWN: (NoticeStatus.UNKNOWN,),
 }
 
 
@@ -61,14 +61,14 @@ class RandomOperations:
     differs between stores, so claims are unlimited: a limit would select by that time.
     """
 
-    stores: Sequence[WholeNotices]
+    stores: Sequence[NoticeStoreAdapter]
     random: Random
     ordered: bool
     now_ms: int = 1_000_000
     seq: int = 0
-    claims: list[Claimed] = field(default_factory=list)
+    claims: list[ClaimedNotice] = field(default_factory=list)
 
-    async def call_all(self, operation: Callable[[WholeNotices], Awaitable[Any]]) -> Any:
+    async def call_all(self, operation: Callable[[NoticeStoreAdapter], Awaitable[Any]]) -> Any:
         """Run an operation on every store, assert that the results are equal, and return the result."""
         first, *others = [await operation(store) for store in self.stores]
         for other in others:
@@ -89,16 +89,18 @@ class RandomOperations:
         """Record new notices, and sometimes an erasure."""
         self.seq += 1
         planned = [self._notice() for _ in range(self.random.randrange(4))]
-        erased = [(self.random.choice(EVENTS), self.random.choice(PEOPLE))] if self._seldom() else []
+        erased = [(self.random.choice(EVENTS), self.random.choice(PEOPLE))] if self._one_in_five() else []
         seq = self.seq
-        await self.call_all(lambda store: store.record(0, seq - 1, seq, Planned(planned, erased=erased)))
+        await self.call_all(
+            lambda store: store.record(0, seq - 1, seq, PlannedNotices(planned, erased=erased))
+        )
 
     def _notice(self) -> Notice:
         is_webhook = self.random.random() < 0.6
         recipient = self.random.choice(WEBHOOK_ENDPOINTS if is_webhook else PEOPLE)
         channel = "webhook" if is_webhook else "email"
         created_ms = self.now_ms - self.random.randrange(500)
-        expires_ms = self.now_ms + self.random.randrange(3_000) if self._seldom() else None
+        expires_ms = self.now_ms + self.random.randrange(3_000) if self._one_in_five() else None
         return Notice(
             notice_id(0, self.seq, recipient, channel),
             "org",
@@ -114,7 +116,7 @@ class RandomOperations:
             trace="",
             expires_ms=expires_ms,
             ordered=self.ordered and recipient == "hook_1",
-            thread="" if is_webhook or not self._seldom() else f"reg_{PEOPLE[0]}",
+            thread="" if is_webhook or not self._one_in_five() else f"reg_{PEOPLE[0]}",
         )
 
     async def claim(self) -> None:
@@ -125,7 +127,7 @@ class RandomOperations:
         )
         limit = 100 if self.ordered else self.random.randrange(1, 6)
 
-        async def claimed(store: WholeNotices) -> list[Claimed]:
+        async def claimed(store: NoticeStoreAdapter) -> list[ClaimedNotice]:
             claims = await store.claim(self.now_ms, limit, LEASE_MS, allowed)
             return sorted(claims, key=lambda claim: claim.notice.id) if self.ordered else claims
 
@@ -134,9 +136,9 @@ class RandomOperations:
     def _random_limit(self) -> ConcurrencyLimit:
         random = self.random
         if self.ordered:
-            return ConcurrencyLimit(100, hold=self._seldom())
+            return ConcurrencyLimit(100, hold=self._one_in_five())
         return ConcurrencyLimit(
-            random.randrange(5), random.choice(RATES_PER_S), random.randrange(1, 4), self._seldom()
+            random.randrange(5), random.choice(RATES_PER_S), random.randrange(1, 4), self._one_in_five()
         )
 
     async def finish(self) -> None:
@@ -145,13 +147,15 @@ class RandomOperations:
         results = [self._result(claim) for claim in chosen]
         await self.call_all(lambda store: store.finish(results))
 
-    def _result(self, claimed: Claimed) -> Result:
+    def _result(self, claimed: ClaimedNotice) -> Result:
         outcome = self.random.choice(list(STATUSES_BY_OUTCOME))
         status = self.random.choice(STATUSES_BY_OUTCOME[outcome])
-        is_retried = status is NoticeStatus.PENDING or (status is NoticeStatus.UNKNOWN and not self._seldom())
+        is_retried = status is NoticeStatus.PENDING or (
+            status is NoticeStatus.UNKNOWN and not self._one_in_five()
+        )
         next_ms = self.now_ms + self.random.randrange(1_000) if is_retried else None
-        attempt_outcome = "" if status is NoticeStatus.PENDING and self._seldom() else str(outcome)
-        bounced = "hash" if outcome is Sent.REFUSED and self._seldom() else ""
+        attempt_outcome = "" if status is NoticeStatus.PENDING and self._one_in_five() else str(outcome)
+        bounced = "hash" if outcome is SendOutcome.REFUSED and self._one_in_five() else ""
         return Result(
             claimed.notice.id,
             claimed.fence,
@@ -177,7 +181,7 @@ class RandomOperations:
     async def hold(self) -> None:
         """Occasionally put the notices up to a random sequence number on hold for an operator."""
         upto = self.random.randrange(self.seq + 1)
-        if self._seldom():
+        if self._one_in_five():
             await self.call_all(lambda store: store.hold(0, upto))
 
     async def release(self) -> None:
@@ -203,7 +207,7 @@ class RandomOperations:
     async def advance(self) -> None:
         self.now_ms += self.random.randrange(5 * LEASE_MS)
 
-    def _seldom(self) -> bool:
+    def _one_in_five(self) -> bool:
         return self.random.random() < 0.2
 
 
@@ -213,16 +217,16 @@ def _open_breaker(target: Target, now_ms: int) -> Target:
 
 BREAKER_TRANSITIONS: tuple[Callable[[Target, int], Target], ...] = (
     _open_breaker,
-    lambda target, now_ms: circuit_breakers.failed(target, now_ms, "503"),
-    circuit_breakers.succeeded,
-    lambda target, now_ms: circuit_breakers.throttled(target, now_ms + 500),
-    lambda target, now_ms: circuit_breakers.disabled(target, now_ms, "410"),
-    circuit_breakers.enabled,
+    lambda target, now_ms: circuit_breakers.after_failure(target, now_ms, "503"),
+    circuit_breakers.after_success,
+    lambda target, now_ms: circuit_breakers.throttle_target(target, now_ms + 500),
+    lambda target, now_ms: circuit_breakers.disable_target(target, now_ms, "410"),
+    circuit_breakers.enable_target,
 )
 """Circuit breaker transitions. Ordered runs skip the first two, which can open the breaker."""
 
 
-async def _change(store: WholeNotices, name: str, change: Callable[[Target], Target]) -> bool:
+async def _change(store: NoticeStoreAdapter, name: str, change: Callable[[Target], Target]) -> bool:
     targets = await store.targets([name])
     return await store.change_target(change(targets[0] if targets else Target(name)))
 
@@ -238,7 +242,7 @@ def _comparable_target(target: Target) -> Target:
     return replace(target, version=0, since_ms=0 if target.state is TargetState.CLOSED else target.since_ms)
 
 
-async def _snapshot(store: WholeNotices) -> list[Any]:
+async def _snapshot(store: NoticeStoreAdapter) -> list[Any]:
     """Return a store's observable state, without planning times, which come from its own clock."""
     stored = await store.search(NoticeFilter(), before=None, limit=10_000)
     targets = [_comparable_target(target) for target in await store.targets()]
@@ -265,7 +269,7 @@ async def _snapshot(store: WholeNotices) -> list[Any]:
 
 
 @pytest.fixture(scope="module", params=[name for name in DELIVERIES if name != "memory"])
-def open_other(request) -> Callable[..., Awaitable[WholeNotices]]:
+def open_other(request) -> Callable[..., Awaitable[NoticeStoreAdapter]]:
     """Return a function that opens the store to compare with the in-memory one."""
     entry = DELIVERIES[request.param]
     return partial(entry.open, **entry.options(request), **NO_SYNC_OPTIONS.get(request.param, {}))
@@ -274,7 +278,7 @@ def open_other(request) -> Callable[..., Awaitable[WholeNotices]]:
 @settings(suppress_health_check=[HealthCheck.too_slow])
 @given(random=st.randoms(use_true_random=False), ordered=st.booleans(), length=st.integers(5, 60))
 def test_notice_store_matches_memory_store_after_every_random_operation(
-    open_other: Callable[..., Awaitable[WholeNotices]], random: Random, ordered: bool, length: int
+    open_other: Callable[..., Awaitable[NoticeStoreAdapter]], random: Random, ordered: bool, length: int
 ):
 
     async def compare(directory: Path) -> None:

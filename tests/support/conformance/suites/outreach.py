@@ -287,13 +287,15 @@ async def test_revision_increases_only_when_cached_settings_change(
 
 
 async def test_notification_settings_survive_reopening(
-    lasting_outreach: AdapterUnderTest[NotificationSettingsStore],
+    persistent_notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
-    await lasting_outreach.adapter.put_endpoint(ENDPOINT)
-    await lasting_outreach.adapter.add_secret(secret("a", created_ms=100))
-    await lasting_outreach.adapter.add_action(AdminAction(AdminActionKind.PING, "org", created_ms=1))
-    revision = await lasting_outreach.adapter.revision()
-    reopened = await lasting_outreach.reopen()
+    await persistent_notification_settings.adapter.put_endpoint(ENDPOINT)
+    await persistent_notification_settings.adapter.add_secret(secret("a", created_ms=100))
+    await persistent_notification_settings.adapter.add_action(
+        AdminAction(AdminActionKind.PING, "org", created_ms=1)
+    )
+    revision = await persistent_notification_settings.adapter.revision()
+    reopened = await persistent_notification_settings.reopen()
     assert await reopened.endpoints() == [ENDPOINT]
     assert await reopened.secrets(["ep_1"]) == [secret("a", created_ms=100)]
     assert await reopened.revision() == revision

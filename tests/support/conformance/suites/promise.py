@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.conformance.adapters import AdapterUnderTest, WholeNotices
+from tests.support.conformance.adapters import AdapterUnderTest, NoticeStoreAdapter
 from tests.support.notification.harness import NotificationComponents, NotificationHarness
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
@@ -24,8 +24,8 @@ from veltrix.encoding.encryption import encrypt_secret
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.channel import Attempt, Mail, Post, Sent
-from veltrix.ports.notification.notices import OPEN, Delivery, NoticeFilter, NoticeStatus, Planned
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome, WebhookPost
+from veltrix.ports.notification.notices import OPEN, Delivery, NoticeFilter, NoticeStatus, PlannedNotices
 from veltrix.ports.notification.settings import Endpoint, OnUnknown, Scheme, SigningSecret
 
 KEY = b"s" * 32
@@ -45,13 +45,17 @@ class Sink:
 
     arrived: list[tuple[str, str]] = field(default_factory=list)
     dies_after: int | None = None
-    answers: list[Attempt] = field(default_factory=list)
+    scripted_responses: list[Attempt] = field(default_factory=list)
     hanging: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def receive(self, channel: str, notice: str) -> Attempt:
         """Record a message, then respond or hang."""
-        response = self.answers.pop(0) if self.answers else Attempt(Sent.ACCEPTED, code=200)
-        if response.sent is not Sent.NOT_SENT:
+        response = (
+            self.scripted_responses.pop(0)
+            if self.scripted_responses
+            else Attempt(SendOutcome.ACCEPTED, code=200)
+        )
+        if response.sent is not SendOutcome.NOT_SENT:
             self.arrived.append((channel, notice))
         if self.dies_after is not None and len(self.arrived) >= self.dies_after:
             self.hanging.set()
@@ -90,7 +94,7 @@ class SinkPoster:
     def __init__(self, sink: Sink) -> None:
         self._sink = sink
 
-    async def post(self, post: Post) -> Attempt:
+    async def post(self, post: WebhookPost) -> Attempt:
         assert post.secrets == ("whsec_c2VjcmV0",)
         return await self._sink.receive("webhook", post.notice)
 
@@ -103,12 +107,12 @@ class DeliveryScenario:
     """The stores and the sink that successive workers share."""
 
     harness: NotificationHarness
-    store: WholeNotices
+    store: NoticeStoreAdapter
     notification_settings: MemoryNotificationSettings
     sink: Sink
 
     @classmethod
-    async def build(cls, store: WholeNotices, endpoint: Endpoint = ENDPOINT) -> DeliveryScenario:
+    async def build(cls, store: NoticeStoreAdapter, endpoint: Endpoint = ENDPOINT) -> DeliveryScenario:
         """Create an event, an endpoint and three registrations, with no notices planned yet."""
         notification_settings, sink = MemoryNotificationSettings(), Sink()
         harness = NotificationHarness(notices=store, mailbox=SinkMail(sink))
@@ -123,7 +127,7 @@ class DeliveryScenario:
         )
         scenario = cls(harness, store, notification_settings, sink)
         position = harness.state.next_seq - 1
-        await store.record(0, after_seq=0, upto_seq=position, planned=Planned())
+        await store.record(0, after_seq=0, upto_seq=position, planned=PlannedNotices())
         for name in PEOPLE:
             await harness.register(event, name)
         await harness.publish()
@@ -143,7 +147,7 @@ class DeliveryScenario:
     async def unknown_attempts(self) -> int:
         """Count the attempts whose outcome is unknown."""
         rows = [await self.store.attempts(delivery.notice.id) for delivery in await self.notices()]
-        return sum(row.outcome == Sent.UNKNOWN for attempts in rows for row in attempts)
+        return sum(row.outcome == SendOutcome.UNKNOWN for attempts in rows for row in attempts)
 
     async def drain(self) -> None:
         """Run new workers until no notice is left to deliver."""
@@ -177,9 +181,9 @@ def _fields(endpoint: Endpoint) -> dict[str, Any]:
     return {name: getattr(endpoint, name) for name in endpoint.__dataclass_fields__}
 
 
-async def store_after_restart(subject: AdapterUnderTest[WholeNotices]) -> WholeNotices:
+async def store_after_restart(subject: AdapterUnderTest[NoticeStoreAdapter]) -> NoticeStoreAdapter:
     """Reopen a persistent store, or return an in-memory store as it is."""
-    return await subject.reopen() if subject.entry.lasting else subject.adapter
+    return await subject.reopen() if subject.entry.persistent else subject.adapter
 
 
 async def kill(worker: NotificationComponents) -> None:
@@ -196,7 +200,7 @@ async def await_responses(worker: NotificationComponents) -> None:
 
 
 async def test_kill_between_claim_and_send_delivers_without_duplicates(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
     scenario = await DeliveryScenario.build(deliveries.adapter)
     worker = scenario.worker()
@@ -212,7 +216,7 @@ async def test_kill_between_claim_and_send_delivers_without_duplicates(
 
 @pytest.mark.parametrize("dies_after", [1, 2, 4, 6])
 async def test_kill_after_transmitting_counts_as_unknown_and_redelivers(
-    deliveries: AdapterUnderTest[WholeNotices], dies_after: int
+    deliveries: AdapterUnderTest[NoticeStoreAdapter], dies_after: int
 ):
     scenario = await DeliveryScenario.build(deliveries.adapter)
     scenario.sink.dies_after = dies_after
@@ -228,7 +232,9 @@ async def test_kill_after_transmitting_counts_as_unknown_and_redelivers(
     assert scenario.sink.duplicates >= 1, "an unrecorded delivery must be repeated"
 
 
-async def test_kill_before_recording_responses_delivers_twice(deliveries: AdapterUnderTest[WholeNotices]):
+async def test_kill_before_recording_responses_delivers_twice(
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
+):
     scenario = await DeliveryScenario.build(deliveries.adapter)
     worker = scenario.worker()
     await worker.plan()
@@ -242,7 +248,7 @@ async def test_kill_before_recording_responses_delivers_twice(deliveries: Adapte
 
 
 async def test_lost_response_while_planning_creates_each_notice_once(
-    deliveries: AdapterUnderTest[WholeNotices], monkeypatch
+    deliveries: AdapterUnderTest[NoticeStoreAdapter], monkeypatch
 ):
     scenario = await DeliveryScenario.build(deliveries.adapter)
     worker = scenario.worker()
@@ -267,7 +273,7 @@ async def test_lost_response_while_planning_creates_each_notice_once(
 
 
 async def test_results_of_a_worker_with_an_expired_lease_are_ignored(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
     scenario = await DeliveryScenario.build(deliveries.adapter)
     slow = scenario.worker()
@@ -275,7 +281,7 @@ async def test_results_of_a_worker_with_an_expired_lease_are_ignored(
     await slow.dispatcher.step()
     await await_responses(slow)
     scenario.harness.clock.ms += LEASE_MS + 1
-    scenario.sink.answers = [Attempt(Sent.NOT_SENT, "answered 503", code=503)] * 6
+    scenario.sink.scripted_responses = [Attempt(SendOutcome.NOT_SENT, "answered 503", code=503)] * 6
     await scenario.worker().run()
     waiting = await scenario.store.search(
         NoticeFilter(statuses=frozenset({NoticeStatus.PENDING})), before=None, limit=10
@@ -290,7 +296,9 @@ async def test_results_of_a_worker_with_an_expired_lease_are_ignored(
     assert (scenario.sink.duplicates, await scenario.unknown_attempts()) == (6, 6)
 
 
-async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(deliveries: AdapterUnderTest[WholeNotices]):
+async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
+):
     scenario = await DeliveryScenario.build(
         deliveries.adapter, Endpoint("ep_1", "org", "https://x", on_unknown=OnUnknown.HOLD)
     )
@@ -323,10 +331,10 @@ async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(deliveries: Ad
 
 
 async def test_exhausted_retries_become_dead_letters_that_can_be_replayed(
-    deliveries: AdapterUnderTest[WholeNotices],
+    deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
     scenario = await DeliveryScenario.build(deliveries.adapter)
-    scenario.sink.answers = [Attempt(Sent.NOT_SENT, "answered 500", code=500)] * 1_000
+    scenario.sink.scripted_responses = [Attempt(SendOutcome.NOT_SENT, "answered 500", code=500)] * 1_000
     worker = scenario.worker()
     await worker.plan()
     for _ in range(300):
@@ -340,7 +348,7 @@ async def test_exhausted_retries_become_dead_letters_that_can_be_replayed(
     )
     attempts_max = {"email": limits.MAIL_ATTEMPTS_MAX, "webhook": limits.WEBHOOK_ATTEMPTS_MAX}
     assert {(delivery.notice.channel, delivery.attempts) for delivery in dead} == set(attempts_max.items())
-    scenario.sink.answers = []
+    scenario.sink.scripted_responses = []
     scenario.sink.arrived.clear()
     action = AdminAction(
         AdminActionKind.REPLAY, dead[0].notice.organizer, scenario.harness.clock.ms, NoticeFilter(), seq=1

@@ -10,8 +10,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.conformance.adapters import AdapterUnderTest, WholeLedger
-from tests.support.conformance.batches import gateway, rows
+from tests.support.conformance.adapters import AdapterUnderTest, LedgerAdapter
+from tests.support.conformance.batches import ledger_rows, new_partition_owner
 from tests.support.domain.partition import dummy_payload, event_spec, make_ticket_type, with_capacity
 from veltrix.domain.commands import Cancel, ChangeEvent, CreateEvent, ErasePerson, OpenEvent, Transfer
 from veltrix.domain.events.event import AccessCode, EventStatus, PoolSpec, Waitlist
@@ -22,8 +22,8 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.queries import Filter, PoolView
 
 
-async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     spec = event_spec(
         pools=(PoolSpec("main", capacity=2), PoolSpec("extra", capacity=5)),
         categories=(make_ticket_type("std"), make_ticket_type("more", "main", "extra")),
@@ -47,8 +47,8 @@ async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: Adapter
     assert await ledger.adapter.event("evt_none") is None
 
 
-async def test_event_view_reflects_a_committed_capacity_change(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_event_view_reflects_a_committed_capacity_change(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(5))
     for _ in range(3):
         await owner.create_registration(event)
@@ -60,8 +60,8 @@ async def test_event_view_reflects_a_committed_capacity_change(ledger: AdapterUn
     assert after.pools == (PoolView("main", capacity=1, taken=3, free=0),)
 
 
-async def test_an_event_is_found_by_its_slug(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_an_event_is_found_by_its_slug(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     stored = await ledger.adapter.event_by_slug("org_1", "conf")
     assert stored is not None and stored.event.id == event
@@ -69,8 +69,8 @@ async def test_an_event_is_found_by_its_slug(ledger: AdapterUnderTest[WholeLedge
     assert await ledger.adapter.event_by_slug("org_1", "none") is None
 
 
-async def test_organizers_with_events_are_listed_by_name(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_organizers_with_events_are_listed_by_name(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     assert await ledger.adapter.organizers(limit=10) == []
     for organizer, slug in (("org_2", "a"), ("org_1", "a"), ("org_2", "b"), ("Org_3", "a")):
         envelope = owner.envelope(CreateEvent(event_spec(slug=slug), "key_hash"))
@@ -80,8 +80,8 @@ async def test_organizers_with_events_are_listed_by_name(ledger: AdapterUnderTes
     assert await ledger.adapter.organizers(limit=1) == ["Org_3"]
 
 
-async def test_organizers_events_are_paged_by_id(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_organizers_events_are_paged_by_id(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     ids = sorted([await owner.create(event_spec(slug=f"conf-{number}")) for number in range(5)])
     foreign = owner.envelope(CreateEvent(event_spec(), "key_hash"))
     foreign.organizer = "org_2"
@@ -93,8 +93,8 @@ async def test_organizers_events_are_paged_by_id(ledger: AdapterUnderTest[WholeL
     assert await ledger.adapter.event_ids("org_1") == ids
 
 
-async def test_registrations_are_filtered_and_paged_in_arrival_order(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_registrations_are_filtered_and_paged_in_arrival_order(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(4, waitlist=Waitlist(10)))
     other = await owner.create(event_spec(slug="other"))
     registrations = [await owner.create_registration(event, f"person-{number % 3}") for number in range(7)]
@@ -122,9 +122,9 @@ async def test_registrations_are_filtered_and_paged_in_arrival_order(ledger: Ada
 
 
 async def test_transferred_registration_is_found_only_by_its_new_holder(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     first = await owner.create_registration(event, "anna")
     await owner.decide(owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b")), event))
@@ -135,8 +135,8 @@ async def test_transferred_registration_is_found_only_by_its_new_holder(
     assert await ledger.adapter.registration("reg_none") is None
 
 
-async def test_a_rare_status_is_found_in_a_long_list(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_a_rare_status_is_found_in_a_long_list(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(3_000))
     for _ in range(6):
         await owner.decide(*(owner.register(event) for _ in range(400)))
@@ -149,8 +149,10 @@ async def test_a_rare_status_is_found_in_a_long_list(ledger: AdapterUnderTest[Wh
     assert [registration.id for registration in stored] == [registration.id for registration in cancelled]
 
 
-async def test_waitlist_position_counts_earlier_waiting_registrations(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_waitlist_position_counts_earlier_waiting_registrations(
+    ledger: AdapterUnderTest[LedgerAdapter],
+):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(1, waitlist=Waitlist(10)))
     registrations = [await owner.create_registration(event) for _ in range(5)]
     assert [await ledger.adapter.waiting_ahead(registration) for registration in registrations[1:]] == [
@@ -164,9 +166,9 @@ async def test_waitlist_position_counts_earlier_waiting_registrations(ledger: Ad
 
 
 async def test_history_lists_every_decision_about_a_person_in_one_event(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event, other = await owner.create(), await owner.create(event_spec(slug="other"))
     first = owner.register(event, "anna")
     refused = owner.register(event, "anna", "nowhere")
@@ -197,8 +199,8 @@ async def test_history_lists_every_decision_about_a_person_in_one_event(
     assert await ledger.adapter.history(event, "nobody", after=-1, limit=10) == []
 
 
-async def test_original_decision_is_found_by_command_id(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_original_decision_is_found_by_command_id(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(1))
     command, refused, no_op = owner.register(event), owner.register(event), owner.envelope(OpenEvent(), event)
     changes = await owner.decide(command, refused, no_op, command)
@@ -213,9 +215,9 @@ async def test_original_decision_is_found_by_command_id(ledger: AdapterUnderTest
     assert await ledger.adapter.decision(command="") is None
 
 
-async def test_quarantined_records_are_listed(ledger: AdapterUnderTest[WholeLedger]):
+async def test_quarantined_records_are_listed(ledger: AdapterUnderTest[LedgerAdapter]):
     """A log record is quarantined (set aside) if processing it raised an error."""
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     changes = await owner.prepare(b"garbage", b"poison")
     changes.decisions[1].outcome = Outcome.QUARANTINED
     changes.decisions[1].detail = "it raised"
@@ -224,11 +226,11 @@ async def test_quarantined_records_are_listed(ledger: AdapterUnderTest[WholeLedg
     assert await ledger.adapter.quarantined(1) == {}
 
 
-async def test_rows_are_sorted_and_come_from_one_snapshot(ledger: AdapterUnderTest[WholeLedger]):
-    owner = await gateway(ledger.adapter)
+async def test_rows_are_sorted_and_come_from_one_snapshot(ledger: AdapterUnderTest[LedgerAdapter]):
+    owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
     await owner.decide(*(owner.register(event) for _ in range(4)))
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     reading = ledger.adapter.rows()
     first = await anext(reading)
     assert first[0] == "partitions"
@@ -244,19 +246,19 @@ async def test_rows_are_sorted_and_come_from_one_snapshot(ledger: AdapterUnderTe
         assert keys == sorted(keys), table
 
 
-async def test_read_barrier_succeeds_until_the_ledger_is_closed(ledger: AdapterUnderTest[WholeLedger]):
-    await ledger.adapter.barrier()
+async def test_read_barrier_succeeds_until_the_ledger_is_closed(ledger: AdapterUnderTest[LedgerAdapter]):
+    await ledger.adapter.sync_reads()
     await ledger.adapter.close()
     with pytest.raises(Unavailable):
-        await ledger.adapter.barrier()
+        await ledger.adapter.sync_reads()
     with pytest.raises(Unavailable):
         await ledger.adapter.event("evt_none")
 
 
 async def test_earlier_finds_the_first_active_registration_of_the_same_contact(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner = await gateway(ledger.adapter)
+    owner = await new_partition_owner(ledger.adapter)
     event, other = await owner.create(event_spec(20)), await owner.create(event_spec(20, slug="other"))
     elsewhere = await owner.create_registration(other, "anna")
     first, second, third = [await owner.create_registration(event, "anna") for _ in range(3)]

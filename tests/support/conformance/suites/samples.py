@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.conformance.batches import CommandGateway, gateway
+from tests.support.conformance.batches import PartitionOwner, new_partition_owner
 from tests.support.conformance.on_postgres import open_pool, settings_of
 from tests.support.conformance.postgres_faults import superuser
 from tests.support.conformance.ticketing_examples import conference, register_with_addons, ticketing_gateway
@@ -41,10 +41,10 @@ from veltrix.observability.logging import captured
 from veltrix.observability.metrics import Metrics
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Term
-from veltrix.ports.notification.notices import Notice, Notices, Planned
+from veltrix.ports.notification.notices import Notice, Notices, PlannedNotices
 from veltrix.ports.samples import Run, Samples
 
-Plant = Callable[[str], Awaitable[None]]
+ExecuteSql = Callable[[str], Awaitable[None]]
 
 
 @dataclass
@@ -53,7 +53,7 @@ class CheckedLedger:
 
     ledger: Any
     samples: Samples
-    plant: Plant
+    execute_sql: ExecuteSql
     notices: Notices
     metrics: Metrics
 
@@ -116,9 +116,9 @@ async def checked_ledger(request: pytest.FixtureRequest, tmp_path: Path) -> Asyn
 
 async def sell_tickets(
     checked_ledger: CheckedLedger, rules: int = limits.NEWEST_RULES
-) -> tuple[CommandGateway, str]:
+) -> tuple[PartitionOwner, str]:
     """Create an event with five sold tickets and one cancellation."""
-    owner = await gateway(checked_ledger.ledger)
+    owner = await new_partition_owner(checked_ledger.ledger)
     await owner.decide(owner.envelope(AdoptRules(rules)))
     event = await owner.create(event_spec(10))
     await owner.decide(*(owner.register(event) for _ in range(3)), owner.register(event, None, "std", "std"))
@@ -149,13 +149,13 @@ def notices_of(numbered: NumberedFact) -> list[Notice]:
     ]
 
 
-async def plan_notices(checked_ledger: CheckedLedger, *, but_for: int = -1) -> None:
+async def plan_notices(checked_ledger: CheckedLedger, *, skipped_seq: int = -1) -> None:
     """Record the notices of all facts except `skipped_seq`, as the planner does."""
     head = await checked_ledger.ledger.head(0)
     facts = await checked_ledger.ledger.facts(0, after_seq=0, limit=100)
-    notices = [notice for fact in facts if fact.seq != but_for for notice in notices_of(fact)]
+    notices = [notice for fact in facts if fact.seq != skipped_seq for notice in notices_of(fact)]
     await checked_ledger.notices.record(
-        0, after_seq=0, upto_seq=head.next_seq - 1, planned=Planned(notices=notices)
+        0, after_seq=0, upto_seq=head.next_seq - 1, planned=PlannedNotices(notices=notices)
     )
 
 
@@ -172,13 +172,13 @@ async def test_samples_match_the_ledgers_pools_tickets_and_offsets(checked_ledge
     assert dict(balance.seats) == {"std": 5}
     offset, seq = owner.state.next_offset, owner.state.next_seq
     assert await checked_ledger.samples.decisions(0, most=1_000) == Run(
-        offset, first=0, last=offset - 1, following=offset
+        offset, first=0, last=offset - 1, next_number=offset
     )
     assert await checked_ledger.samples.decisions(0, most=2) == Run(
-        count=2, first=offset - 2, last=offset - 1, following=offset
+        count=2, first=offset - 2, last=offset - 1, next_number=offset
     )
     assert await checked_ledger.samples.facts(0, most=1_000) == Run(
-        seq - 1, first=1, last=seq - 1, following=seq
+        seq - 1, first=1, last=seq - 1, next_number=seq
     )
 
 
@@ -230,7 +230,7 @@ async def test_planted_violation_is_counted_and_logged_once(
     checker = checked_ledger.checker()
     await checker.round()
     assert checked_ledger.violations() == {}
-    await checked_ledger.plant(statement)
+    await checked_ledger.execute_sql(statement)
     with captured() as lines:
         await checker.round()
         await checker.round()
@@ -242,7 +242,7 @@ async def test_planted_violation_is_counted_and_logged_once(
 
 async def test_fact_without_its_notice_is_a_violation(checked_ledger: CheckedLedger) -> None:
     owner, _ = await sell_tickets(checked_ledger)
-    await plan_notices(checked_ledger, but_for=owner.state.next_seq - 1)
+    await plan_notices(checked_ledger, skipped_seq=owner.state.next_seq - 1)
     with captured() as lines:
         await checked_ledger.checker().round()
     assert checked_ledger.violations() == {"decisions_have_notices": 1.0}
@@ -253,7 +253,7 @@ async def test_fact_without_its_notice_is_a_violation(checked_ledger: CheckedLed
 async def test_missing_notice_under_older_rules_is_not_a_violation(checked_ledger: CheckedLedger) -> None:
     """An earlier release may not have sent a notice for that kind of fact."""
     owner, _ = await sell_tickets(checked_ledger, limits.NEWEST_RULES - 1)
-    await plan_notices(checked_ledger, but_for=owner.state.next_seq - 1)
+    await plan_notices(checked_ledger, skipped_seq=owner.state.next_seq - 1)
     await owner.decide(owner.envelope(AdoptRules(limits.NEWEST_RULES)))
     await checked_ledger.checker().round()
     assert checked_ledger.violations() == {}
@@ -335,7 +335,7 @@ async def test_checker_pauses_after_counting_many_tickets(
     checker, clock = checked_ledger.checker(), ManualClock()
     checker.clock = clock
     await checker.round()
-    await checked_ledger.plant("UPDATE pools SET taken = taken + 1")
+    await checked_ledger.execute_sql("UPDATE pools SET taken = taken + 1")
     await checker.round()
     assert "pools_balance" not in checked_ledger.violations()
     clock.ms += 600_000

@@ -10,24 +10,24 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.conformance.adapters import AdapterUnderTest, WholeLedger
-from tests.support.conformance.batches import CommandGateway, gateway, rows
+from tests.support.conformance.adapters import AdapterUnderTest, LedgerAdapter
+from tests.support.conformance.batches import PartitionOwner, ledger_rows, new_partition_owner
 from tests.support.conformance.ticketing_examples import register_with_addons, with_guest
 from tests.support.domain.partition import event_spec
 from veltrix.domain.commands import AdoptRules, Cancel, ChangeSeats
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.state import Needs
+from veltrix.domain.state import RequiredKeys
 from veltrix.ports.errors import Fenced, Rejected
 
 
-async def _create_theatre(ledger: WholeLedger) -> tuple[CommandGateway, str]:
+async def _create_theatre(ledger: LedgerAdapter) -> tuple[PartitionOwner, str]:
     """Create an event with two rows of two seats. Return the ledger's writer and the event's id."""
-    owner = await gateway(ledger)
+    owner = await new_partition_owner(ledger)
     await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES)))
     return owner, await owner.create(event_spec(4, hall="[main]\nA-B: 1-2"))
 
 
-async def test_seats_can_be_swapped_or_resold_within_a_batch(ledger: AdapterUnderTest[WholeLedger]):
+async def test_seats_can_be_swapped_or_resold_within_a_batch(ledger: AdapterUnderTest[LedgerAdapter]):
     owner, event = await _create_theatre(ledger.adapter)
     first = await register_with_addons(owner, event, tickets=2)
     await owner.decide(owner.envelope(ChangeSeats(first.id, (1, 2), ("/A/2", "/A/1")), event))
@@ -35,16 +35,16 @@ async def test_seats_can_be_swapped_or_resold_within_a_batch(ledger: AdapterUnde
     await owner.decide(owner.envelope(Cancel(first.id), event), with_guest(owner, event, "anna", "gina"))
     stored = [row async for table, row in ledger.adapter.rows() if table == "spots"]
     assert stored == [(event, "/A/1", 3), (event, "/A/2", 4)]
-    state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
+    state = (await ledger.adapter.load(0, RequiredKeys(events={event}))).events[event]
     assert state is not None
     assert state.taken_seats == {"/A/1", "/A/2"}
 
 
-async def test_batch_that_assigns_a_seat_twice_is_rejected(ledger: AdapterUnderTest[WholeLedger]):
+async def test_batch_that_assigns_a_seat_twice_is_rejected(ledger: AdapterUnderTest[LedgerAdapter]):
     """Fencing is checked first, so a stale batch raises `Fenced` instead."""
     owner, event = await _create_theatre(ledger.adapter)
     first = await register_with_addons(owner, event)
-    before = await rows(ledger.adapter)
+    before = await ledger_rows(ledger.adapter)
     changes = await owner.prepare(owner.register(event), owner.register(event))
     second, third = changes.registrations
     for other in first, second:
@@ -52,7 +52,7 @@ async def test_batch_that_assigns_a_seat_twice_is_rejected(ledger: AdapterUnderT
         invalid = replace(changes, registrations=[second, double_booked])
         with pytest.raises(Rejected, match="spot"):
             await ledger.adapter.commit(invalid)
-        assert await rows(ledger.adapter) == before
+        assert await ledger_rows(ledger.adapter) == before
     await ledger.adapter.commit(changes)
     with pytest.raises(Fenced):
         await ledger.adapter.commit(invalid)

@@ -30,7 +30,7 @@ async def test_cluster_settings_are_initially_empty(cluster_settings: AdapterUnd
 async def test_saved_settings_are_visible_to_other_processes_and_in_history(
     cluster_settings: AdapterUnderTest[ClusterSettings],
 ):
-    other = await cluster_settings.another()
+    other = await cluster_settings.open_second_instance()
     await cluster_settings.adapter.set(FIRST)
     assert await other.get() == FIRST
     second = SettingsDocument(version=2, values={"logging.level": "debug"}, changed_by="ops")
@@ -62,7 +62,7 @@ async def test_only_one_update_to_the_next_settings_version_succeeds(
 async def test_watch_yields_each_settings_version_until_closed(
     cluster_settings: AdapterUnderTest[ClusterSettings],
 ):
-    other = await cluster_settings.another()
+    other = await cluster_settings.open_second_instance()
     watch = other.watch()
     assert await anext(watch) == SettingsDocument()
     for version in range(1, 4):

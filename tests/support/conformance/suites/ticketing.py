@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from tests.support.conformance.adapters import AdapterUnderTest, WholeLedger
-from tests.support.conformance.batches import rows
+from tests.support.conformance.adapters import AdapterUnderTest, LedgerAdapter
+from tests.support.conformance.batches import ledger_rows
 from tests.support.conformance.ticketing_examples import (
     conference,
     register_command,
@@ -35,21 +35,21 @@ from veltrix.domain.commands import (
 from veltrix.domain.events.event import BankTransfer, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
-from veltrix.domain.state import EventState, Needs, Person
-from veltrix.ports.ledger import Due
+from veltrix.domain.state import EventState, Person, RequiredKeys
+from veltrix.ports.ledger import DueItem
 from veltrix.ports.queries import Filter
 
 DAY_MS = 24 * 3_600_000
 
 
-async def load_event(ledger: WholeLedger, event: str) -> EventState:
+async def load_event(ledger: LedgerAdapter, event: str) -> EventState:
     """Load the event's state, as a new partition owner would."""
-    state = (await ledger.load(0, Needs(events={event}))).events[event]
+    state = (await ledger.load(0, RequiredKeys(events={event}))).events[event]
     assert state is not None
     return state
 
 
-async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: AdapterUnderTest[WholeLedger]):
+async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: AdapterUnderTest[LedgerAdapter]):
     owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
     await register_with_addons(owner, event, "workshop", "dinner")
@@ -68,7 +68,7 @@ async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: Adapter
     assert after.registrations.keys() == {first.id, party.id}
 
 
-async def test_load_restores_an_addon_waitlist_longer_than_a_page(ledger: AdapterUnderTest[WholeLedger]):
+async def test_load_restores_an_addon_waitlist_longer_than_a_page(ledger: AdapterUnderTest[LedgerAdapter]):
     """The first of 1,200 registrations gets both add-ons, and the others wait for both."""
     owner = await ticketing_gateway(ledger.adapter)
     pools = (
@@ -83,7 +83,7 @@ async def test_load_restores_an_addon_waitlist_longer_than_a_page(ledger: Adapte
     assert (len(after.registrations), after.waiting.addons) == (1_199, 2 * 1_199)
 
 
-async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterUnderTest[WholeLedger]):
+async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterUnderTest[LedgerAdapter]):
     """Rows 1 to 4 are the first order's two tickets, workshop and dinner. Each later order has two rows.
 
     The transfer marks row 2 as "passed_on", and adds row 9 for the new holder.
@@ -92,7 +92,7 @@ async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterU
     event = await owner.create(conference(waitlist=Waitlist(1)))
 
     async def statuses() -> list[object]:
-        return [status for _, (_, _, _, status, *_) in await rows(ledger.adapter, "seats")]
+        return [status for _, (_, _, _, status, *_) in await ledger_rows(ledger.adapter, "seats")]
 
     first = await register_with_addons(owner, event, "workshop", "dinner", tickets=2)
     second = await register_with_addons(owner, event, "workshop")
@@ -113,16 +113,16 @@ async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterU
     assert [pool.taken for pool in pools] == [3, 0, 1]
 
 
-async def test_addons_do_not_count_towards_a_persons_limit(ledger: AdapterUnderTest[WholeLedger]):
+async def test_addons_do_not_count_towards_a_persons_limit(ledger: AdapterUnderTest[LedgerAdapter]):
     owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
     await register_with_addons(owner, event, "workshop", "dinner", person="anna", tickets=2)
-    people = (await ledger.adapter.load(0, Needs(people={(event, "anna")}))).people
+    people = (await ledger.adapter.load(0, RequiredKeys(people={(event, "anna")}))).people
     assert people == {(event, "anna"): Person(registrations=1, seats=2)}
 
 
 async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
-    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
+    ledger: AdapterUnderTest[LedgerAdapter], clock: ManualClock
 ):
     owner = await ticketing_gateway(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=7))
@@ -145,14 +145,14 @@ async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
     clock.ms = deadline_ms + 29_999
     assert await ledger.adapter.due(0, clock.ms, limit=10) == []
     clock.ms += 1
-    due = Due("org_1", event, unpaid.id, hold_number=1, due_ms=deadline_ms)
+    due = DueItem("org_1", event, unpaid.id, hold_number=1, due_ms=deadline_ms)
     assert await ledger.adapter.due(0, clock.ms, limit=10) == [due]
     assert await ledger.adapter.due(0, deadline_ms, limit=10) == []
     owner.now_ms = clock.ms
     ended = await owner.decide(owner.envelope(ExpireHold(unpaid.id, due.hold_number), event))
     assert [numbered.fact.kind for numbered in ended.facts] == [FactKind.ADDON_EXPIRED]
     assert await ledger.adapter.due(0, clock.ms + 1, limit=10) == []
-    assert [status for _, (_, _, _, status, *_) in await rows(ledger.adapter, "seats")] == [
+    assert [status for _, (_, _, _, status, *_) in await ledger_rows(ledger.adapter, "seats")] == [
         *["confirmed"] * 2,
         "expired",
         "confirmed",
@@ -160,7 +160,7 @@ async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
 
 
 async def test_held_addon_is_due_when_its_event_ends_early(
-    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
+    ledger: AdapterUnderTest[LedgerAdapter], clock: ManualClock
 ):
     owner = await ticketing_gateway(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=60))
@@ -173,14 +173,14 @@ async def test_held_addon_is_due_when_its_event_ends_early(
     earlier_spec = conference(payment=payment, starts_local="2027-01-16T10:00", ends_local="2027-01-16T18:00")
     await owner.decide(owner.envelope(ChangeEvent(earlier_spec, if_version=2), event))
     clock.ms, ends_ms = earlier_spec.ends_ms() + 1, earlier_spec.ends_ms()
-    event_end = Due("org_1", event, "", hold_number=0, due_ms=ends_ms)
+    event_end = DueItem("org_1", event, "", hold_number=0, due_ms=ends_ms)
     assert await ledger.adapter.due(0, ends_ms + 1, limit=10) == [event_end]
     due = await ledger.adapter.due(0, ends_ms + 1, limit=10, outlasting=True)
-    assert due == [Due("org_1", event, registration.id, hold_number=1, due_ms=ends_ms - 1), event_end]
+    assert due == [DueItem("org_1", event, registration.id, hold_number=1, due_ms=ends_ms - 1), event_end]
 
 
 async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
     owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
@@ -197,7 +197,7 @@ async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
             Filter(event, person="anna"), after=-1, limit=10
         )
     ] == [first.id]
-    needs = Needs(people={(event, "anna"), (event, "berta")})
+    needs = RequiredKeys(people={(event, "anna"), (event, "berta")})
     people = (await ledger.adapter.load(0, needs)).people
     assert people == {
         (event, "anna"): Person(registrations=1, seats=1),
@@ -208,7 +208,7 @@ async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
     assert fact == changes.facts[0]
 
 
-async def test_event_view_counts_waiting_addons_of_admitted_tickets(ledger: AdapterUnderTest[WholeLedger]):
+async def test_event_view_counts_waiting_addons_of_admitted_tickets(ledger: AdapterUnderTest[LedgerAdapter]):
     owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
 
@@ -226,7 +226,7 @@ async def test_event_view_counts_waiting_addons_of_admitted_tickets(ledger: Adap
 
 
 async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_addons(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
     """Each person is named after their final state. Number 7 is the paid dinner of the person "refund"."""
     owner = await ticketing_gateway(ledger.adapter)
@@ -271,7 +271,7 @@ async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_add
     assert await search(category="workshop", person="paid") == []
 
 
-async def test_guests_are_found_by_their_own_address(ledger: AdapterUnderTest[WholeLedger]):
+async def test_guests_are_found_by_their_own_address(ledger: AdapterUnderTest[LedgerAdapter]):
     owner = await ticketing_gateway(ledger.adapter)
     event, other = await owner.create(conference()), await owner.create(conference(slug="other"))
     changes = await owner.decide(
@@ -309,7 +309,7 @@ async def test_guests_are_found_by_their_own_address(ledger: AdapterUnderTest[Wh
 
 
 async def test_guest_keys_of_a_refused_registration_are_unused_and_belong_to_the_contact(
-    ledger: AdapterUnderTest[WholeLedger],
+    ledger: AdapterUnderTest[LedgerAdapter],
 ):
     """The keys encrypt personal data.
 

@@ -81,28 +81,28 @@ async def test_closed_vault_raises_unavailable(vault: AdapterUnderTest[Vault]):
             await call
 
 
-async def test_vault_keys_and_destructions_survive_reopening(lasting_vault: AdapterUnderTest[Vault]):
-    reserved = dict(await lasting_vault.adapter.reserve(count=5))
-    await lasting_vault.adapter.destroy([next(iter(reserved))])
-    vault = await lasting_vault.reopen()
+async def test_vault_keys_and_destructions_survive_reopening(persistent_vault: AdapterUnderTest[Vault]):
+    reserved = dict(await persistent_vault.adapter.reserve(count=5))
+    await persistent_vault.adapter.destroy([next(iter(reserved))])
+    vault = await persistent_vault.reopen()
     assert await vault.keys(list(reserved)) == dict(list(reserved.items())[1:])
     assert not reserved.keys() & dict(await vault.reserve(10)).keys()
 
 
-async def test_nothing_of_a_destroyed_key_is_left_in_any_file(lasting_vault: AdapterUnderTest[Vault]):
-    if lasting_vault.entry.engine:
+async def test_nothing_of_a_destroyed_key_is_left_in_any_file(persistent_vault: AdapterUnderTest[Vault]):
+    if persistent_vault.entry.engine:
         pytest.skip("the files belong to a server, and are covered by the adapter's own tests")
-    reserved = dict(await lasting_vault.adapter.reserve(count=3_000))
-    assert len(keys_on_disk(lasting_vault, list(reserved.values()))) == 3_000  # proves the search works
+    reserved = dict(await persistent_vault.adapter.reserve(count=3_000))
+    assert len(keys_on_disk(persistent_vault, list(reserved.values()))) == 3_000  # proves the search works
     key_ids = list(reserved)
     random.Random(7).shuffle(key_ids)
     for start, size in ((0, 1), (1, 500), (501, 1_999)):
         destroyed = key_ids[start : start + size]
-        await lasting_vault.adapter.destroy(destroyed)
-        assert keys_on_disk(lasting_vault, [reserved[key_id] for key_id in key_ids[: start + size]]) == []
-        await lasting_vault.adapter.reserve(count=100)
-        assert keys_on_disk(lasting_vault, [reserved[key_id] for key_id in key_ids[: start + size]]) == []
+        await persistent_vault.adapter.destroy(destroyed)
+        assert keys_on_disk(persistent_vault, [reserved[key_id] for key_id in key_ids[: start + size]]) == []
+        await persistent_vault.adapter.reserve(count=100)
+        assert keys_on_disk(persistent_vault, [reserved[key_id] for key_id in key_ids[: start + size]]) == []
     remaining = key_ids[2_500:]
-    assert len(keys_on_disk(lasting_vault, [reserved[key_id] for key_id in remaining])) == 500
-    vault = await lasting_vault.reopen()
+    assert len(keys_on_disk(persistent_vault, [reserved[key_id] for key_id in remaining])) == 500
+    vault = await persistent_vault.reopen()
     assert await vault.keys(key_ids) == {key_id: reserved[key_id] for key_id in remaining}

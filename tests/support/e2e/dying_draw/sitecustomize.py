@@ -21,7 +21,7 @@ _next_turn = Entries.next_turn
 
 def next_turn(self, draw):
     turn = _next_turn(self, draw)
-    if turn is not None and turn.place == 10:
+    if turn is not None and turn.rank == 10:
         with suppress(FileNotFoundError):
             Path(os.environ["DYING_DRAW_FILE"]).unlink()
             os.kill(os.getpid(), signal.SIGKILL)

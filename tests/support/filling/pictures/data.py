@@ -33,14 +33,14 @@ async def fill(platform: RemotePlatform) -> dict[str, str]:
     owner = await _organization(platform)
     names = await _concert(platform)
     names |= {"forum": await _forum(platform)} | await _repeating_events(platform)
-    draft = await platform.event(
+    draft = await platform.create_event(
         ORGANIZER,
         "jazz",
         opened=False,
         **_evening("Jazz in the Boathouse", "2031-09-12", _ticket("regular", "Ticket", 18)),
     )
     books = {"month": f"{SALE_START:%Y-%m}"}
-    await platform.job(ORGANIZER, await platform.api(ORGANIZER, "POST", "/v1/invoice-books", books))
+    await platform.wait_for_job(ORGANIZER, await platform.api(ORGANIZER, "POST", "/v1/invoice-books", books))
     link = await platform.api(ORGANIZER, "POST", f"/v1/members/{owner}/links")
     return names | {"draft": f"/console/events/{draft}", "sign_in": urlsplit(link["url"]).path}
 
@@ -80,18 +80,18 @@ async def _concert(platform: RemotePlatform) -> dict[str, str]:
         "unpaid_limit": {},
     }
     concert = _evening("A Night by the River", "2031-06-14", *tickets) | details
-    event = await platform.event(ORGANIZER, "river-night", **concert)
+    event = await platform.create_event(ORGANIZER, "river-night", **concert)
     orders: list[dict[str, Any]] = []
     for count in ORDERS_BY_DAY:
         for _ in range(count):
             orders.append(await _order(platform, event, len(orders) + 1))
             await platform.later(DAY_S / count)
     for order, iban in ((orders[0], "DE02120300000000202051"), (orders[1], "DE02500105170137075030")):
-        await platform.act(order["link"], "cancel")
+        await platform.post_action(order["link"], "cancel")
         account = {"account_holder": order["name"], "iban": iban}
         await api("PUT", f"/v1/registrations/{order['id']}/refund-account", account)
     partly_paid = orders[104]  # order number 105, which `_order` left unpaid
-    await platform.act(partly_paid["id"], "payments", {"amount_minor": 3000}, who=ORGANIZER)
+    await platform.post_action(partly_paid["id"], "payments", {"amount_minor": 3000}, who=ORGANIZER)
     await api("POST", "/v1/bank-statements", content=BANK_STATEMENT, content_type="text/csv")
     door = await api("POST", f"/v1/events/{event}/doors", {"label": "Main gate"})
     paid = await api("GET", f"/v1/registrations/{orders[-1]['link']}")
@@ -116,13 +116,13 @@ async def _order(platform: RemotePlatform, event: str, number: int) -> dict[str,
             "name": f"{FIRST_NAMES[(number + 5 * index) % len(FIRST_NAMES)]} {name.split()[1]}"
         }
     contact = {"name": name, "email": _address(name), "locale": "en"}
-    order = await platform.guest(event, name, *seats, contact=contact, payment="transfer")
+    order = await platform.register_guest(event, name, *seats, contact=contact, payment="transfer")
     if number < 70 or number % 5:
         payment = {
             "amount_minor": sum(PRICES_EUR[category] for category in group) * 100,
             "source": "transfer",
         }
-        await platform.act(order["id"], "payments", payment, who=ORGANIZER)
+        await platform.post_action(order["id"], "payments", payment, who=ORGANIZER)
     return order | {"name": name}
 
 
@@ -130,11 +130,11 @@ async def _forum(platform: RemotePlatform) -> str:
     """Create an event with applications and invitations, and return its console path."""
     question = {"key": "work", "label": "What are you working on?", "kind": "text"}
     forum = _evening("Festival Makers’ Forum", "2031-07-03", _ticket("seat", "Ticket", 0))
-    event = await platform.event(
+    event = await platform.create_event(
         ORGANIZER, "forum", needs_approval=True, form={"questions": [question]}, **forum
     )
     for name, work in (("Yara Haddad", "A street music festival"), ("Piet Smit", "Open-air cinema")):
-        await platform.guest(event, name, answers={"work": work})
+        await platform.register_guest(event, name, answers={"work": work})
     invited = ", ".join(f"{name} <{_address(name)}>" for name in ("Lena Vogt", "Omar Aziz", "Tess Moran"))
     await platform.api(ORGANIZER, "POST", f"/v1/events/{event}/invitations", {"addresses": invited})
     return f"/console/events/{event}"
@@ -149,13 +149,15 @@ async def _repeating_events(platform: RemotePlatform) -> dict[str, str]:
     course = (await platform.api(ORGANIZER, "POST", "/v1/events", pottery | {"days": days}))["id"]
     await platform.api(ORGANIZER, "POST", f"/v1/events/{course}/open")
     tour = _evening("Harbour tour", "2031-06-06", _ticket("seat", "Ticket", 15))
-    first = await platform.event(ORGANIZER, "tour", **tour | {"pools": [{"key": "room", "capacity": 12}]})
+    first = await platform.create_event(
+        ORGANIZER, "tour", **tour | {"pools": [{"key": "room", "capacity": 12}]}
+    )
     rule = {"event": first, "rule": "FREQ=WEEKLY;COUNT=6", "changeable_until": 24}
     series = (await platform.api(ORGANIZER, "POST", "/v1/series", rule))["id"]
     visits = {"visits": 5, "months": 12, "price": {"amount_minor": 6000, "currency": "EUR"}}
     await platform.api(ORGANIZER, "POST", f"/v1/series/{series}/cards", visits)
     for name in ("Uma Rao", "Vito Neri", "Wanda Kos"):
-        await platform.guest(first, name, "seat", "seat", "seat", payment="transfer")
+        await platform.register_guest(first, name, "seat", "seat", "seat", payment="transfer")
     return {"course": f"/console/events/{course}", "series": f"/console/series/{series}"}
 
 

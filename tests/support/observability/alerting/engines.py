@@ -24,11 +24,11 @@ PROCESSING = process_labels("processing")
 DAY_S = 86_400
 
 
-def engine_outage(name: str, gone: set[str] | None = None) -> dict[str, str]:
+def engine_outage(name: str, affected: set[str] | None = None) -> dict[str, str]:
     """Return series in which the processes in `affected` (default: all) lose an engine after an hour."""
     return {
         f'veltrix_engine_up{{job="veltrix", service="{service}", instance="{instance}", engine="{name}"}}': (
-            step_change(1, 0) if gone is None or instance in gone else flat(1)
+            step_change(1, 0) if affected is None or instance in affected else flat(1)
         )
         for service, instance in PROCESSES
     }

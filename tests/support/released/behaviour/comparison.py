@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from tests.support.docs.examples import with_stand_in
+from tests.support.docs.examples import install_curl_replacement
 from tests.support.paths import ROOT
 from tests.support.released.stored import Difference, RequestKey, differences
 
@@ -27,7 +27,7 @@ def play(
 ) -> tuple[Observations, Observations]:
     """Return what the stories whose names match `only` observe in two checkouts."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("VELTRIX_")}
-    environment |= {} if shutil.which("curl") else with_stand_in(work)
+    environment |= {} if shutil.which("curl") else install_curl_replacement(work)
     # Stored data has the addresses of both sockets, so the versions share them.
     with socket.create_server(("127.0.0.1", 0)) as front, socket.create_server(("127.0.0.1", 0)) as outside:
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from tests.support.released.behaviour import shop
 from tests.support.released.behaviour.site import Site
-from tests.support.slots import item
+from tests.support.slots import programme_item
 
 PDF = b"%PDF-1.4\n1 0 obj<</Type/Catalog>>endobj\ntrailer<</Root 1 0 R>>\n%%EOF\n"
 
@@ -50,7 +50,7 @@ def change_seats(site: Site) -> None:
 
 def book_slots(site: Site) -> None:
     """Visitors choose an entry time and a meal time, and one waits. An order without a time is refused."""
-    programme = [item("entry", "19:00", "std", capacity=3), item("meal", "20:00", "meal")]
+    programme = [programme_item("entry", "19:00", "std", capacity=3), programme_item("meal", "20:00", "meal")]
     event = site.memory.notes["event"] = shop.open_event(site, programme=programme, waitlist={"size": 5})
     for name, slot in (("Ada", "meal/1"), ("Bob", "meal/1"), ("Cleo", "meal/3")):
         ticket = {"category": "std", "slot": "entry/1", "timed_addons": [{"category": "meal", "slot": slot}]}

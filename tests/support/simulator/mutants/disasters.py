@@ -110,7 +110,9 @@ MUTANTS = (
         r"the provider has \+",
         Patch(
             "veltrix.payments.online.takeover",
-            "await self._take_over_unknown(organizer, account, provider_payment, is_late=value.is_complete)",
+            "await self._import_unknown_payment(\n"
+            "                    organizer, account, provider_payment, is_late=value.is_complete\n"
+            "                )",
             "pass",
         ),
     ),

@@ -20,9 +20,9 @@ class MatrixError(Exception):
     """The search could not run, because the patch no longer applies or the subprocess failed."""
 
 
-def look_for(name: str, first: int = 0, most: int | None = None) -> Search:
+def look_for(name: str, first: int = 0, max_seeds: int | None = None) -> Search:
     """Search for a mutant with up to `max_seeds` seeds, by default the mutant's own budget."""
-    count = MUTANTS[name].seeds if most is None else most
+    count = MUTANTS[name].seeds if max_seeds is None else max_seeds
     process = subprocess.run(
         [
             sys.executable,

@@ -39,12 +39,14 @@ MUTANTS = (
             Patch(_DISPATCHER, "        claimed_s = self.clock.monotonic_s()\n", ""),
             Patch(
                 _DISPATCHER,
-                "        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), allowed)\n"
+                "        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), concurren"
+                "cy_limits)\n"
                 '        if buggify("dispatcher.late_answer"):\n'
-                "            await asyncio.sleep(LATE_S)\n",
-                "        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), allowed)\n"
+                "            await asyncio.sleep(INJECTED_DELAY_S)\n",
+                "        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), concurren"
+                "cy_limits)\n"
                 '        if buggify("dispatcher.late_answer"):\n'
-                "            await asyncio.sleep(LATE_S)\n"
+                "            await asyncio.sleep(INJECTED_DELAY_S)\n"
                 "        claimed_s = self.clock.monotonic_s()\n",
             ),
         ),
@@ -135,8 +137,8 @@ MUTANTS = (
         (
             Patch(
                 _DISPATCHER,
-                'attempt = Attempt(Sent.UNKNOWN, "the channel did not answer within the lease")\n',
-                "attempt = Attempt(Sent.ACCEPTED)\n",
+                'attempt = Attempt(SendOutcome.UNKNOWN, "the channel did not answer within the lease")\n',
+                "attempt = Attempt(SendOutcome.ACCEPTED)\n",
             ),
         ),
         rare=True,

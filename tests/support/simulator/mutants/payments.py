@@ -20,7 +20,7 @@ MUTANTS = (
                 "        return +owed\n",
                 "        return Counter()\n",
             ),
-            Patch(_PAYMENTS, "if holding.is_gone and late_minor > 0:", "if False:"),
+            Patch(_PAYMENTS, "if holding.is_inactive and late_minor > 0:", "if False:"),
         ),
         features=("online",),
         complaint="was paid for .* which is|had no tickets, and is kept",
@@ -90,7 +90,7 @@ MUTANTS = (
         (
             Patch(
                 "veltrix.invoices.reconciler",
-                "elif wish is not UNSET and bill.is_requested_invoice_due():",
+                "elif invoice_request is not UNSET and bill.is_requested_invoice_due():",
                 "elif False:",
             ),
         ),

@@ -73,10 +73,9 @@ MUTANTS = (
         (
             Patch(
                 _PROCESSOR,
-                _UNKNOWN,
-                """            self._unknown_at = offset
-            await self._commit(entries, {})
-""",
+                "            self._unknown_commit_offset = offset\n            await self._take_over()\n",
+                "            self._unknown_commit_offset = offset\n"
+                "            await self._commit(entries, {})\n",
             ),
         ),
         equivalent="where the first one was done, the offset has moved and its decisions stand: another is "
@@ -90,10 +89,9 @@ MUTANTS = (
         (
             Patch(
                 _PROCESSOR,
-                _UNKNOWN,
-                """            self._unknown_at = offset
-            forget_touched(self._state(), limits.EVENTS_CACHED)
-""",
+                "            self._unknown_commit_offset = offset\n            await self._take_over()\n",
+                "            self._unknown_commit_offset = offset\n"
+                "            forget_touched(self._state(), limits.EVENTS_CACHED)\n",
             ),
         ),
         rare=True,

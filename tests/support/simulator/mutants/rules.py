@@ -26,8 +26,10 @@ MUTANTS = (
         (
             Patch(
                 _DECIDER,
-                "    state.decided[envelope.id] = decision\n    _advance(state, offset, now_ms)\n    more",
-                "    _advance(state, offset, now_ms)\n    more",
+                "    state.decided[envelope.id] = decision\n"
+                "    _advance(state, offset, now_ms)\n"
+                "    is_unfinished",
+                "    _advance(state, offset, now_ms)\n    is_unfinished",
             ),
         ),
         complaint="was decided at .* already|has a first decision already",
@@ -39,7 +41,7 @@ MUTANTS = (
         (
             Patch(
                 _DECIDER,
-                "    is_same_request = before.fingerprint == envelope.fingerprint\n",
+                "    is_same_request = original.fingerprint == envelope.fingerprint\n",
                 "    is_same_request = True\n",
             ),
         ),
@@ -64,8 +66,10 @@ MUTANTS = (
         (
             Patch(
                 _CHECK_IN,
-                "    elif earlier is not None and allowed_times and earlier.times >= allowed_times:\n",
-                "    elif earlier is not None and allowed_times and earlier.times >= allowed_times * 2:\n",
+                "    elif previous_visits is not None and allowed_times and previous_visits.times >= allowe"
+                "d_times:\n",
+                "    elif previous_visits is not None and allowed_times and previous_visits.times >= allowe"
+                "d_times * 2:\n",
             ),
         ),
         complaint="was already in|came .* times to",
@@ -166,13 +170,13 @@ MUTANTS = (
         (
             Patch(
                 _SEATING,
-                "        (arrival, chosen), need = min(offered)\n",
-                "        (arrival, chosen), need = max(offered)\n",
+                "        (arrival, chosen_key), need = min(candidates)\n",
+                "        (arrival, chosen_key), need = max(candidates)\n",
             ),
             Patch(
                 _SEATING,
-                "    lines = {need: iter(line) for need, line in event.waiting.lines()}\n",
-                "    lines = {need: reversed(line) for need, line in event.waiting.lines()}\n",
+                "    queues = {need: iter(queue) for need, queue in event.waiting.lines()}\n",
+                "    queues = {need: reversed(queue) for need, queue in event.waiting.lines()}\n",
             ),
         ),
         complaint="is promoted before",
@@ -212,7 +216,7 @@ MUTANTS = (
         (
             Patch(
                 _SEATING,
-                "    if strict and any(_is_short(other, pools, free) for other in competing):\n",
+                "    if strict and any(_is_short(other_need, pools, free) for other_need in competing):\n",
                 "    if strict and competing:\n",
             ),
         ),
@@ -293,8 +297,8 @@ MUTANTS = (
             Patch(
                 _DECIDER,
                 "        if not rules.promotes_in_rounds or len(promoted) == limit:\n"
-                "            event.settled = False\n",
-                "        if True:\n            event.settled = True\n",
+                "            event.is_waitlist_checked = False\n",
+                "        if True:\n            event.is_waitlist_checked = True\n",
             ),
         ),
         features=("conference",),

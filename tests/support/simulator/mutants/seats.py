@@ -52,7 +52,7 @@ MUTANTS = (
         "wishes are ignored",
         "free wishes are granted",
         "did not get its free wishes",
-        Patch(_OCCUPANCY, "if len(available.difference(chosen.values())) == len(wished):", "if False:"),
+        Patch(_OCCUPANCY, "if len(available.difference(chosen.values())) == len(requested):", "if False:"),
     ),
     _mutant(
         "a party is seated one by one",

@@ -42,8 +42,10 @@ MUTANTS = (
         Patch(
             _CHANGING,
             "            return moved\n        after.seats =",
-            "            facts = [context.fact(FactKind.REGISTRATION_MOVED, after)] * (number != body.seat)\n"
-            "            return Decided(facts, moved.refusal, moved.detail)\n        after.seats =",
+            "            facts = [context.fact(FactKind.REGISTRATION_MOVED, after)] * (number != body.s"
+            "eat)\n"
+            "            return StepResult(facts, moved.refusal, moved.detail)\n"
+            "        after.seats =",
         ),
     ),
 )

@@ -21,7 +21,7 @@ from confluent_kafka.admin import (
 from tests.support.conformance.on_kafka import create_test_topics
 from tests.support.wire.examples import FACTS
 from veltrix.adapters.kafka import KafkaFeed
-from veltrix.adapters.kafka.settings import client, consumer
+from veltrix.adapters.kafka.settings import client_config, consumer_config
 from veltrix.domain.facts import FactKind
 
 FACT = FACTS[FactKind.PERSON_ERASED]
@@ -32,12 +32,12 @@ async def test_feed_works_without_consumer_group_permissions_and_logs_no_warning
 ) -> None:
     """Allowing the group to another user denies it to everybody else."""
     settings = await create_test_topics(tmp_path, kafka_broker, client_id=f"topics-only-{tmp_path.name}")
-    group = consumer(settings)["group.id"]
+    group = consumer_config(settings)["group.id"]
     only_others = AclBinding(
         ResourceType.GROUP, group, ResourcePatternType.LITERAL, "User:somebody-else", "*", AclOperation.ALL,
         AclPermissionType.ALLOW,
     )  # fmt: skip
-    admin = AdminClient(client(settings))
+    admin = AdminClient(client_config(settings))
     [creation] = admin.create_acls([only_others]).values()
     await asyncio.wrap_future(creation)
     feed = await KafkaFeed.open(settings, listen=True)

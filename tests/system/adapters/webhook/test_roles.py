@@ -13,20 +13,20 @@ from tests.support.messaging.notices import ENDPOINT, make_notice
 from veltrix.adapters.postgres.roles import NOTIFICATION, REGISTRATION
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.ports.errors import PortError
-from veltrix.ports.notification.notices import NoticeFilter, Planned
+from veltrix.ports.notification.notices import NoticeFilter, PlannedNotices
 from veltrix.ports.notification.settings import Endpoint
 
 
 async def test_registration_role_can_read_but_not_write_notices(tmp_path, postgres_server):
     writer = await postgres_notices(tmp_path, postgres_server)
-    await writer.record(0, 0, 1, Planned([make_notice(1)]))
+    await writer.record(0, 0, 1, PlannedNotices([make_notice(1)]))
     reader = ClosingNotices(await open_pool(tmp_path, postgres_server, REGISTRATION))
     (delivery,) = await reader.search(NoticeFilter("acme"), None, 10)
     assert delivery.notice.recipient == ENDPOINT
     assert await reader.attempts(delivery.notice.id) == []
     assert await reader.targets([ENDPOINT]) == []
     with pytest.raises(PortError):
-        await reader.record(0, 1, 2, Planned([make_notice(2)]))
+        await reader.record(0, 1, 2, PlannedNotices([make_notice(2)]))
     await reader.close()
     await writer.close()
 

@@ -5,7 +5,7 @@ import os
 import pytest
 
 from tests.support.cli.console import veltrix
-from veltrix.cli.common.file_ownership import hand_over
+from veltrix.cli.common.file_ownership import transfer_ownership
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
@@ -22,4 +22,4 @@ def test_files_created_by_root_get_the_data_directory_owner(tmp_path):
     created = [data / "access.db", data / "spool", data / "spool" / "mail"]
     assert {(path.stat().st_uid, path.stat().st_gid) for path in created} == {(12_345, 12_345)}
     assert outside.stat().st_uid == 0
-    hand_over(tmp_path / "missing")  # the ownership fix must tolerate a missing directory
+    transfer_ownership(tmp_path / "missing")  # the ownership fix must tolerate a missing directory

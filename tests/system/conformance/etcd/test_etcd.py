@@ -226,7 +226,7 @@ class MemberProcess:
             [sys.executable, etcd_member.__file__, *arguments], stdout=subprocess.PIPE, text=True
         )
 
-    async def until(self, wanted_kind: str, count: int) -> list[tuple[str, str]]:
+    async def read_changes(self, wanted_kind: str, count: int) -> list[tuple[str, str]]:
         """Return the resource and term of the next `count` output lines of one kind."""
         assert self.process.stdout is not None
         changes: list[tuple[str, str]] = []
@@ -248,7 +248,7 @@ class MemberProcess:
 
 
 @pytest.fixture
-def process(settings: EtcdSettings) -> Iterator[MemberProcess]:
+def member_process(settings: EtcdSettings) -> Iterator[MemberProcess]:
     """A process that owns partitions."""
     member = MemberProcess(settings, PARTITIONS)
     yield member
@@ -261,43 +261,45 @@ def parse_term(text: str) -> Term:
 
 
 async def test_owner_paused_past_its_lease_loses_its_grants_and_rejoins(
-    process: MemberProcess, settings: EtcdSettings
+    member_process: MemberProcess, settings: EtcdSettings
 ):
-    original_terms = dict(await process.until("owns", 4))
-    process.process.send_signal(signal.SIGSTOP)
+    original_terms = dict(await member_process.read_changes("owns", 4))
+    member_process.process.send_signal(signal.SIGSTOP)
     async with running_owner(settings, PARTITIONS) as member:
         await member.wait_for_grants(4)
         assert all(grant.term > parse_term(original_terms[name]) for name, grant in member.grants.items())
-        process.process.send_signal(signal.SIGCONT)
-        lost_terms = dict(await process.until("lost", 4))
+        member_process.process.send_signal(signal.SIGCONT)
+        lost_terms = dict(await member_process.read_changes("lost", 4))
         assert lost_terms == original_terms
-        regained_terms = dict(await process.until("owns", 2))
+        regained_terms = dict(await member_process.read_changes("owns", 2))
         await member.wait_for_grants(2)
         assert not set(regained_terms) & set(member.grants)
         assert not set(regained_terms.values()) & set(original_terms.values())
 
 
 async def test_slow_member_hands_over_and_takes_back_when_alone(
-    process: MemberProcess, settings: EtcdSettings
+    member_process: MemberProcess, settings: EtcdSettings
 ):
     """A member that runs a tenth of the time is better than no owner, but worse than a healthy one."""
-    await process.until("owns", 4)
-    with throttled([find(process.process.pid)]):
+    await member_process.read_changes("owns", 4)
+    with throttled([find(member_process.process.pid)]):
         async with running_owner(settings, PARTITIONS) as healthy:
             await healthy.wait_for_grants(4)
-        await process.until("owns", 4)
+        await member_process.read_changes("owns", 4)
 
 
-async def test_hung_event_loop_hands_over_while_it_hangs(process: MemberProcess, settings: EtcdSettings):
+async def test_hung_event_loop_hands_over_while_it_hangs(
+    member_process: MemberProcess, settings: EtcdSettings
+):
     """A separate thread keeps renewing the lease, but the partitions must move anyway."""
-    await process.until("owns", 4)
+    await member_process.read_changes("owns", 4)
     async with running_owner(replace(settings, lease_ttl_s=LONG_LEASE_S), PARTITIONS) as hung:
         await hung.wait_for_grants(2)
         deadline_s, prefix = time.monotonic() + TIMEOUT_S, f"{settings.prefix}/coordination/owners/"
         while hung.coordinator.member.encode() in {entry.value for entry in hung.client.list(prefix).entries}:
             assert time.monotonic() < deadline_s
             time.sleep(0.2)  # noqa: ASYNC251 - the hang
-        await process.until("owns", 2)
+        await member_process.read_changes("owns", 2)
         await hung.wait_for_grants(0)
 
 
@@ -315,13 +317,13 @@ async def test_nothing_moves_when_all_members_hang(settings: EtcdSettings):
 
 
 async def test_killed_owner_is_replaced_after_its_two_second_lease(
-    etcd_nodes: EtcdCluster, process: MemberProcess, settings: EtcdSettings
+    etcd_nodes: EtcdCluster, member_process: MemberProcess, settings: EtcdSettings
 ):
     async with running_owner(settings, PARTITIONS) as member:
-        await process.until("owns", 2)
+        await member_process.read_changes("owns", 2)
         await member.wait_for_grants(2)
         assert await asyncio.to_thread(granted_ttls_s, etcd_nodes, settings) == {2}
-        process.process.kill()
+        member_process.process.kill()
         await member.wait_for_grants(4)
 
 

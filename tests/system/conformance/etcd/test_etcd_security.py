@@ -49,15 +49,15 @@ def behind_tls(engine_tools: Tools, certificates: Path, *flags: str) -> Iterator
 
 
 @pytest.fixture(scope="module")
-def secured(engine_tools: Tools, certificates: Path) -> Iterator[EtcdCluster]:
+def tls_etcd(engine_tools: Tools, certificates: Path) -> Iterator[EtcdCluster]:
     """A member behind TLS with etcd's default tokens."""
     with behind_tls(engine_tools, certificates) as cluster:
         yield cluster
 
 
 @pytest.fixture
-def settings(secured: EtcdCluster, certificates: Path) -> EtcdSettings:
-    return settings_for(secured, certificates)
+def settings(tls_etcd: EtcdCluster, certificates: Path) -> EtcdSettings:
+    return settings_for(tls_etcd, certificates)
 
 
 def settings_for(cluster: EtcdCluster, certificates: Path) -> EtcdSettings:
@@ -108,9 +108,9 @@ def enable_users(cluster: EtcdCluster) -> None:
 
 
 async def test_login_requires_the_role_and_is_renewed_after_an_etcd_restart(
-    secured: EtcdCluster, settings: EtcdSettings
+    tls_etcd: EtcdCluster, settings: EtcdSettings
 ):
-    await asyncio.to_thread(enable_users, secured)
+    await asyncio.to_thread(enable_users, tls_etcd)
     with_login = replace(settings, username="veltrix", password="secret")
     assert "secret" not in repr(with_login)
     with pytest.raises(Mismatch, match=r"etcd\.username and etcd\.password"):
@@ -122,8 +122,8 @@ async def test_login_requires_the_role_and_is_renewed_after_an_etcd_restart(
     client = await EtcdClient.open(with_login)
     coordinator = await EtcdCoordinator.open(client, group="processing")
     grant = await coordinator.acquire("partition/0")
-    secured.kill(0)
-    secured.start(0)
+    tls_etcd.kill(0)
+    tls_etcd.start(0)
     ticker = await asyncio.wait_for(coordinator.acquire("ticker"), TIMEOUT_S)
     assert ticker.term > grant.term
     assert not grant.lost.is_set()

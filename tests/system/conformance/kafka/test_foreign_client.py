@@ -15,7 +15,7 @@ import pytest
 from confluent_kafka import Message, Producer
 
 from tests.support.conformance.any_record import letters
-from tests.support.conformance.batches import CommandGateway
+from tests.support.conformance.batches import PartitionOwner
 from tests.support.conformance.on_kafka import create_test_topics
 from tests.support.conformance.on_postgres import postgres_ledger
 from tests.support.domain.partition import event_spec
@@ -29,7 +29,7 @@ from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.encoding.wire import encode_command
 from veltrix.observability.metrics import NullMetrics
-from veltrix.ports.ledger import Head
+from veltrix.ports.ledger import PartitionHead
 from veltrix.processing.service import ProcessingService
 
 TIMEOUT_S = 60.0
@@ -60,8 +60,8 @@ class Pipeline:
         self.ledger = ledger
         self.service = service
         self.metrics: Any = service.metrics
-        self.end = 0
-        self.commands = CommandGateway(ledger, now_ms=SystemClock().now_ms())
+        self.end_offset = 0
+        self.commands = PartitionOwner(ledger, now_ms=SystemClock().now_ms())
 
     def write(self, *values: bytes | None, headers: Any = None, topic: str = "", **settings: Any) -> Producer:
         """Write raw records with a plain Kafka producer, and return the producer."""
@@ -78,9 +78,9 @@ class Pipeline:
 
     def on_delivery(self, error: object, message: Message) -> None:
         assert error is None
-        self.end = max(self.end, (message.offset() or 0) + 1)
+        self.end_offset = max(self.end_offset, (message.offset() or 0) + 1)
 
-    async def wait_until_decided(self) -> Head:
+    async def wait_until_decided(self) -> PartitionHead:
         """Wait until all written records are decided and their facts are published."""
         async with asyncio.timeout(TIMEOUT_S):
             while True:
@@ -88,7 +88,7 @@ class Pipeline:
                 head = await self.ledger.head(0)
                 if (
                     head is not None
-                    and head.next_offset >= self.end
+                    and head.next_offset >= self.end_offset
                     and head.relayed_seq == head.next_seq - 1
                 ):
                     return head
@@ -108,17 +108,17 @@ class Pipeline:
         register_command = self.commands.register(await self.open_event("afterwards"))
         self.write(encode_command(register_command))
         await self.wait_until_decided()
-        assert await self.refusal_of(register_command.id) == (Outcome.ACCEPTED, None)
+        assert await self.outcome_and_refusal(register_command.id) == (Outcome.ACCEPTED, None)
         assert not self.service.stuck
-        await self.replay()
+        await self.assert_replay_matches_ledger()
 
-    async def refusal_of(self, command: str) -> tuple[Outcome, Refusal | None]:
+    async def outcome_and_refusal(self, command: str) -> tuple[Outcome, Refusal | None]:
         """Return a command's outcome and refusal reason."""
         decision = await self.ledger.decision(command)
         assert decision is not None
         return decision[0].outcome, decision[0].refusal
 
-    async def replay(self) -> None:
+    async def assert_replay_matches_ledger(self) -> None:
         """Assert that replaying the topic with a new reader reproduces the ledger."""
         replay, log = (
             Replay(await self.ledger.quarantined(0)),
@@ -126,7 +126,7 @@ class Pipeline:
         )
         replay.log = log.identity
         async with asyncio.timeout(TIMEOUT_S):
-            while replay.state.next_offset < self.end:
+            while replay.state.next_offset < self.end_offset:
                 await replay.decide(
                     await log.read(
                         partition=0, offset=replay.state.next_offset, max_records=1_000, wait_s=5.0
@@ -175,7 +175,7 @@ async def test_identifier_of_6000_letters_is_refused_without_blocking(pipeline: 
     pipeline.write(encode_command(foreign))
     await pipeline.wait_until_decided()
     expected = Refusal.MALFORMED if rules == NEWEST_RULES else Refusal.QUARANTINED
-    assert (await pipeline.refusal_of(foreign.id))[1] is expected
+    assert (await pipeline.outcome_and_refusal(foreign.id))[1] is expected
     await pipeline.assert_still_processing()
 
 

@@ -19,7 +19,7 @@ from confluent_kafka import Consumer, KafkaError, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from tests.support.conformance.feed_examples import Listener, fact, reply, take
-from tests.support.conformance.log_examples import records, values
+from tests.support.conformance.log_examples import read_values, records
 from tests.support.conformance.on_kafka import create_test_topics, kafka_replies, settings_for
 from tests.support.kafka.mock_brokers import inject_fatal_error
 from veltrix.adapters.kafka import (
@@ -125,7 +125,7 @@ async def test_log_refuses_reads_and_appends_after_its_topic_is_recreated(
     monkeypatch.setattr("veltrix.adapters.kafka.log._CHECK_S", 0.05)
     identity = log.identity
     await asyncio.gather(*(log.append(0, record) for record in records(5)))
-    assert len(await values(log)) == 5
+    assert len(await read_values(log)) == 5
     await asyncio.wrap_future(admin.delete_topics([settings.commands])[settings.commands])
     topic_layout = {"partitions": 2, "replication": 1, "min_insync": 1, "reply_partitions": 2}
     while not await prepare_topics(settings, **topic_layout):  # until it is really gone
@@ -138,7 +138,7 @@ async def test_log_refuses_reads_and_appends_after_its_topic_is_recreated(
                 except Unavailable:  # while there is no topic
                     await asyncio.sleep(0)
     async with asyncio.timeout(30):
-        await log._watching  # this task ends once it has also noticed the new topic
+        await log._watch_task  # this task ends once it has also noticed the new topic
     with pytest.raises(Mismatch, match="Stop, restore"):
         await log.read(partition=0, offset=0, max_records=10, wait_s=0)
     with pytest.raises(Unavailable, match="Stop, restore"):
@@ -161,7 +161,7 @@ async def test_log_refuses_reads_and_appends_when_the_cluster_id_changes(
     monkeypatch.setattr(log._admin, "cluster", other_cluster)
     log._check_requested.set()
     async with asyncio.timeout(30):
-        await log._watching
+        await log._watch_task
     with pytest.raises(Mismatch, match="now belong to cluster another"):
         await log.read(partition=0, offset=0, max_records=10, wait_s=0)
     with pytest.raises(Unavailable, match="now belong to cluster another"):
@@ -176,7 +176,7 @@ async def test_reading_a_deleted_offset_reports_the_available_range(
         next(iter(admin.delete_records([TopicPartition(settings.commands, 0, 3)]).values()))
     )
     assert await log.bounds(0) == (3, 5)
-    assert await values(log, 0, 3) == [b"record 3", b"record 4"]
+    assert await read_values(log, 0, 3) == [b"record 3", b"record 4"]
     with pytest.raises(Mismatch, match="holds the offsets 3 to 5, not 2"):
         await log.read(partition=0, offset=2, max_records=10, wait_s=0)
 
@@ -246,7 +246,7 @@ async def test_appends_beyond_the_queue_limit_are_refused_and_not_written(
     monkeypatch.setattr(appender, "QUEUE_MAX_RECORDS", 10)
     results = await asyncio.gather(*(log.append(0, record) for record in records(15)), return_exceptions=True)
     assert [isinstance(result, Unavailable) for result in results] == [False] * 10 + [True] * 5
-    assert await values(log) == [record.value for record in records(10)]
+    assert await read_values(log) == [record.value for record in records(10)]
     await log.append(0, Record(b"later"))
 
 
@@ -258,7 +258,7 @@ async def test_producer_is_replaced_after_a_fatal_error(log: KafkaLog):
     appends = [asyncio.create_task(log.append(0, record)) for record in records(20)]
     for _ in range(3):
         await asyncio.sleep(0)  # let the appends reach the producer
-    assert appender._lanes[0].in_flight
+    assert appender._queues[0].in_flight
     inject_fatal_error(first.produce.__self__)  # type: ignore[attr-defined]  # a method of the client
     results = await asyncio.gather(*appends, return_exceptions=True)
     assert all(
@@ -266,7 +266,7 @@ async def test_producer_is_replaced_after_a_fatal_error(log: KafkaLog):
     )
     await log.append(0, Record(b"after"))
     assert appender._client is not first
-    fetched = await values(log)
+    fetched = await read_values(log)
     assert (fetched[0], fetched[-1]) == (b"before", b"after")
 
 

@@ -79,8 +79,8 @@ def _issue_certificate(
 class Broker:
     """A broker that tests may kill and restart, with plaintext, TLS and SASL listeners."""
 
-    start: list[str]
-    log: Path
+    start_command: list[str]
+    log_file: Path
     directory: Path
     ports: dict[str, int]
     _stack: ExitStack = field(default_factory=ExitStack)
@@ -95,7 +95,7 @@ class Broker:
         Do not call from a worker thread: the broker would die with it.
         """
         if self._running is None:
-            self._running = self._stack.enter_context(running(self.start, self.log))
+            self._running = self._stack.enter_context(running(self.start_command, self.log_file))
         return self._running
 
     def launch_and_wait(self) -> None:
@@ -125,7 +125,7 @@ class Broker:
 _JAAS = "org.apache.kafka.common.security"
 
 
-def _secured(properties: dict[str, str], directory: Path, ports: dict[str, int]) -> dict[str, str]:
+def _with_tls_listeners(properties: dict[str, str], directory: Path, ports: dict[str, int]) -> dict[str, str]:
     """Return `properties` with two more TLS listeners: one for client certificates and one for SASL."""
     authority = _issue_certificate(directory, "authority", None)
     for name in ("broker", "client"):
@@ -163,7 +163,7 @@ def module_broker(engine_tools: Tools) -> Iterator[Broker]:
             directory=directory,
         )
         path = directory / "server.properties"
-        properties = _secured(kafka_properties(node, [node]), directory, ports)
+        properties = _with_tls_listeners(kafka_properties(node, [node]), directory, ports)
         path.write_text("\n".join(f"{name}={value}" for name, value in properties.items()) + "\n")
         try:
             format_command = kafka.format_command(engine_tools, path, "VeltrixBrokenTestsAAAA")
@@ -178,7 +178,7 @@ def module_broker(engine_tools: Tools) -> Iterator[Broker]:
 
 
 @pytest.fixture
-def own_broker(module_broker: Broker) -> Broker:
+def running_broker(module_broker: Broker) -> Broker:
     """The shared broker, restarted if necessary."""
     module_broker.launch_and_wait()
     return module_broker
@@ -198,9 +198,9 @@ async def _read_values(log: KafkaLog, count: int) -> list[bytes]:
     return fetched
 
 
-async def test_a_killed_broker_loses_nothing_acknowledged(own_broker: Broker, tmp_path: Path):
+async def test_a_killed_broker_loses_nothing_acknowledged(running_broker: Broker, tmp_path: Path):
     """Acknowledged records keep their offsets and order, without gaps, and a reader resumes where it was."""
-    settings = await create_test_topics(tmp_path, own_broker.address(), delivery_timeout_s=120.0)
+    settings = await create_test_topics(tmp_path, running_broker.address(), delivery_timeout_s=120.0)
     log = await KafkaLog.open(settings)
     reader = await KafkaLog.open(settings, write=False)
     acknowledged: dict[int, bytes] = {}
@@ -239,8 +239,8 @@ async def test_a_killed_broker_loses_nothing_acknowledged(own_broker: Broker, tm
     writers = [asyncio.create_task(append_until_stopped(writer_id)) for writer_id in range(20)]
     try:
         await appends_progressed.wait()
-        await asyncio.to_thread(own_broker.kill)
-        await asyncio.to_thread(own_broker.launch().wait_until, own_broker.is_ready, "Kafka")
+        await asyncio.to_thread(running_broker.kill)
+        await asyncio.to_thread(running_broker.launch().wait_until, running_broker.is_ready, "Kafka")
         appends_progressed.clear()
         await appends_progressed.wait()
         stopping.set()
@@ -287,10 +287,10 @@ class WaitableMetrics(Metrics):
 
 @pytest.mark.slow
 async def test_dead_broker_is_reported_by_check_and_metrics_during_constant_reads(
-    own_broker: Broker, tmp_path: Path
+    running_broker: Broker, tmp_path: Path
 ):
     metrics = WaitableMetrics()
-    settings = replace(await create_test_topics(tmp_path, own_broker.address()), meters=metrics)
+    settings = replace(await create_test_topics(tmp_path, running_broker.address()), meters=metrics)
     log = await KafkaLog.open(settings)
 
     async def read_forever() -> None:
@@ -306,12 +306,12 @@ async def test_dead_broker_is_reported_by_check_and_metrics_during_constant_read
         async with asyncio.timeout(240):
             await metrics.wait_for_broker_up("1.0")
             await log.check()
-            await asyncio.to_thread(own_broker.kill)
+            await asyncio.to_thread(running_broker.kill)
             with pytest.raises(Unavailable) as dead:
                 await log.check()
             assert "Unknown partition" not in str(dead.value)
             await metrics.wait_for_broker_up("0.0")
-            await asyncio.to_thread(own_broker.launch().wait_until, own_broker.is_ready, "Kafka")
+            await asyncio.to_thread(running_broker.launch().wait_until, running_broker.is_ready, "Kafka")
             await metrics.wait_for_broker_up("1.0")
     finally:
         reading.cancel()
@@ -328,17 +328,19 @@ async def append_with_retry(log: KafkaLog, value: bytes) -> Appended:
             await asyncio.sleep(0)
 
 
-async def test_appends_to_a_paused_broker_fail_after_the_delivery_timeout(own_broker: Broker, tmp_path: Path):
+async def test_appends_to_a_paused_broker_fail_after_the_delivery_timeout(
+    running_broker: Broker, tmp_path: Path
+):
     """A record that was handed to the producer has an unknown outcome.
 
     Records that were still queued raise `Unavailable` and never reach the log.
     """
-    settings = await create_test_topics(tmp_path, own_broker.address(), delivery_timeout_s=1.0)
+    settings = await create_test_topics(tmp_path, running_broker.address(), delivery_timeout_s=1.0)
     log = await KafkaLog.open(settings)
     try:
         before = await append_with_retry(log, b"before")
         assert len(await log.read(partition=0, offset=before.offset, max_records=10, wait_s=0)) == 1
-        own_broker.signal(signal.SIGSTOP)
+        running_broker.signal(signal.SIGSTOP)
         try:
             sent = [asyncio.create_task(log.append(0, Record(b"under way")))]
             for _ in range(3):
@@ -352,7 +354,7 @@ async def test_appends_to_a_paused_broker_fail_after_the_delivery_timeout(own_br
             with pytest.raises(Unavailable):
                 await log.bounds(1)
         finally:
-            own_broker.signal(signal.SIGCONT)
+            running_broker.signal(signal.SIGCONT)
         last = await append_with_retry(log, b"after")
         values = await _read_values(log, last.offset + 1)
         assert (values[0], values[-1]) == (b"before", b"after")
@@ -363,15 +365,15 @@ async def test_appends_to_a_paused_broker_fail_after_the_delivery_timeout(own_br
 
 
 @pytest.fixture
-async def trusted(own_broker: Broker, tmp_path: Path) -> AsyncIterator[KafkaSettings]:
+async def plaintext_settings(running_broker: Broker, tmp_path: Path) -> AsyncIterator[KafkaSettings]:
     """Settings for topics created over plaintext, on a broker that has a SCRAM user."""
-    admin = AdminClient({"bootstrap.servers": own_broker.address()})
+    admin = AdminClient({"bootstrap.servers": running_broker.address()})
     user = UserScramCredentialUpsertion(
         "veltrix", ScramCredentialInfo(ScramMechanism.SCRAM_SHA_512, 4096), b"in secret"
     )
     for future in admin.alter_user_scram_credentials([user]).values():
         await asyncio.wrap_future(future)
-    yield await create_test_topics(tmp_path, own_broker.address())
+    yield await create_test_topics(tmp_path, running_broker.address())
 
 
 async def open_with_retry(settings: KafkaSettings) -> KafkaLog:
@@ -396,26 +398,34 @@ async def can_round_trip(settings: KafkaSettings) -> bool:
 
 
 async def test_log_works_with_client_certificate_scram_and_plain_over_tls(
-    own_broker: Broker, trusted: KafkaSettings
+    running_broker: Broker, plaintext_settings: KafkaSettings
 ):
-    files = own_broker.directory
-    common: dict[str, Any] = {"topic_prefix": trusted.topic_prefix, "ca_file": files / "authority.pem"}
+    files = running_broker.directory
+    common: dict[str, Any] = {
+        "topic_prefix": plaintext_settings.topic_prefix,
+        "ca_file": files / "authority.pem",
+    }
     certificate: dict[str, Any] = {"certificate_file": files / "client.pem", "key_file": files / "client.key"}
-    assert await can_round_trip(KafkaSettings((own_broker.address("TLS"),), "tls", **common, **certificate))
-    sasl = (own_broker.address("SASL"),)
+    assert await can_round_trip(
+        KafkaSettings((running_broker.address("TLS"),), "tls", **common, **certificate)
+    )
+    sasl = (running_broker.address("SASL"),)
     scram = KafkaSettings(sasl, "sasl+tls", "SCRAM-SHA-512", "veltrix", "in secret", **common)
     assert await can_round_trip(scram)
     assert await can_round_trip(KafkaSettings(sasl, "sasl+tls", "PLAIN", "veltrix", "in plain", **common))
 
 
 async def test_missing_certificate_wrong_password_and_unknown_ca_are_reported(
-    own_broker: Broker, trusted: KafkaSettings
+    running_broker: Broker, plaintext_settings: KafkaSettings
 ):
-    files = own_broker.directory
+    files = running_broker.directory
     _issue_certificate(files, "stranger", None)
-    known_ca: dict[str, Any] = {"topic_prefix": trusted.topic_prefix, "ca_file": files / "authority.pem"}
+    known_ca: dict[str, Any] = {
+        "topic_prefix": plaintext_settings.topic_prefix,
+        "ca_file": files / "authority.pem",
+    }
     unknown_ca = known_ca | {"ca_file": files / "stranger.pem"}
-    tls, sasl = (own_broker.address("TLS"),), (own_broker.address("SASL"),)
+    tls, sasl = (running_broker.address("TLS"),), (running_broker.address("SASL"),)
     invalid_settings = [
         KafkaSettings(tls, "tls", **known_ca),
         KafkaSettings(sasl, "sasl+tls", "SCRAM-SHA-512", "veltrix", "guessed", **known_ca),

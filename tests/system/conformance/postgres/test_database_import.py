@@ -8,8 +8,15 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.support.conformance.batches import LOG, rows
-from tests.support.conformance.delivery_examples import AMPLE_LIMITS, LEASE_MS, hook, mail, plan, result
+from tests.support.conformance.batches import LOG, ledger_rows
+from tests.support.conformance.delivery_examples import (
+    AMPLE_LIMITS,
+    LEASE_MS,
+    attempt_result,
+    enqueue_notices,
+    mail,
+    webhook_notice,
+)
 from tests.support.conformance.on_postgres import (
     empty_tables,
     postgres_ledger,
@@ -29,7 +36,7 @@ from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.commands import AdoptRules
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, Progress
-from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.channel import SendOutcome
 from veltrix.ports.notification.notices import NoticeFilter, NoticeStatus
 from veltrix.ports.notification.settings import Reason, Suppression
 from veltrix.ports.queries import Filter
@@ -48,10 +55,12 @@ async def _fill(directory: Path) -> None:
     await notification_settings.add_action(action)
     await notification_settings.close()
     notices = await SqliteNotices.open(directory / "notices.db")
-    await plan(notices, mail(1, expires_ms=9_000), hook(2, ordered=True), hook(3, ordered=True))
+    await enqueue_notices(
+        notices, mail(1, expires_ms=9_000), webhook_notice(2, ordered=True), webhook_notice(3, ordered=True)
+    )
     claimed = await notices.claim(now_ms=1_000, limit=10, lease_ms=LEASE_MS, allowed=AMPLE_LIMITS)
     await notices.finish(
-        [result(claim, NoticeStatus.REFUSED, 1_100, None, Sent.REFUSED) for claim in claimed]
+        [attempt_result(claim, NoticeStatus.REFUSED, 1_100, None, SendOutcome.REFUSED) for claim in claimed]
     )
     await notices.change_mail_usage("email", [(1_000, 1)], version=0)
     await notices.change_target(Target("ep_1", TargetState.DISABLED, since_ms=1, why="410"))
@@ -88,7 +97,7 @@ async def test_notification_rows_are_imported_and_sequences_continue(
     assert len(await notices.attempts(mail(1).id)) == 1
     assert (await notices.counts())[NoticeStatus.REFUSED] == 2
     assert [row.notice for row in await notices.search(NoticeFilter(), before=None, limit=1)] == [
-        hook(3, ordered=True)
+        webhook_notice(3, ordered=True)
     ]
     assert await notification_settings.endpoints() == [ENDPOINT]
     assert (
@@ -119,7 +128,7 @@ async def test_imported_ledger_has_the_same_rows_and_finds_guests_by_address(
     await commands.decide(commands.register(theatre))
     assert await source.taken_seats(theatre)
     before, matches = (
-        await rows(source),
+        await ledger_rows(source),
         await source.registrations(Filter(event, guest="gina"), after=-1, limit=10),
     )
     assert len(matches) == 1
@@ -134,5 +143,5 @@ async def test_imported_ledger_has_the_same_rows_and_finds_guests_by_address(
     importer.close()
     target = await postgres_ledger(tmp_path, postgres_server)
     assert await target.registrations(Filter(event, guest="gina"), after=-1, limit=10) == matches
-    assert await rows(target) == before
+    assert await ledger_rows(target) == before
     await target.close()

@@ -20,8 +20,8 @@ from typing import Any
 import asyncpg
 import pytest
 
-from tests.support.api.changes import ROOMY, ChangeReader, assert_complete, sell_while_reading
-from tests.support.conformance.batches import LOG, TERM, CommandGateway, gateway, rows
+from tests.support.api.changes import AMPLE_CAPACITY, ChangeReader, assert_complete, sell_while_reading
+from tests.support.conformance.batches import LOG, TERM, PartitionOwner, ledger_rows, new_partition_owner
 from tests.support.conformance.on_postgres import ClosingLedger, open_pool, settings_of
 from tests.support.conformance.own_postgres import pgbouncer
 from tests.support.conformance.postgres_faults import (
@@ -38,12 +38,12 @@ from tests.support.engines import PostgresServer, directory_for, free_port, runn
 from tests.support.platform import FastPollingLog, Platform, fast_settings, running_platform
 from veltrix.adapters.memory import MemoryCluster, MemoryVault
 from veltrix.adapters.postgres import Postgres, PostgresLedger, queries
-from veltrix.adapters.postgres.connections import ANY_AGE, connect, find_primary
+from veltrix.adapters.postgres.connections import ANY_RECENCY, connect, find_primary
 from veltrix.adapters.postgres.roles import PROCESSING, REGISTRATION
 from veltrix.adapters.postgres.tables import PostgresTables
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.lab.cluster.postgres import start_command
-from veltrix.lab.cluster.tools import Tools, unprivileged
+from veltrix.lab.cluster.tools import Tools, unprivileged_account
 from veltrix.ops.cluster_files.postgres import PostgresNode
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Changes, Term
@@ -83,7 +83,7 @@ async def open_ledger(server: PostgresServer, **changes: Any) -> ClosingLedger:
     return ClosingLedger(await Postgres.open(replace(settings, **changes)))
 
 
-async def prepare_batch(commands: CommandGateway, size: int = 3) -> tuple[str, Changes]:
+async def prepare_batch(commands: PartitionOwner, size: int = 3) -> tuple[str, Changes]:
     """Create an event, and return it with a decided but uncommitted batch of registrations."""
     event = await commands.create()
     return event, await commands.prepare(*(commands.register(event) for _ in range(size)))
@@ -106,17 +106,17 @@ class StuckTransaction:
     """An owner's transaction that keeps the partition's row locked, like a COMMIT waiting for a standby."""
 
     def __init__(self, ledger: PostgresLedger) -> None:
-        self._held = asyncio.Event()
+        self._row_locked = asyncio.Event()
         self._task = asyncio.create_task(connections_of(ledger).write(self._hold))
 
     async def _hold(self, connection: Any) -> None:
         await connection.execute("BEGIN; UPDATE ledger.partitions SET relayed_seq = 99")
         await connection.execute("SET LOCAL statement_timeout = 0")
-        self._held.set()
+        self._row_locked.set()
         await connection.execute("SELECT pg_sleep(60)")
 
     async def wait_until_locked(self) -> None:
-        await self._held.wait()
+        await self._row_locked.wait()
 
     @property
     def is_done(self) -> bool:
@@ -131,7 +131,7 @@ class StuckTransaction:
 async def test_takeover_terminates_a_stuck_owner_and_rolls_back_its_work(
     ledger: ClosingLedger, successor: ClosingLedger
 ):
-    commands = await gateway(ledger)
+    commands = await new_partition_owner(ledger)
     _, uncommitted_batch = await prepare_batch(commands)
     stuck = StuckTransaction(ledger)
     await stuck.wait_until_locked()
@@ -144,7 +144,7 @@ async def test_takeover_terminates_a_stuck_owner_and_rolls_back_its_work(
 
 async def test_a_successor_behind_a_pooler_ends_a_stuck_owner(server, ledger: ClosingLedger, engine_tools):
     """The process id that a pooler tells its client is not the server's."""
-    await gateway(ledger)
+    await new_partition_owner(ledger)
     with pgbouncer(engine_tools, server) as pooler:
         successor = ClosingLedger(await Postgres.open(settings_of(pooler, PROCESSING)))
         stuck = StuckTransaction(ledger)
@@ -157,7 +157,7 @@ async def test_a_successor_behind_a_pooler_ends_a_stuck_owner(server, ledger: Cl
 async def test_takeover_with_an_older_term_times_out_and_spares_the_owner(
     server: PostgresServer, ledger: ClosingLedger, successor: ClosingLedger
 ):
-    await gateway(successor, term=LATER_TERM, owner="you")
+    await new_partition_owner(successor, term=LATER_TERM, owner="you")
     stuck = StuckTransaction(successor)
     await stuck.wait_until_locked()
     with pytest.raises(Unavailable):
@@ -171,7 +171,7 @@ async def test_takeover_with_an_older_term_times_out_and_spares_the_owner(
 async def test_takeover_does_not_terminate_a_session_that_is_not_the_owner(
     server: PostgresServer, ledger: ClosingLedger
 ):
-    await gateway(ledger)
+    await new_partition_owner(ledger)
     async with superuser(server) as admin:
         await admin.execute("BEGIN; SELECT FROM ledger.partitions FOR UPDATE")
         with pytest.raises(Unavailable):
@@ -183,7 +183,7 @@ async def test_takeover_does_not_terminate_a_session_that_is_not_the_owner(
 async def test_takeover_shows_that_a_commit_with_a_lost_response_succeeded(server: PostgresServer):
     async with Proxy(server) as proxy:
         ledger = await open_ledger(server, hosts=(f"127.0.0.1:{proxy.port}",))
-        commands = await gateway(ledger)
+        commands = await new_partition_owner(ledger)
         _, changes = await prepare_batch(commands)
         proxy.drop_responses = True
         with pytest.raises(OutcomeUnknown):
@@ -194,14 +194,14 @@ async def test_takeover_shows_that_a_commit_with_a_lost_response_succeeded(serve
         assert (head.next_offset, head.last_hash) == (changes.new_offset, changes.last_hash)
         with pytest.raises(Fenced):
             await ledger.commit(changes)
-        assert len(await rows(ledger, "registrations")) == 3
+        assert len(await ledger_rows(ledger, "registrations")) == 3
         await ledger.close()
 
 
 async def test_takeover_shows_that_a_commit_with_a_lost_request_did_not_happen(server: PostgresServer):
     async with Proxy(server) as proxy:
         ledger = await open_ledger(server, hosts=(f"127.0.0.1:{proxy.port}",))
-        commands = await gateway(ledger)
+        commands = await new_partition_owner(ledger)
         event, changes = await prepare_batch(commands)
         proxy.drop_requests = True
         with pytest.raises(OutcomeUnknown):
@@ -216,7 +216,7 @@ async def test_takeover_shows_that_a_commit_with_a_lost_request_did_not_happen(s
 
 async def test_task_cancellation_does_not_interrupt_a_commit_waiting_for_its_standby(server: PostgresServer):
     ledger = await open_ledger(server, statement_timeout_s=30.0)
-    commands = await gateway(ledger)
+    commands = await new_partition_owner(ledger)
     _, changes = await prepare_batch(commands)
     async with without_standby(server) as admin:
         committing = asyncio.create_task(ledger.commit(changes))
@@ -237,7 +237,7 @@ async def test_task_cancellation_does_not_interrupt_a_commit_waiting_for_its_sta
 
 async def test_timed_out_commit_keeps_waiting_on_the_server_and_stays_invisible(server: PostgresServer):
     ledger = await open_ledger(server, **SHORT_TIMEOUTS)
-    commands = await gateway(ledger)
+    commands = await new_partition_owner(ledger)
     _, changes = await prepare_batch(commands)
     async with without_standby(server) as admin:
         with pytest.raises(OutcomeUnknown):
@@ -252,7 +252,7 @@ async def test_timed_out_commit_keeps_waiting_on_the_server_and_stays_invisible(
 async def test_commit_that_reached_only_the_primary_has_an_unknown_outcome(server: PostgresServer):
     """If the wait for the standby is cancelled, PostgreSQL reports success with a warning."""
     ledger = await open_ledger(server, statement_timeout_s=30.0)
-    commands = await gateway(ledger)
+    commands = await new_partition_owner(ledger)
     _, changes = await prepare_batch(commands)
     async with without_standby(server) as admin:
         committing = asyncio.create_task(ledger.commit(changes))
@@ -264,19 +264,19 @@ async def test_commit_that_reached_only_the_primary_has_an_unknown_outcome(serve
 
 
 async def test_primary_without_its_standbys_serves_reads_but_fails_the_barrier(server: PostgresServer):
-    """`barrier` checks that the server is still the primary, which needs a standby's confirmation."""
+    """`sync_reads` checks that the server is still the primary, which needs a standby's confirmation."""
     ledger = await open_ledger(server, **SHORT_TIMEOUTS)
     async with without_standby(server):
         assert await ledger.head(0) is None
         with pytest.raises(Unavailable, match="still the primary"):
-            await ledger.barrier()
-    await ledger.barrier()
+            await ledger.sync_reads()
+    await ledger.sync_reads()
     await ledger.close()
 
 
 async def test_a_cancelled_statement_sends_no_cancel_request(server: PostgresServer):
     """The connection is dropped instead, and the statement keeps running on the server."""
-    link = await connect(settings_of(server, PROCESSING), "quiet", ("127.0.0.1", server.port), ANY_AGE)
+    link = await connect(settings_of(server, PROCESSING), "quiet", ("127.0.0.1", server.port), ANY_RECENCY)
     pid = link.connection.get_server_pid()
     sleeping = asyncio.create_task(link.connection.execute("SELECT pg_sleep(60)"))
     async with superuser(server) as admin:
@@ -312,22 +312,22 @@ class RecordingMeters:
     """A fake that records the pool's connection and call metrics."""
 
     def __init__(self) -> None:
-        self.connected_s: list[float] = []
-        self.failed: list[bool] = []
+        self.connect_durations_s: list[float] = []
+        self.connection_timeout_flags: list[bool] = []
         self.calls: list[tuple[bool, float, float]] = []
-        self.calls_failed: list[bool] = []
+        self.unknown_outcome_flags: list[bool] = []
 
     def connected(self, seconds: float) -> None:
-        self.connected_s.append(seconds)
+        self.connect_durations_s.append(seconds)
 
     def connection_failed(self, timed_out: bool) -> None:
-        self.failed.append(timed_out)
+        self.connection_timeout_flags.append(timed_out)
 
     def called(self, writing: bool, waited_s: float, seconds: float) -> None:
         self.calls.append((writing, waited_s, seconds))
 
     def call_failed(self, unknown: bool) -> None:
-        self.calls_failed.append(unknown)
+        self.unknown_outcome_flags.append(unknown)
 
 
 async def test_missing_primary_raises_unavailable_naming_each_host(server: PostgresServer):
@@ -340,9 +340,9 @@ async def test_missing_primary_raises_unavailable_naming_each_host(server: Postg
             with pytest.raises(Unavailable) as raised:
                 await postgres.check()
             assert hung in str(raised.value) and closed in str(raised.value)
-    assert meters.failed == [True, True]
-    assert meters.connected_s == []
-    assert meters.calls_failed == [False, False]
+    assert meters.connection_timeout_flags == [True, True]
+    assert meters.connect_durations_s == []
+    assert meters.unknown_outcome_flags == [False, False]
     assert meters.calls == []
     await postgres.close()
 
@@ -356,8 +356,8 @@ async def test_pool_limits_its_connections_and_reports_timings(server: PostgresS
     counts = await asyncio.gather(
         *(postgres.read(lambda connection: connection.fetchval(query, postgres.session)) for _ in range(12))
     )
-    assert max(counts) == 3 == len(meters.connected_s) == postgres.connections[0]
-    assert all(0 < seconds < 20 for seconds in meters.connected_s)
+    assert max(counts) == 3 == len(meters.connect_durations_s) == postgres.connections[0]
+    assert all(0 < seconds < 20 for seconds in meters.connect_durations_s)
     assert [writing for writing, *_ in meters.calls] == [False] * 12
     assert all(seconds >= 0.05 for *_, seconds in meters.calls)
     assert max(waited_s for _, waited_s, _ in meters.calls) > 0.05, "the fourth call should have waited"
@@ -380,7 +380,7 @@ async def test_exhausted_pool_raises_unavailable(server: PostgresServer):
 async def test_connections_terminated_by_the_server_are_replaced(
     server: PostgresServer, ledger: ClosingLedger
 ):
-    commands = await gateway(ledger)
+    commands = await new_partition_owner(ledger)
     async with superuser(server) as admin:
         await end_sessions(admin, ledger)
 
@@ -398,7 +398,7 @@ async def test_connections_terminated_by_the_server_are_replaced(
 async def standby(server: PostgresServer, engine_tools: Tools) -> AsyncIterator[PostgresServer]:
     """A streaming replica of the server."""
     with directory_for("standby") as directory:
-        account = unprivileged()
+        account = unprivileged_account()
         account.chown(directory)
         node = PostgresNode("standby", "127.0.0.1", free_port(), directory)
         backup_command = [
@@ -439,7 +439,7 @@ async def test_standby_is_used_only_after_promotion_and_the_old_primary_never_ag
             await standby_ledger.head(0)
         ledger = await open_ledger(server, hosts=(new_address, old_address))
         cleanup.push_async_callback(ledger.close)
-        await gateway(ledger)
+        await new_partition_owner(ledger)
         assert connections_of(ledger).primary == old_address
         async with superuser(standby) as admin:
             assert await admin.fetchval("SELECT pg_promote()")
@@ -454,9 +454,9 @@ async def test_standby_is_used_only_after_promotion_and_the_old_primary_never_ag
         pool = connections_of(standby_ledger)
         primary = await find_primary(pool.settings, "probe", pool.settings.addresses())
         primary.drop()
-        assert primary.age.timeline == 2
+        assert primary.recency.timeline == 2
         with pytest.raises(Unavailable, match="not the primary"):
-            await find_primary(pool.settings, "probe", [(server.host, server.port)], primary.age)
+            await find_primary(pool.settings, "probe", [(server.host, server.port)], primary.recency)
 
 
 @asynccontextmanager
@@ -491,7 +491,7 @@ async def test_the_list_of_changes_misses_nothing_in_a_failover(
         superuser(server) as old_primary,
         superuser(standby) as new_primary,
     ):
-        events = [await platform.open_event(**ROOMY) for _ in range(4)]
+        events = [await platform.open_event(**AMPLE_CAPACITY) for _ in range(4)]
         await sell_while_reading(platform, reader, events, range(12))
         written_lsn = await old_primary.fetchval("SELECT pg_current_wal_insert_lsn()")
         await old_primary.execute("SELECT pg_switch_wal()")
@@ -516,7 +516,9 @@ async def test_page_of_facts_reads_about_as_many_blocks_with_ten_times_the_data(
         for name, value in settings_of(server, REGISTRATION).session_settings().items():
             await connection.execute("SELECT set_config($1, $2, false)", name, value)
         await connection.execute("SET statement_timeout = 0; TRUNCATE ledger.facts, ledger.decisions")
-        await connection.execute(f"PREPARE page AS {queries._FACTS_OF}; EXECUTE page('7', 0, 1, 50)")
+        await connection.execute(
+            f"PREPARE page AS {queries._FACTS_OF_ORGANIZER}; EXECUTE page('7', 0, 1, 50)"
+        )
         for first, last in ((1, 5_000), (5_001, 50_000)):
             await connection.execute(f"""
                 INSERT INTO ledger.facts SELECT 0, seq, 'x' FROM generate_series({first}, {last}) AS seq;

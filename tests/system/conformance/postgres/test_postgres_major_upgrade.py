@@ -12,7 +12,7 @@ from tests.support.conformance.postgres_faults import until
 from tests.support.engines import directory_for, free_port, running
 from veltrix.adapters.postgres import Postgres, PostgresSettings
 from veltrix.lab.cluster.postgres import init_command, start_command
-from veltrix.lab.cluster.tools import Account, Tools, unprivileged
+from veltrix.lab.cluster.tools import Account, Tools, unprivileged_account
 from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode
 from veltrix.ports.errors import Unavailable
 
@@ -31,7 +31,7 @@ async def run(account: Account, directory: Path, command: list[str]) -> None:
 async def test_a_running_process_finds_the_upgraded_server(engine_tools: Tools):
     """`pg_upgrade` goes back to timeline 1. A process that knows the old server, on timeline 2, uses the new
     one without a restart, and never returns to the old one."""
-    account = unprivileged()
+    account = unprivileged_account()
     port = free_port()
     pool = None
 

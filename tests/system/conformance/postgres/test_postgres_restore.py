@@ -21,7 +21,7 @@ from veltrix.lab.cluster.tools import Tools
 from veltrix.ops.cluster_files.postgres import SUPERUSER
 from veltrix.ports.ledger import Term
 
-DATABASES = {"veltrix": False, "veltrix_vault": True}
+IS_VAULT_BY_DATABASE = {"veltrix": False, "veltrix_vault": True}
 """Whether each database is the vault, which stores the encryption keys."""
 
 
@@ -35,7 +35,7 @@ async def server(engine_tools: Tools) -> AsyncIterator[PostgresServer]:
 async def prepare_databases(settings: PostgresSettings) -> list[str]:
     """Create roles and migrate, like `veltrix cluster prepare`, and return the steps taken."""
     steps = await create_roles(settings)
-    for database, vault in DATABASES.items():
+    for database, vault in IS_VAULT_BY_DATABASE.items():
         steps += await migrate(replace(settings, user=OWNER, database=database), vault=vault)
     return steps
 
@@ -67,7 +67,7 @@ async def test_prepare_restores_owners_and_privileges_after_pg_restore(
         assert (process.returncode != 0) == fails, errors.decode()
 
     async def read_schemas() -> Mapping[str, object]:
-        return {database: await catalogue(server, database) for database in DATABASES}
+        return {database: await catalogue(server, database) for database in IS_VAULT_BY_DATABASE}
 
     async def take_over(term: Term) -> int:
         """Take ownership of partition 0, which needs the processing role's write privileges."""
@@ -80,15 +80,15 @@ async def test_prepare_restores_owners_and_privileges_after_pg_restore(
     await prepare_databases(settings)
     await take_over(TERM)
     before = await read_schemas()
-    for database in DATABASES:
+    for database in IS_VAULT_BY_DATABASE:
         await run_tool("pg_dump", "--format=custom", f"--file={tmp_path / database}", database)
     for number, (options, new_server) in enumerate([([], False), ([], True), (["--no-privileges"], False)]):
-        for database in DATABASES:
+        for database in IS_VAULT_BY_DATABASE:
             await run_tool("dropdb", database)
         if new_server:
             for role in ROLES:
                 await execute(server, "postgres", f"DROP ROLE {role}")
-        for database in DATABASES:
+        for database in IS_VAULT_BY_DATABASE:
             await run_tool("createdb", database)
             await run_tool(
                 "pg_restore", *options, f"--dbname={database}", str(tmp_path / database), fails=new_server
@@ -98,4 +98,4 @@ async def test_prepare_restores_owners_and_privileges_after_pg_restore(
         assert await prepare_databases(settings) == []
         await take_over(Term(epoch=1, revision=TERM.revision + number + 1))
         schema = await examine_schema(replace(settings, user=PROCESSING), vault=False)
-        assert (schema.steps, schema.constraints) == ((), ())
+        assert (schema.pending_changes, schema.missing_constraints) == ((), ())

@@ -15,8 +15,8 @@ from pathlib import Path
 import asyncpg
 import pytest
 
-from tests.support.conformance.batches import gateway, rows
-from tests.support.conformance.notice_examples import LEASE_MS, notice, result
+from tests.support.conformance.batches import ledger_rows, new_partition_owner
+from tests.support.conformance.notice_examples import LEASE_MS, attempt_result, notice
 from tests.support.conformance.on_postgres import (
     PLATFORM,
     VAULT,
@@ -55,7 +55,7 @@ from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.ports.access import ApiKey
 from veltrix.ports.errors import Mismatch, Rejected
-from veltrix.ports.notification.notices import NoticeStatus, Planned
+from veltrix.ports.notification.notices import NoticeStatus, PlannedNotices
 
 MIGRATE_SCRIPT = """
 import asyncio, sys
@@ -129,7 +129,7 @@ async def test_release_accepts_a_newer_schema_with_additions_but_not_removals(
     await migrate_as_future_release(addition, oldest=files.oldest_compatible)
     assert await migrate(empty_database, vault=False) == []
     schema = await examine_schema(empty_database, vault=False)
-    assert (schema.step, schema.steps) == ("p9998", ())
+    assert (schema.step, schema.pending_changes) == ("p9998", ())
     await migrate_as_future_release(addition, removal, oldest="p9998")
     with pytest.raises(Mismatch, match="p9999"):
         await migrate(empty_database, vault=False)
@@ -229,13 +229,15 @@ async def test_each_role_has_the_privileges_that_its_service_needs(server: Postg
         )
     }
     try:
-        commands = await gateway(ClosingLedger(pools[PROCESSING, PLATFORM]))
+        commands = await new_partition_owner(ClosingLedger(pools[PROCESSING, PLATFORM]))
         registered = await commands.create_registration(await commands.create())
         for role in (REGISTRATION, NOTIFICATION, AUDIT):
             ledger = PostgresLedger(pools[role, PLATFORM])
             assert await ledger.registration(registered.id) == registered
-            await ledger.barrier()
-            assert await rows(ClosingLedger(pools[role, PLATFORM])) == await rows(commands.ledger)
+            await ledger.sync_reads()
+            assert await ledger_rows(ClosingLedger(pools[role, PLATFORM])) == await ledger_rows(
+                commands.ledger
+            )
         access = SqlAccess(PostgresTables(pools[REGISTRATION, PLATFORM]))
         await access.add(ApiKey("a", "o", frozenset(), "h", created_ms=1))
         assert (await PostgresNotices(pools[NOTIFICATION, PLATFORM]).position(0)) == 0
@@ -275,7 +277,7 @@ async def test_constraints_reject_overselling_and_duplicates_even_from_a_superus
     server: PostgresServer, tmp_path: Path, constraint: str
 ):
     ledger = ClosingLedger(await open_pool(tmp_path, server, PROCESSING))
-    commands = await gateway(ledger)
+    commands = await new_partition_owner(ledger)
     await commands.create_registration(await commands.create())
     await ledger.close()
     async with superuser(server) as admin:
@@ -295,7 +297,7 @@ async def test_status_counters_match_the_rows_after_concurrent_dispatch(
         for step in range(12):
             claimed = await store.claim(now_ms=1_000 + step * LEASE_MS, limit=5, lease_ms=LEASE_MS)
             results = [
-                result(claim, statuses[(index + step) % 7], 10**9 if index else None)
+                attempt_result(claim, statuses[(index + step) % 7], 10**9 if index else None)
                 for index, claim in enumerate(claimed[: 2 + number])
             ]
             await store.finish(results)
@@ -305,14 +307,14 @@ async def test_status_counters_match_the_rows_after_concurrent_dispatch(
             partition=0,
             after_seq=seq - 1,
             upto_seq=seq,
-            planned=Planned([notice(seq, f"p{n}") for n in range(20)]),
+            planned=PlannedNotices([notice(seq, f"p{n}") for n in range(20)]),
         )
     await asyncio.gather(*(dispatch(number, store) for number, store in enumerate(stores)))
     await stores[0].record(
         partition=0,
         after_seq=4,
         upto_seq=5,
-        planned=Planned([notice(5, "p1")], erased=[("evt", f"p{n}") for n in range(5)]),
+        planned=PlannedNotices([notice(5, "p1")], erased=[("evt", f"p{n}") for n in range(5)]),
     )
     async with superuser(server) as admin:
         status_rows = await admin.fetch("SELECT status, count(*) FROM notification.notices GROUP BY status")
@@ -335,7 +337,7 @@ async def test_claim_skips_notices_locked_by_another_dispatcher(server: Postgres
         partition=0,
         after_seq=0,
         upto_seq=1,
-        planned=Planned([notice(1, f"person-{number}") for number in range(10)]),
+        planned=PlannedNotices([notice(1, f"person-{number}") for number in range(10)]),
     )
     async with superuser(server) as admin, admin.transaction():
         locked_rows = await admin.fetch(CLAIM_FOUR_NOTICES)

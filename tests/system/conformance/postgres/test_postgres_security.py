@@ -30,7 +30,7 @@ from veltrix.adapters.postgres.connections import find_primary
 from veltrix.adapters.postgres.inspection import inspect_servers
 from veltrix.adapters.postgres.roles import OWNER, PROCESSING, scram_verifier
 from veltrix.lab.cluster import postgres
-from veltrix.lab.cluster.tools import EngineMissing, Tools, unprivileged
+from veltrix.lab.cluster.tools import EngineMissing, Tools, unprivileged_account
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Term
 
@@ -57,7 +57,7 @@ def tls_settings(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSe
     with directory_for("postgres-tls") as directory:
         node = postgres.PostgresNode("postgres", "127.0.0.1", free_port(), directory)
         try:
-            account = unprivileged()
+            account = unprivileged_account()
             account.chown(directory)
             initdb = account.wrap_command(postgres.init_command(engine_tools, node))
             files = {"ssl_ca_file": authority.file}

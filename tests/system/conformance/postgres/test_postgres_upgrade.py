@@ -160,11 +160,11 @@ async def test_service_roles_can_see_pending_migrations(old_database: PostgresSe
     files = sql_files(vault=vault)
     service = replace(old_database, user=REGISTRATION if vault else AUDIT)
     schema = await examine_schema(service, vault=vault)
-    assert (schema.step, schema.constraints) == (files.released, ())
-    assert schema.steps[: len(files.migrations)] == tuple(file.name for file in files.migrations)
+    assert (schema.step, schema.missing_constraints) == (files.baseline_step, ())
+    assert schema.pending_changes[: len(files.migrations)] == tuple(file.name for file in files.migrations)
     await migrate(old_database, vault=vault)
     schema = await examine_schema(service, vault=vault)
-    assert (schema.step, schema.steps, schema.constraints) == (files.newest, (), ())
+    assert (schema.step, schema.pending_changes, schema.missing_constraints) == (files.newest, (), ())
 
 
 @pytest.mark.parametrize("kind", ["platform"])
@@ -224,7 +224,7 @@ async def test_a_database_from_before_the_release_is_refused(
     old_database: PostgresSettings, kind: str, postgres_server: PostgresServer
 ):
     """Migrations from before 0.1.0 were removed, so the error names the version that has them."""
-    released_version = sql_files(vault=kind == "vault").released
+    released_version = sql_files(vault=kind == "vault").baseline_step
     prerelease_version = f"{released_version[0]}0000"
     await execute(
         postgres_server,

@@ -6,7 +6,7 @@ import json
 
 from tests.support.browser import browser
 from tests.support.console.browsing import running_console
-from tests.support.console.passkeys import send
+from tests.support.console.passkeys import submit_credential
 from tests.support.platform import fast_settings
 from tests.support.serving import served
 from veltrix.console.common.sessions import Profile
@@ -32,7 +32,7 @@ async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
             await sign_ins.members.save(member)
             await tab.emulate(width=1280, dark=False, language="en")
             await tab.plug_in_authenticator()
-            await tab.open(f"{url}/console/sign-in/{await sign_ins.link(member.id)}")
+            await tab.open(f"{url}/console/sign-in/{await sign_ins.create_link(member.id)}")
             await tab.follow("Sign in")
             await tab.open(f"{url}/console/account")
             await tab.open_dialog(ACCOUNT["add_passkey"])
@@ -48,18 +48,20 @@ async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
             credential = await tab.run(CAPTURE_CREDENTIAL)
             forged = json.loads(credential)
             forged["response"]["signature"] = forged["response"]["signature"][:-4] + "AAAA"
-            assert (await send(platform, json.dumps(forged))).status_code == 400
-            assert (await send(platform, credential)).status_code == 400, "the challenge is already used"
+            assert (await submit_credential(platform, json.dumps(forged))).status_code == 400
+            assert (await submit_credential(platform, credential)).status_code == 400, (
+                "the challenge is already used"
+            )
             credential = await tab.run(CAPTURE_CREDENTIAL)
-            assert (await send(platform, credential)).url.path == "/console"
-            assert (await send(platform, credential)).status_code == 400
+            assert (await submit_credential(platform, credential)).url.path == "/console"
+            assert (await submit_credential(platform, credential)).status_code == 400
             await tab.open(f"{url}/console/sign-in")
             await tab.follow(texts("en", "console")["sign_in"]["passkey"])
             assert await tab.run("location.pathname") == "/console"
             await tab.open(f"{url}/console/account")
             await tab.click("More: Old <laptop>")
             await tab.follow(ACCOUNT["remove"])
-            assert (await send(platform, await capture_credential(tab, url))).status_code == 400
+            assert (await submit_credential(platform, await capture_credential(tab, url))).status_code == 400
             assert tab.errors == []
 
 

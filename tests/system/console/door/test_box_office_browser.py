@@ -8,7 +8,7 @@ from tests.support.browser import browser
 from tests.support.console.browsing import running_console
 from tests.support.console.door_page import scan, wait_on_page
 from tests.support.console.in_browser import check_page
-from tests.support.platform import person
+from tests.support.platform import order_body
 from tests.support.seats import THEATRE
 from tests.support.serving import served
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -129,7 +129,7 @@ async def test_check_in_names_the_table_of_a_guest(tmp_path):
             event = await platform.open_event(
                 payment={"at_door": True}, pools=[{"key": "main", "capacity": 8}], hall="[main]\n#5: 1-8"
             )
-            (ticket,) = (await platform.register(event, person())).json()["registration"]["seats"]
+            (ticket,) = (await platform.register(event, order_body())).json()["registration"]["seats"]
             await open_box_office(tab, platform, url, event)
             await tab.follow("Check-in")
             await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")

@@ -14,9 +14,9 @@ from tests.support.console.browsing import running_console
 from tests.support.console.door_page import register_tickets, result_of, scan, wait_on_page
 from tests.support.console.door_payments import TWENTY_SEATS, payment_of
 from tests.support.console.in_browser import check_page
-from tests.support.platform import EVENT, person
-from tests.support.series.bookings import book, booking, open_dates
-from tests.support.series.date_changes import registration
+from tests.support.platform import EVENT, order_body
+from tests.support.series.bookings import book, booking_body, open_dates
+from tests.support.series.date_changes import fetch_registration
 from tests.support.serving import served
 from tests.support.site.conference import ACCOUNT
 from veltrix.domain import limits
@@ -53,7 +53,9 @@ async def test_cash_payment_checks_a_guest_in_online_and_offline(tab):
         event = await platform.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **TWENTY_SEATS)
         (ada,) = await register_tickets(platform, event, "Ada", payment="at_door")
         unpaid_ids = [
-            (await platform.register(event, person(name, payment="transfer"))).json()["registration"]["id"]
+            (await platform.register(event, order_body(name, payment="transfer"))).json()["registration"][
+                "id"
+            ]
             for name in ("Eve", "Bob")
         ]
         await open_check_in(tab, platform, url, event)
@@ -96,7 +98,7 @@ async def test_cash_for_a_whole_course_works_offline_and_can_be_undone(tab):
         )
         links = {}
         for name in ("Ada", "Bob"):
-            dates = (await book(platform, booking(events, name, payment="at_door"))).json()["dates"]
+            dates = (await book(platform, booking_body(events, name, payment="at_door"))).json()["dates"]
             links[name] = [date["link"] for date in dates]
         await open_check_in(tab, platform, url, events[0])
         message = ""
@@ -125,14 +127,14 @@ async def test_cash_for_a_whole_course_works_offline_and_can_be_undone(tab):
         await wait_on_page(tab, "document.querySelector('[data-part=state]').textContent === 'Online'")
         for name, paid in (("Ada", 0), ("Bob", 2500)):
             for link in links[name]:
-                payment = await payment_of(platform, (await registration(platform, link))["id"])
+                payment = await payment_of(platform, (await fetch_registration(platform, link))["id"])
                 assert payment == ("confirmed", paid, 2500 - paid)
 
 
 async def test_payment_from_search_does_not_check_in_and_undo_asks_for_confirmation(tab):
     async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(payment={"at_door": True}, **TWENTY_SEATS)
-        response = await platform.register(event, person("Ada", seats=2, payment="at_door"))
+        response = await platform.register(event, order_body("Ada", seats=2, payment="at_door"))
         registration = response.json()["registration"]["id"]
         await open_check_in(tab, platform, url, event)
         await search_guest(tab, "Ada")
@@ -163,7 +165,7 @@ async def test_undoing_a_sale_or_cash_payment_also_undoes_the_check_in(tab):
     async with running_console() as (platform, _, _), served(platform) as url:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **TWENTY_SEATS)
-        unpaid_id = (await platform.register(event, person("Eve", payment="transfer"))).json()[
+        unpaid_id = (await platform.register(event, order_body("Eve", payment="transfer"))).json()[
             "registration"
         ]["id"]
         await open_check_in(tab, platform, url, event)
@@ -227,7 +229,7 @@ async def test_ticket_of_another_event_shows_no_guest_name(tab):
 async def test_amount_due_says_how_many_tickets_it_covers(tab):
     async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(payment={"at_door": True}, **TWENTY_SEATS)
-        response = await platform.register(event, person("Ada", seats=2, payment="at_door"))
+        response = await platform.register(event, order_body("Ada", seats=2, payment="at_door"))
         await open_check_in(tab, platform, url, event)
         _, message = await scan(tab, response.json()["registration"]["seats"][0]["ticket"])
         assert "To pay: €50.00 for 2 tickets" in message
@@ -258,7 +260,7 @@ async def test_longest_names_fit_320_px_and_pass_accessibility_checks(tab):
             categories=[{"key": "std", "title": title, "price": price}],
             **TWENTY_SEATS,
         )
-        body = person(payment="at_door") | {"contact": {"name": long_name, "email": "ada@example.org"}}
+        body = order_body(payment="at_door") | {"contact": {"name": long_name, "email": "ada@example.org"}}
         code = (await platform.register(event, body)).json()["registration"]["seats"][0]["ticket"]
         await open_check_in(tab, platform, url, event)
         tab.errors.clear()
@@ -307,7 +309,7 @@ async def test_guests_with_the_same_name_are_shown_with_masked_addresses(tab):
     async with running_console() as (platform, _, _), served(platform) as url:
         event = await platform.open_event(**TWENTY_SEATS)
         for address in ("mia.schmidt", "mia87"):
-            body = person("Mia Schmidt")
+            body = order_body("Mia Schmidt")
             body["contact"]["email"] = f"{address}@example.org"
             assert (await platform.register(event, body)).status_code == 201
         await register_tickets(platform, event, "Mona")

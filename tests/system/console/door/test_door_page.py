@@ -23,7 +23,7 @@ from tests.support.console.door_page import register_tickets, result_of, scan, w
 from tests.support.console.in_browser import check_page
 from tests.support.console.photos import render_code
 from tests.support.names import EXAMPLES
-from tests.support.platform import person
+from tests.support.platform import order_body
 from tests.support.serving import served
 from veltrix.domain.credentials import ticket_url
 from veltrix.formatting.formats import amount
@@ -163,7 +163,7 @@ async def test_offline_check_in_decisions_match_the_server(tab):
             *await register_tickets(platform, event, "Ada"),
             *await register_tickets(platform, event, "Eve", category="vip"),
         ]
-        order = (await platform.register(event, person("Bob"))).json()
+        order = (await platform.register(event, order_body("Bob"))).json()
         codes.append(order["registration"]["seats"][0]["ticket"])
         await platform.public.post(f"/v1/registrations/{order['link']}/cancel", json={})
         phone, _ = await sign_in_phone(platform, browser_, event)

@@ -5,7 +5,7 @@ approval.
 from __future__ import annotations
 
 from tests.support.console.in_browser import check_page, served_console
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.texts import texts
 
 
@@ -15,8 +15,8 @@ async def test_organizer_declines_one_application_with_a_note_and_approves_anoth
     async with served_console() as (platform, url, sign_in_link):
         await tab.emulate(width=390, dark=False, language="en")
         event = await platform.open_event(needs_approval=True)
-        grace_link = (await platform.register(event, person("Grace"))).json()["link"]
-        ada_link = (await platform.register(event, person("Ada"))).json()["link"]
+        grace_link = (await platform.register(event, order_body("Grace"))).json()["link"]
+        ada_link = (await platform.register(event, order_body("Ada"))).json()["link"]
         await tab.open(sign_in_link)
         await tab.follow(labels["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/guests")

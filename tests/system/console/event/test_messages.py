@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.support.console.in_browser import check_page, served_console
-from tests.support.platform import person
+from tests.support.platform import order_body
 from veltrix.texts import texts
 
 WAIT_FOR_PREVIEW = """new Promise((done) => {
@@ -19,7 +19,7 @@ async def test_preview_shows_the_typed_text_as_the_chosen_recipient_gets_it(tab)
     async with served_console() as (platform, url, sign_in_link):
         await tab.emulate(width=390, dark=False, language="en")
         event = await platform.open_event()
-        grace_id = (await platform.register(event, person("Grace"))).json()["registration"]["id"]
+        grace_id = (await platform.register(event, order_body("Grace"))).json()["registration"]["id"]
         await tab.open(sign_in_link)
         await tab.follow(labels["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/messages")

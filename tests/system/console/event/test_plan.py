@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from tests.support.console.calibrator import HeldCalibrator
+from tests.support.console.calibrator import BlockingCalibrator
 from tests.support.console.in_browser import check_page, served_console
 from veltrix.adapters.isolation import Processes
 
 
 async def test_capacity_prediction_appears_without_a_reload_after_measuring(tab):
     """The fake calibrator's measurement of the server lasts until the test calls `finish`."""
-    calibrator = HeldCalibrator()
+    calibrator = BlockingCalibrator()
     async with served_console(calibrator=calibrator, isolation=Processes(max_concurrent=1)) as (
         platform,
         url,

@@ -9,7 +9,7 @@ from tests.payment_doubles.stripe import StripeDouble
 from tests.support.browser import browser
 from tests.support.console.in_browser import check_page, served_console
 from tests.support.payments.questions import StatementImporter, statement
-from tests.support.payments.transfers import TERMS, order_by_transfer
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
 from veltrix.adapters.payment_providers.stripe import Stripe
 
 DROP_FILE = """{{
@@ -23,7 +23,7 @@ DROP_FILE = """{{
 async def test_dropped_bank_file_is_previewed_recorded_and_its_unmatched_payment_assigned(tmp_path):
     """The statement has Ada's payment with its reference, a payment without a reference, and a bank fee."""
     async with served_console() as (platform, url, sign_in_link):
-        event, importer = await platform.open_event(**TERMS), StatementImporter(platform)
+        event, importer = await platform.open_event(**TRANSFER_PAYMENT), StatementImporter(platform)
         ada, bob = [await order_by_transfer(platform, event, name) for name in ("Ada", "Bob")]
         rows = (f"25.00,Ada,,{ada['payment']['reference']}", "9.00,Aunt,,a gift", "-5.00,,,fee")
         with browser(tmp_path) as tab:

@@ -9,11 +9,11 @@ from __future__ import annotations
 import pytest
 
 from tests.support.console.in_browser import check_page, served_console
-from tests.support.payments.transfers import TERMS
+from tests.support.payments.transfers import TRANSFER_PAYMENT
 from tests.support.platform import EVENT, new_idempotency_key
-from tests.support.series.date_changes import registration
+from tests.support.series.date_changes import fetch_registration
 from tests.support.series.passes import buy_pass
-from tests.support.series.series import create_weekly_series, dates
+from tests.support.series.series import create_weekly_series, fetch_dates
 from veltrix.texts import texts
 
 TIMES = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00", "returning": True}
@@ -32,23 +32,23 @@ async def test_course_and_pass_pages_fit_a_phone_and_are_accessible(tab, languag
         await tab.emulate(width=360, dark=False, language=language)
         await tab.open(sign_in_link)
         await tab.follow(texts(language, "console")["sign_in"]["button"])
-        event = await platform.open_event(**TIMES, **(TERMS | {"categories": EVENT["categories"]}))
+        event = await platform.open_event(**TIMES, **(TRANSFER_PAYMENT | {"categories": EVENT["categories"]}))
         series = await create_weekly_series(platform, event=event, only_together=True, changeable_until=24)
         offer = {"visits": 10, "price": {"amount_minor": 9000, "currency": "EUR"}}
         pass_event = (await platform.organizer.post(f"/v1/series/{series}/cards", json=offer)).json()["event"]
         pass_link = await buy_pass(platform, pass_event)
         form = {"ticket": "std", "key": new_idempotency_key(), "name": "Ada", "email": "ada@example.org"}
-        form |= {f"d.{date['event']}": "1" for date in await dates(platform, series)}
+        form |= {f"d.{date['event']}": "1" for date in await fetch_dates(platform, series)}
         booked = await platform.public.post(f"/e/acme/{series}/dates", data=form | {"payment": "at_door"})
         assert booked.status_code == 303, booked.text
         booking_path = booked.headers["location"].partition("?")[0]
         booking, pass_holder = (
-            await registration(platform, booking_path.removeprefix("/r/")),
-            await registration(platform, pass_link),
+            await fetch_registration(platform, booking_path.removeprefix("/r/")),
+            await fetch_registration(platform, pass_link),
         )
         draft = await platform.organizer.post("/v1/events", json=EVENT | {"slug": "draft"} | TIMES)
         draft_series = await create_weekly_series(platform, event=draft.json()["id"])
-        first_draft = (await dates(platform, draft_series))[0]["event"]
+        first_draft = (await fetch_dates(platform, draft_series))[0]["event"]
         for name, path in {
             "series": f"/console/series/{series}",
             "people": f"/console/series/{series}/attendees",

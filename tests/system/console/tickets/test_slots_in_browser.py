@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from tests.support.console.door_page import scan, wait_on_page
 from tests.support.console.in_browser import check_page, served_console
-from tests.support.slots import EVENING, MUSEUM, item, visit
+from tests.support.slots import EVENING, MUSEUM, programme_item, slot_order_body
 from veltrix.texts import texts
 
 
@@ -67,11 +67,11 @@ async def test_offline_check_in_validates_time_slots(tab):
     """The first scan uses the default list, the entrance. The later scans use lists of programme items."""
     async with served_console() as (platform, url, _):
         event = await platform.open_event(**MUSEUM)
-        registration = (await platform.register(event, visit("Ada", "entry/2", "tour/3"))).json()[
+        registration = (await platform.register(event, slot_order_body("Ada", "entry/2", "tour/3"))).json()[
             "registration"
         ]
         # Adding earlier slots must not change the time of the booked slot "entry/2".
-        earlier_programme = [item("entry", "18:00", "std", count=5), *MUSEUM["programme"][1:]]
+        earlier_programme = [programme_item("entry", "18:00", "std", count=5), *MUSEUM["programme"][1:]]
         (
             await platform.organizer.patch(f"/v1/events/{event}", json={"programme": earlier_programme})
         ).raise_for_status()

@@ -30,7 +30,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (home / "data").mkdir()
     RELEASES[0].unpack_embedded(home / "data")
     result = veltrix(home, "backup", home / "backups", "--data", home / "data")
-    assert result.code == 0, result.said
+    assert result.code == 0, result.output
     (backup,) = (home / "backups").iterdir()
     backup.rename(home / "backups" / "one")
     return home
@@ -65,7 +65,7 @@ def _is_written_by_restore(record: tuple[object, ...]) -> bool:
     return any(isinstance(value, bytes) and kind in value for value in record for kind in kinds)
 
 
-def dumps(data: Path) -> dict[str, str]:
+def sql_dumps(data: Path) -> dict[str, str]:
     """Return an SQL dump of each database file."""
     sql_by_file = {}
     for file in data.glob("*.db"):
@@ -83,7 +83,7 @@ def kill_points(changes: int, *, full: bool, samples: int = KILL_POINT_COUNT) ->
 
 def suggested_command(result: CommandResult) -> list[str]:
     """Return the command that an error message suggests, or an empty list."""
-    match = _COMMAND.search(result.said)
+    match = _COMMAND.search(result.output)
     return shlex.split(match[1]) if match else []
 
 
@@ -92,7 +92,7 @@ def follow_suggestions(home: Path, command: list[str], fallback: list[str]) -> C
     transcript = []
     for _ in range(5):
         result = veltrix(home, *command)
-        transcript.append(f"{command}: {result.code} {result.said}")
+        transcript.append(f"{command}: {result.code} {result.output}")
         if result.code == 0:
             return result
         command = suggested_command(result) or fallback
@@ -106,7 +106,7 @@ def test_a_restore_killed_anywhere_is_completed(home: Path, full: bool) -> None:
     data = home / "restored"
     original_command = ["restore", "--from", str(backup), "--data", str(data)]
     uninterrupted = veltrix(home, *original_command)
-    assert (uninterrupted.code, restorable_content(data, source)) == (0, original), uninterrupted.said
+    assert (uninterrupted.code, restorable_content(data, source)) == (0, original), uninterrupted.output
     next_commands = [
         original_command,
         ["restore", "--data", str(data)],
@@ -125,12 +125,12 @@ def test_a_first_start_killed_anywhere_is_completed_by_the_next(tmp_path: Path, 
     data = tmp_path / "data"
     serve_command = ["serve", "--data", str(data)]
     uninterrupted = veltrix(tmp_path, *serve_command)
-    assert uninterrupted.code == 0, uninterrupted.said
+    assert uninterrupted.code == 0, uninterrupted.output
     for change_number in kill_points(uninterrupted.changes, full=full, samples=START_KILL_POINT_COUNT):
         shutil.rmtree(data)
         assert veltrix(tmp_path, *serve_command, die_at=change_number).code == KILLED
         retry = veltrix(tmp_path, *serve_command)
-        assert retry.code == 0, f"killed before change {change_number}: {retry.said}"
+        assert retry.code == 0, f"killed before change {change_number}: {retry.output}"
 
 
 @pytest.mark.alike
@@ -148,18 +148,18 @@ def test_an_upgrade_killed_anywhere_is_completed_by_the_next_start(
     serve_command = ["serve", "--data", str(data), "--config", str(settings)]
     shutil.copytree(released_data, data)
     uninterrupted = veltrix(tmp_path, *serve_command)
-    assert uninterrupted.code == 0, uninterrupted.said
-    upgraded = dumps(data)
-    assert upgraded != dumps(released_data)
+    assert uninterrupted.code == 0, uninterrupted.output
+    upgraded = sql_dumps(data)
+    assert upgraded != sql_dumps(released_data)
     for change_number in kill_points(uninterrupted.changes, full=full, samples=START_KILL_POINT_COUNT):
         shutil.rmtree(data)
         shutil.copytree(released_data, data)
         assert veltrix(tmp_path, *serve_command, die_at=change_number).code == KILLED
         retry = veltrix(tmp_path, *serve_command)
-        assert retry.code == 0, f"killed before change {change_number}: {retry.said}"
-        assert dumps(data) == upgraded, f"killed before change {change_number}"
+        assert retry.code == 0, f"killed before change {change_number}: {retry.output}"
+        assert sql_dumps(data) == upgraded, f"killed before change {change_number}"
     audited = veltrix(tmp_path, "audit", "--data", data, "--config", settings)
-    assert audited.code == 0, audited.said
+    assert audited.code == 0, audited.output
 
 
 def test_a_backup_killed_anywhere_leaves_only_whole_ones(home: Path, tmp_path: Path, full: bool) -> None:
@@ -172,9 +172,9 @@ def test_a_backup_killed_anywhere_leaves_only_whole_ones(home: Path, tmp_path: P
     assert veltrix(home, *original_command).code == 0
     (first_backup,) = backups.iterdir()
     uninterrupted = veltrix(home, *original_command)  # also removes an old one
-    assert uninterrupted.code == 0, uninterrupted.said
-    assert "Removed 1 older" in uninterrupted.said, uninterrupted.said
-    assert not first_backup.exists(), uninterrupted.said
+    assert uninterrupted.code == 0, uninterrupted.output
+    assert "Removed 1 older" in uninterrupted.output, uninterrupted.output
+    assert not first_backup.exists(), uninterrupted.output
     for change_number in kill_points(uninterrupted.changes, full=full):
         assert veltrix(home, *original_command, die_at=change_number).code == KILLED
         complete = [backup for backup in backups.iterdir() if backup.suffix != ".incomplete"]

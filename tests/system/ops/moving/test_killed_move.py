@@ -45,9 +45,9 @@ async def test_killed_move_never_leaves_both_source_and_target_usable(
             break
         if not source_usable and not target_usable:
             refused = await asyncio.to_thread(veltrix, tmp_path, "serve", "--data", data.path)
-            assert f"veltrix move --data {data.path} --config {cluster.file}" in refused.said
-    assert result.code == 0, result.said
+            assert f"veltrix move --data {data.path} --config {cluster.file}" in refused.output
+    assert result.code == 0, result.output
     assert (source_usable, target_usable) == (False, True)
     repeated = await move()
-    assert repeated.code == 0, repeated.said
-    assert "was moved into this cluster before" in repeated.said, repeated.said
+    assert repeated.code == 0, repeated.output
+    assert "was moved into this cluster before" in repeated.output, repeated.output

@@ -46,10 +46,10 @@ from veltrix.encoding.wire import encode_command
 from veltrix.lab.cluster import etcd as etcd_engine
 from veltrix.lab.cluster.tools import Tools
 from veltrix.observability.metrics import NullMetrics
-from veltrix.ops.restoring.restore import adopt_log, held_notices, restore
+from veltrix.ops.restoring.restore import adopt_log, resolve_held_notices, restore
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.log import Log, Record
-from veltrix.ports.notification.notices import Notice, Planned
+from veltrix.ports.notification.notices import Notice, PlannedNotices
 from veltrix.ports.settings import SettingsDocument
 from veltrix.processing.service import ProcessingService
 
@@ -109,7 +109,7 @@ class EngineClients:
         )
         return key_id
 
-    async def decide(self) -> dict[int, str]:
+    async def process_log(self) -> dict[int, str]:
         """Process until everything is published or a partition stops.
 
         Return the failure reasons by partition.
@@ -127,13 +127,13 @@ class EngineClients:
             await service.start()
             try:
                 async with asyncio.timeout(WAIT_S):
-                    while not service.failed and not await self._settled(ledger):  # noqa: ASYNC110 - no signal
+                    while not service.failed and not await self._is_caught_up(ledger):  # noqa: ASYNC110 - no signal
                         await asyncio.sleep(0.05)
                 return dict(service.failed)
             finally:
                 await service.stop()
 
-    async def _settled(self, ledger: PostgresLedger) -> bool:
+    async def _is_caught_up(self, ledger: PostgresLedger) -> bool:
         for partition in range(self.log.identity.partitions):
             head = await ledger.head(partition)
             _, end = await self.log.bounds(partition)
@@ -141,11 +141,11 @@ class EngineClients:
                 return False
         return True
 
-    async def event(self, name: str) -> str:
+    async def create_event(self, name: str) -> str:
         """Create an event, append the command that opens it, and return its id."""
         ((hash_key, _),) = await (await self.vault("veltrix_registration")).reserve(1)
         await self.append_command(CreateEvent(event_spec(), hash_key), name=name)
-        assert await self.decide() == {}
+        assert await self.process_log() == {}
         (row,) = await self.cluster.sql("SELECT id FROM ledger.events")
         await self.append_command(OpenEvent(), str(row[0]))
         return str(row[0])
@@ -222,20 +222,20 @@ async def test_restore_replays_the_decisions_that_an_older_ledger_lacks(cluster:
     """
     database = cluster.config.postgres.database
     async with connect_engines(cluster) as clients:
-        event = await clients.event("a")
+        event = await clients.create_event("a")
         await clients.register(event, "anna")
-        assert await clients.decide() == {}
+        assert await clients.process_log() == {}
     await _copy_database(cluster, database, f"{database}_backup")
     async with connect_engines(cluster) as clients:
         for person in ("berta", "carla"):
             await clients.register(event, person)
-        assert await clients.decide() == {}
+        assert await clients.process_log() == {}
         facts = await _rows(cluster)
     await _copy_database(cluster, f"{database}_backup", database)
     await prepare(cluster.config, {})
     assert len(await _rows(cluster)) == len(facts) - 2
     async with connect_engines(cluster) as clients:
-        assert "veltrix restore" in (await clients.decide())[0]
+        assert "veltrix restore" in (await clients.process_log())[0]
         feed = await KafkaFeed.open(kafka_settings(cluster.config, "test"), listen=False)
         clients.stack.push_async_callback(feed.close)
         intake = LogCheck(clients.log, await clients.ledger("veltrix_registration"), feed)
@@ -268,30 +268,30 @@ async def test_restore_replays_the_decisions_that_an_older_ledger_lacks(cluster:
             for seq in (last_seq, last_seq + 1)
         ]
         await notices.record(
-            partition=0, after_seq=0, upto_seq=last_seq + 1, planned=Planned(pending_notices)
+            partition=0, after_seq=0, upto_seq=last_seq + 1, planned=PlannedNotices(pending_notices)
         )
         assert [
             claim.notice.seq for claim in await notices.claim(now_ms=10**15, limit=9, lease_ms=1_000)
         ] == [last_seq + 1]
-        assert await clients.decide() == {}
-    assert await held_notices(cluster.config, send=None) == 1
-    assert await held_notices(cluster.config, send=True) == 1
+        assert await clients.process_log() == {}
+    assert await resolve_held_notices(cluster.config, send=None) == 1
+    assert await resolve_held_notices(cluster.config, send=True) == 1
     await _execute_as_superuser(cluster, f"DROP DATABASE {database}_backup")
 
 
 async def test_vault_with_erased_keys_is_refused_until_restore_destroys_them_again(cluster: Cluster) -> None:
     vault_database = cluster.config.postgres.vault_database
     async with connect_engines(cluster) as clients:
-        event = await clients.event("v")
+        event = await clients.create_event("v")
         anna_key_id, berta_key_id = (
             await clients.register(event, "anna"),
             await clients.register(event, "berta"),
         )
-        assert await clients.decide() == {}
+        assert await clients.process_log() == {}
     await _copy_database(cluster, vault_database, f"{vault_database}_backup")
     async with connect_engines(cluster) as clients:
         await clients.append_command(ErasePerson("anna"), event)
-        assert await clients.decide() == {}
+        assert await clients.process_log() == {}
         vault_client = await clients.vault("veltrix_registration")
         assert list(await vault_client.keys([anna_key_id, berta_key_id])) == [berta_key_id]
         await require_erased_keys_destroyed(
@@ -321,9 +321,9 @@ async def test_recreated_topic_is_refused_until_adopted_as_a_new_log_generation(
     cluster: Cluster, kafka_broker: str
 ) -> None:
     async with connect_engines(cluster) as clients:
-        event = await clients.event("n")
+        event = await clients.create_event("n")
         await clients.register(event, "anna")
-        assert await clients.decide() == {}
+        assert await clients.process_log() == {}
     await _delete_topics(kafka_broker, kafka_settings(cluster.config, "test").commands)
     assert "restore --new-log" in (await prepare(cluster.config, {}))["etcd"][-1]
     with pytest.raises(Mismatch, match="restore --new-log"):
@@ -337,7 +337,7 @@ async def test_recreated_topic_is_refused_until_adopted_as_a_new_log_generation(
         _, end = await clients.log.bounds(0)  # after the restore's own commands
         assert end > first_offset(1)
         await clients.register(event, "berta")
-        assert await clients.decide() == {}
+        assert await clients.process_log() == {}
     rows = await cluster.sql("SELECT person, arrival FROM ledger.registrations ORDER BY arrival")
     assert [person for person, _ in rows] == ["anna", "berta"]
     (row,) = await cluster.sql("SELECT next_offset FROM ledger.partitions WHERE partition = 0")
@@ -352,14 +352,14 @@ async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
     """The restored etcd issues ownership terms below those in the ledger."""
     async with connect_engines(cluster) as clients:
         await clients.append_command(CreateEvent(event_spec(), "key_hash"))
-        assert await clients.decide() == {}
+        assert await clients.process_log() == {}
         with directory_for("etcd-restored") as directory:
             snapshot = directory / "snapshot"
             _etcdctl(engine_tools, etcd_server, "snapshot", "save", str(snapshot))
             for number in range(200):  # advance etcd's revision past the snapshot
                 await clients.etcd.run(clients.etcd.txn, [], [put(f"{clients.etcd.prefix}/{number}", b"")])
             await clients.append_command(OpenEvent(), "evt_nobody")
-            assert await clients.decide() == {}
+            assert await clients.process_log() == {}
             port, peer = free_port(), free_port()
             member = etcd_engine.EtcdMember("etcd", "127.0.0.1", port, peer, directory)
             _etcdctl(
@@ -374,10 +374,10 @@ async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
                 restored_cluster = replace(cluster, config=replace(cluster.config, etcd=restored_etcd))
                 async with connect_engines(restored_cluster) as restored_clients:
                     await restored_clients.append_command(OpenEvent(), "evt_nobody")
-                    failure = (await restored_clients.decide())[0]
+                    failure = (await restored_clients.process_log())[0]
                     assert "veltrix cluster epoch raise --to 2" in failure
                     assert await restored_clients.etcd.run(raise_epoch, restored_clients.etcd, 2) == 2
-                    assert await restored_clients.decide() == {}
+                    assert await restored_clients.process_log() == {}
     (row,) = await cluster.sql("SELECT epoch, next_offset FROM ledger.partitions WHERE partition = 0")
     assert row == (2, 3)  # the raised epoch, and three decided commands
 
@@ -500,7 +500,7 @@ async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
     """
     async with connect_engines(cluster) as clients:
         await clients.etcd.run(raise_epoch, clients.etcd, 5)
-        event = await clients.event("e")
+        event = await clients.create_event("e")
         etcd_settings, pinned_settings = (
             EtcdClusterSettings(clients.etcd),
             SettingsDocument(version=1, values={"processing.rules_version": 12}),
@@ -523,7 +523,7 @@ async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
     assert json.loads((await cluster.veltrix("cluster", "epoch", "raise", "--json"))[1]) == {"epoch": 6}
     async with connect_engines(cluster) as clients:
         await clients.register(event, "anna")
-        assert await clients.decide() == {}
+        assert await clients.process_log() == {}
 
 
 def _etcdctl(tools: Tools, endpoint: str, *arguments: str) -> None:

@@ -34,12 +34,12 @@ async def test_single_machine_is_fit_for_production_only_with_a_recent_backup(tm
             loaded.config, tmp_path / "backups", keys=None, keep=None, step=lambda *_: None
         )
         verdict = await examine(loaded)
-        assert verdict.good, verdict.findings
+        assert verdict.is_production_ready, verdict.findings
         os.utime(tmp_path / "data" / LATEST_BACKUP, (0, 0))
-        assert not (await examine(loaded)).good
+        assert not (await examine(loaded)).is_production_ready
         os.utime(tmp_path / "data" / LATEST_BACKUP)
         shutil.rmtree(report.directory)
-        assert not (await examine(loaded)).good
+        assert not (await examine(loaded)).is_production_ready
 
 
 async def test_unprepared_single_node_engines_are_reported_as_incomplete_and_not_redundant(

@@ -6,7 +6,7 @@ a reason and a remedy.
 
 from __future__ import annotations
 
-from veltrix.ops.findings import State, advice, danger, of_findings, unknown
+from veltrix.ops.findings import State, advice, danger, results_from_findings, unknown
 
 
 def test_production_only_findings_are_warnings_and_duplicates_are_dropped():
@@ -22,6 +22,6 @@ def test_production_only_findings_are_warnings_and_duplicates_are_dropped():
         danger("clock_skew", "the other clock", "9 s", "why", "NTP"),
         danger("topic_missing", "the topic of facts", "missing", "why", "prepare"),
     ]
-    checks = of_findings([*findings, *findings])
+    checks = results_from_findings([*findings, *findings])
     expected = [State.WARNING, State.FAILED, State.FAILED, State.WARNING, State.FAILED, State.FAILED]
     assert [check.state for check in checks] == expected

@@ -37,9 +37,9 @@ async def test_single_member_is_the_only_finding_about_a_healthy_etcd(etcd_serve
     assert codes(judge_etcd(config, inspection)) == {"etcd_members"}
     (server,) = inspection.servers
     assert server.version.startswith("3.")
-    assert server.leads
+    assert server.is_leader
     assert server.clock_ahead_s == 0.0
-    assert inspection.least_lease_s == 1
+    assert inspection.min_lease_ttl_s == 1
 
 
 async def test_unreachable_endpoint_is_reported_and_the_other_is_still_checked(etcd_server):

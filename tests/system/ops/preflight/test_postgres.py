@@ -17,7 +17,7 @@ from tests.support.preflight.postgres import postgres_findings
 from tests.support.preflight.valid_config import codes, describe_findings, load_valid_config
 from veltrix.adapters.postgres import Postgres, PostgresSettings, create_roles, migrate
 from veltrix.adapters.postgres.inspection import inspect_servers
-from veltrix.ops.preflight.postgres import judge_pools, judge_postgres, processes_seen
+from veltrix.ops.preflight.postgres import count_connected_processes, judge_pools, judge_postgres
 
 INSPECT_TIMEOUT_S = 10.0
 DATABASE = "readiness"
@@ -48,7 +48,7 @@ async def settings(postgres_server):
 
 
 @asynccontextmanager
-async def altered(settings, statement, undo):
+async def temporary_change(settings, statement, undo):
     """Execute `statement` before the block and `undo` after it."""
     ((host, port),) = settings.addresses()
     connection = await asyncpg.connect(host=host, port=port, user=settings.user, database=settings.database)
@@ -77,7 +77,7 @@ async def test_superuser_and_owner_are_reported_as_powerful_but_service_roles_ar
 
 async def test_service_role_with_createrole_is_reported(settings):
     role = "veltrix_notification"
-    async with altered(settings, f"ALTER ROLE {role} CREATEROLE", f"ALTER ROLE {role} NOCREATEROLE"):
+    async with temporary_change(settings, f"ALTER ROLE {role} CREATEROLE", f"ALTER ROLE {role} NOCREATEROLE"):
         findings = await findings_for(replace(settings, user=role))
     assert describe_findings(findings, "powerful_role") == [f"the role {role} (ledger): createrole"]
 
@@ -116,7 +116,9 @@ async def test_single_asynchronous_server_without_fsync_is_reported(settings):
 
 async def test_role_that_overrides_synchronous_commit_is_reported(settings):
     weaken_commit = "ALTER ROLE veltrix_registration SET synchronous_commit = 'local'"
-    async with altered(settings, weaken_commit, "ALTER ROLE veltrix_registration RESET synchronous_commit"):
+    async with temporary_change(
+        settings, weaken_commit, "ALTER ROLE veltrix_registration RESET synchronous_commit"
+    ):
         findings = await findings_for(settings)
     assert any(
         "for veltrix_registration" in message and "local" in message
@@ -128,7 +130,7 @@ async def test_role_is_reported_until_it_has_a_statement_timeout(settings):
     set_timeout = "ALTER ROLE veltrix_audit SET statement_timeout = '60s'"
     before = describe_findings(await findings_for(settings), "role_timeouts")
     assert "veltrix_audit" in before[0]
-    async with altered(settings, set_timeout, "ALTER ROLE veltrix_audit RESET statement_timeout"):
+    async with temporary_change(settings, set_timeout, "ALTER ROLE veltrix_audit RESET statement_timeout"):
         after = describe_findings(await findings_for(settings), "role_timeouts")
     assert "veltrix_audit" not in after[0]
     assert "veltrix_processing" in after[0]
@@ -136,7 +138,7 @@ async def test_role_is_reported_until_it_has_a_statement_timeout(settings):
 
 async def test_two_hour_tcp_keepalive_is_reported(settings):
     reset = "ALTER DATABASE readiness RESET tcp_keepalives_idle"
-    async with altered(settings, "ALTER DATABASE readiness SET tcp_keepalives_idle = 7200", reset):
+    async with temporary_change(settings, "ALTER DATABASE readiness SET tcp_keepalives_idle = 7200", reset):
         findings = await findings_for(settings)
     assert describe_findings(findings, "tcp_keepalives")[0].endswith("7200 s")
 
@@ -186,7 +188,7 @@ async def test_processes_are_counted_by_their_sessions(settings):
     finally:
         for pool in pools:
             await pool.close()
-    assert processes_seen(ledger) == processes_seen(vault) == 2
+    assert count_connected_processes(ledger) == count_connected_processes(vault) == 2
     config = load_valid_config(postgres_pool_max="100").config
     assert (
         "400 (2 processes × 2 databases"

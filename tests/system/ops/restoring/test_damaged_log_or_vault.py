@@ -16,7 +16,7 @@ from tests.support.replica.machine import running_machine
 from tests.support.replica.replicating import replicating, wait_until_caught_up
 from tests.support.replica.storage import replica_settings
 from veltrix.app.replica.setup import replica_of
-from veltrix.cli.common.options import configured
+from veltrix.cli.common.options import load_config
 
 DATABASE_FILES = ["log.db", pytest.param("vault.db", marks=pytest.mark.slow)]
 
@@ -80,7 +80,7 @@ async def test_damaged_replica_advises_restoring_an_earlier_time(tmp_path, monke
         damage_spare_page(machine.directory / name)
         for variable, value in machine.environment().items():
             monkeypatch.setenv(variable, value)
-        with replicating(replica_of(configured(None).config)) as replicator:
+        with replicating(replica_of(load_config(None).config)) as replicator:
             await wait_until_caught_up(replicator)
         machine.directory.rename(tmp_path / "old")
         _, refusal = await machine.run("restore", "--replica", "--master-key", str(machine.saved_key))

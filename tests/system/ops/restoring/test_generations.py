@@ -23,11 +23,11 @@ from tests.support.replica.machine import running_machine
 from tests.support.replica.storage import PATH, path_with_old_litestream, replica_settings, running_s3_server
 from tests.support.serving import served_app
 
-PROMISED_LOSS_S = 2
+MAX_DATA_LOSS_S = 2
 """How many seconds of orders may be lost together with a machine."""
 
 
-async def later_orders(machine):
+async def orders_missing_from_successor(machine):
     """Return the ids of the orders that a superseded server has and its successor lacks."""
     code, out = await machine.run("restore", "--check", "--json")
     assert code == 1, out
@@ -58,14 +58,14 @@ async def test_an_old_server_sells_without_storage_and_stops_when_it_sees_its_su
         s3.is_down = False
 
         assert await old_server.process.wait() == 2
-        assert await later_orders(old_server) == {late_order["registration"]["id"]}
+        assert await orders_missing_from_successor(old_server) == {late_order["registration"]["id"]}
         for code, out in (
             await old_server.run("serve", "--port", "0"),
             await old_server.run("restore"),
             await old_server.doctor(),
         ):
             assert code and "has taken over the replica" in out, out
-        assert chat.about("has taken over the replica") == ["Problem"]
+        assert chat.statuses_mentioning("has taken over the replica") == ["Problem"]
 
         shutil.rmtree(new_server.directory)
         await new_server.restore()
@@ -160,47 +160,47 @@ class FaultScenario:
     """
 
     def __init__(self, machine, key, event, seed):
-        self.live, self.key, self.event = machine, key, event
+        self.active_machine, self.key, self.event = machine, key, event
         self.random, self.numbers = random.Random(seed), count(1)
-        self.orders, self.former, self.losses_s = {}, [], []
+        self.order_times, self.replaced_machines, self.losses_s = {}, [], []
 
     async def sell(self):
         with suppress(httpx.TransportError):
             for _ in range(2_000):
-                order = await self.live.order(self.event, next(self.numbers))
-                self.orders[order["registration"]["id"]] = time.time()
+                order = await self.active_machine.order(self.event, next(self.numbers))
+                self.order_times[order["registration"]["id"]] = time.time()
                 await asyncio.sleep(0.1)
 
     async def crash_while_selling(self):
         selling = asyncio.create_task(self.sell())
         await asyncio.sleep(self.random.uniform(0.2, 4))
-        killed_at_s = await self.live.crash()
+        killed_at_s = await self.active_machine.crash()
         await selling
         return killed_at_s
 
     async def missing_orders(self):
-        rows = await self.live.export(self.key, self.event)
+        rows = await self.active_machine.export(self.key, self.event)
         assert all("@example.org" in str(row) for row in rows)
-        return self.orders.keys() - {row["id"] for row in rows}
+        return self.order_times.keys() - {row["id"] for row in rows}
 
     async def kill(self):
         await self.crash_while_selling()
-        await self.live.start()
+        await self.active_machine.start()
         assert not await self.missing_orders()
 
     async def lose_machine(self):
-        killed_at_s, lost_machine = await self.crash_while_selling(), self.live
-        successor = self.live.empty_clone(f"machine{next(self.numbers)}")
+        killed_at_s, lost_machine = await self.crash_while_selling(), self.active_machine
+        successor = self.active_machine.empty_clone(f"machine{next(self.numbers)}")
         assert (await successor.restore())["verdict"] == "PASS"
-        self.live = successor
-        await self.live.start()
+        self.active_machine = successor
+        await self.active_machine.start()
         lost_orders = await self.missing_orders()
-        lost_order_times = [self.orders.pop(order) for order in lost_orders]
+        lost_order_times = [self.order_times.pop(order) for order in lost_orders]
         self.losses_s.append(killed_at_s - min([killed_at_s, *lost_order_times]))
-        self.former.append((lost_machine, lost_orders))
+        self.replaced_machines.append((lost_machine, lost_orders))
 
     async def run_trial_copy(self):
-        copy = self.live.empty_clone(f"trial{next(self.numbers)}")
+        copy = self.active_machine.empty_clone(f"trial{next(self.numbers)}")
         assert (await copy.restore("--trial"))["verdict"] == "PASS"
         await copy.start()
         try:
@@ -209,10 +209,10 @@ class FaultScenario:
             await copy.stop()
 
     async def restart_former_machine(self):
-        machine, lost_orders = self.random.choice(self.former)
+        machine, lost_orders = self.random.choice(self.replaced_machines)
         assert (await machine.run("serve", "--port", "0"))[0] == 2
-        listed = await later_orders(machine)
-        assert lost_orders <= listed and not listed & self.orders.keys()
+        listed = await orders_missing_from_successor(machine)
+        assert lost_orders <= listed and not listed & self.order_times.keys()
 
 
 @pytest.mark.slow
@@ -242,7 +242,9 @@ async def test_random_kills_restores_trials_and_comebacks_lose_two_seconds_at_mo
             for step in (scenario.lose_machine, *steps, scenario.lose_machine):
                 await step()
         finally:
-            await scenario.live.stop()
-    record_property("lost", f"at most {max(scenario.losses_s):.1f} s; {len(scenario.orders)} orders remain")
-    assert scenario.orders
-    assert max(scenario.losses_s) <= PROMISED_LOSS_S
+            await scenario.active_machine.stop()
+    record_property(
+        "lost", f"at most {max(scenario.losses_s):.1f} s; {len(scenario.order_times)} orders remain"
+    )
+    assert scenario.order_times
+    assert max(scenario.losses_s) <= MAX_DATA_LOSS_S

@@ -25,12 +25,12 @@ async def order_with_file(machine, event, number):
     return await machine.order(event, number, answers={"form": upload.json()["answer"]})
 
 
-async def file_of(machine, order):
+async def download_file(machine, order):
     async with machine.public() as http:
         return (await http.get(f"/v1/registrations/{order['link']}/answer-file?question=form")).content
 
 
-def named_orders(report):
+def reported_orders(report):
     """Return the kind and the order id of each unresolved item in a restore report."""
     return [(item["kind"], item["details"].get("registration")) for item in report["open_items"]]
 
@@ -52,13 +52,13 @@ async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
         shutil.rmtree(machine.directory)
         (tmp_path / "replica/files" / lost_file.name).unlink()
 
-        assert named_orders(await machine.restore()) == [
+        assert reported_orders(await machine.restore()) == [
             ("missing_file", damaged_order["registration"]["id"])
         ]
         await machine.start()
         async with machine.organizer(key) as organizer:
             (missing,) = (await organizer.get(f"/v1/events/{event}/answer-files")).json()["missing"]
-        assert (missing["registration"], await file_of(machine, intact_order)) == (
+        assert (missing["registration"], await download_file(machine, intact_order)) == (
             damaged_order["registration"]["id"],
             PDF,
         )
@@ -67,7 +67,7 @@ async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
         await machine.crash_and_wipe()
         await machine.run("restore", "--from", str(max(tmp_path.glob("backups/*"))))
         await machine.start()
-        assert await file_of(machine, damaged_order) == PDF
+        assert await download_file(machine, damaged_order) == PDF
         async with machine.public() as http:
             lost_order_page, truncated_link_page = [
                 (await http.get(f"/r/{link}")).text
@@ -110,7 +110,7 @@ async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path, 
             assert "second invoice" in (await offline.run("restore", *source))[1]
             source, expected = [], expected | {("paused_sales", None)}
         _, out = await machine.run("restore", "--json", *source)
-        assert set(named_orders(json.loads(out))) == expected
+        assert set(reported_orders(json.loads(out))) == expected
         await machine.start()
         await machine.wait_for_checker()
         _, out = await machine.doctor()

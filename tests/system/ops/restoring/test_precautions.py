@@ -17,18 +17,18 @@ import pytest
 from tests.support.filling.served import FULL_SCOPES, config_of, moved_clock, new_key, served
 from tests.support.invoices.business import SELLER
 from tests.support.payments.refund_files import IBAN, RefundFileClient
-from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import Platform, new_idempotency_key, person
+from tests.support.payments.transfers import TRANSFER_PAYMENT, order_by_transfer
+from tests.support.platform import Platform, new_idempotency_key, order_body
 from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.lock import DataDirectoryLock
 from veltrix.ops.restore_check import check_restore
-from veltrix.ops.restoring.restore import adopt_log, held_notices, restore
+from veltrix.ops.restoring.restore import adopt_log, resolve_held_notices, restore
 from veltrix.ops.stores import links_signer
 from veltrix.ports.errors import Mismatch
 
 PINNED_RULES = "[processing]\nrules_version = 10\n"
 """Settings that keep the decision rules at version 10, in which credit notes get no new number range."""
-LARGE_EVENT = TERMS | {"slug": "gala", "pools": [{"key": "main", "capacity": 50}]}
+LARGE_EVENT = TRANSFER_PAYMENT | {"slug": "gala", "pools": [{"key": "main", "capacity": 50}]}
 RANGE_PREFIX = r"GALA-[0-9A-Z]{6}-"
 DAY_S = 86_400
 
@@ -66,7 +66,7 @@ class Site:
 
     async def buy(self, event, name):
         """Return a new registration that has an invoice and waits for its bank transfer."""
-        response = await self.register(event, person(name, payment="transfer", invoice={}))
+        response = await self.register(event, order_body(name, payment="transfer", invoice={}))
         assert response.is_success, response.text
         return response.json()["registration"]
 
@@ -110,7 +110,7 @@ async def test_no_invoice_number_is_given_twice(site):
     async with site.running():
         event = await site.open_event(**LARGE_EVENT)
         sold_out_event = await site.open_event(
-            **TERMS | {"slug": "full", "pools": [{"key": "main", "capacity": 1}]}
+            **TRANSFER_PAYMENT | {"slug": "full", "pools": [{"key": "main", "capacity": 1}]}
         )
         ada, confirmed = await site.buy(event, "Ada"), await order_by_transfer(site, sold_out_event, "Di")
         waitlisted = await site.buy(sold_out_event, "Ed")
@@ -172,13 +172,13 @@ async def test_lost_tickets_and_references_belong_to_nobody(site):
     buyers = []
     for name in ("Ada", "Bo", "Cy"):
         async with site.running():
-            buyer = await RefundFileClient(site, event).paid(name, IBAN)
+            buyer = await RefundFileClient(site, event).create_paid_order(name, IBAN)
             ticket = links_signer(site.config).ticket(event, buyer["seats"][0]["number"], holder=1)
             buyers.append((buyer["payment"]["reference"], ticket))
         await site.restore()
     assert [len(set(values)) for values in zip(*buyers, strict=True)] == [3, 3]
     async with site.running():
-        await RefundFileClient(site, event).paid("Di", IBAN)
+        await RefundFileClient(site, event).create_paid_order("Di", IBAN)
         scan = {"ticket": buyers[-1][1], "scan_id": "scan-1"}
         response = await site.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
         assert response.json()["type"].endswith("unknown_seat"), response.text
@@ -214,12 +214,15 @@ async def test_a_refund_by_bank_file_does_not_go_out_twice(site):
     """
     async with site.running():
         refund_client = RefundFileClient(site, await site.open_event(**LARGE_EVENT))
-        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", IBAN)
+        ada, bo = (
+            await refund_client.create_paid_order("Ada", IBAN),
+            await refund_client.create_paid_order("Bo", IBAN),
+        )
         await refund_client.refund(ada)
     site.back_up()
     async with site.running():
         await refund_client.refund(bo)
-        file = await refund_client.make()
+        file = await refund_client.create_file()
         assert (await site.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")).is_success
     report = await site.restore()
     assert (report.to_json()["verdict"], [item.kind for item in report.open_items]) == (
@@ -229,15 +232,15 @@ async def test_a_refund_by_bank_file_does_not_go_out_twice(site):
     async with site.running():
         await refund_client.refund(bo)
         assert [refund["unconfirmed"] for refund in await refund_client.refunds()] == [True, True]
-        assert (await refund_client.make())["type"].endswith("refunds_unconfirmed")
+        assert (await refund_client.create_file())["type"].endswith("refunds_unconfirmed")
         path, headers = (
             f"{refund_client.path}/transfer-refunds/confirm",
             {"idempotency-key": new_idempotency_key()},
         )
         assert (await site.organizer.post(path, json={"sent": True}, headers=headers)).status_code == 204
         assert await refund_client.refunds() == []
-        assert await refund_client.due(ada) == 0
-        assert await refund_client.due(bo) == 0
+        assert await refund_client.amount_due(ada) == 0
+        assert await refund_client.amount_due(bo) == 0
     assert (await restore(site.config, lambda *_: None)).passed
 
 
@@ -280,6 +283,6 @@ async def test_the_verdict_can_be_read_without_a_new_restore(site):
         DataDirectoryLock(site.config.data.directory),
         pytest.raises(Mismatch, match="veltrix notice release"),
     ):
-        await held_notices(site.config, send=True)
+        await resolve_held_notices(site.config, send=True)
     (site.config.data.directory / "restoring").write_text("{}")
     assert (await check_restore(site.config)).to_json()["verdict"] == "FAIL"

@@ -15,17 +15,17 @@ from tests.support.platform import running_platform
 from tests.support.serving import served_app
 
 HOUR_MS = 3_600_000
-FREE = [{"key": "std", "title": "Admission"}]
+FREE_TICKET_TYPES = [{"key": "std", "title": "Admission"}]
 TIMER = "document.querySelector('[role=timer]').textContent"
 IS_LOCKED = "document.getElementById('order').disabled"
 RETURN_TO_TAB = "document.dispatchEvent(new Event('visibilitychange'))"
 
 
-class Proxy:
+class StaleCacheProxy:
     """An ASGI wrapper that counts requests, and replays its first page `stale_responses_left` times."""
 
     def __init__(self, platform):
-        self.app, self.request_counts, self.stale, self.first_response = (
+        self.app, self.request_counts, self.stale_responses_left, self.first_response = (
             platform.service.app,
             Counter(),
             0,
@@ -35,8 +35,8 @@ class Proxy:
     async def __call__(self, scope, receive, send):
         self.request_counts[scope["path"]] += 1
         is_page = scope["path"].startswith("/e/")
-        if is_page and self.stale:
-            self.stale -= 1
+        if is_page and self.stale_responses_left:
+            self.stale_responses_left -= 1
             for message in self.first_response:
                 await send(message)
             return
@@ -67,8 +67,10 @@ async def test_the_form_opens_by_the_servers_clock(tmp_path, error_ms):
     The page is still requested only once.
     """
     async with running_platform() as platform:
-        event = await platform.open_event(categories=FREE, windows=[{"opens_at": in_two_hours(platform)}])
-        proxy = Proxy(platform)
+        event = await platform.open_event(
+            categories=FREE_TICKET_TYPES, windows=[{"opens_at": in_two_hours(platform)}]
+        )
+        proxy = StaleCacheProxy(platform)
         async with served_app(proxy) as url:
             with browser(tmp_path) as tab:
                 await tab.emulate(width=320, dark=False, language="en")
@@ -101,21 +103,23 @@ async def test_tickets_appear_although_a_cache_has_the_old_page(tmp_path):
     """
     async with running_platform() as platform:
         tickets = [{"key": "std", "price": {"amount_minor": 900}, "opens_at": in_two_hours(platform)}]
-        event, proxy = await platform.open_event(categories=tickets), Proxy(platform)
+        event, proxy = await platform.open_event(categories=tickets), StaleCacheProxy(platform)
         async with served_app(proxy) as url:
             with browser(tmp_path) as tab:
                 await tab.open(f"{url}/e/{event}?lang=en")
                 await tab.until(f"{TIMER}.startsWith('1:59:')")
                 assert not await tab.run("!!document.querySelector('#form [name=step]')")
-                proxy.stale = 2
+                proxy.stale_responses_left = 2
                 await sleep_through(platform, tab, 2 * HOUR_MS)
                 await tab.until("document.querySelector('#form [name=step]')")
-                assert proxy.stale == 0
+                assert proxy.stale_responses_left == 0
 
 
 async def test_form_unlocks_and_keeps_its_input_when_the_sale_opens_early(tmp_path):
     async with running_platform() as platform, served_app(platform.service.app) as url:
-        event = await platform.open_event(categories=FREE, windows=[{"opens_at": in_two_hours(platform)}])
+        event = await platform.open_event(
+            categories=FREE_TICKET_TYPES, windows=[{"opens_at": in_two_hours(platform)}]
+        )
         with browser(tmp_path) as tab:
             await tab.open(f"{url}/e/{event}?lang=en")
             await tab.fill({"Name": "Ada"})

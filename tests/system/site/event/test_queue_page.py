@@ -13,7 +13,7 @@ import time
 from starlette.responses import JSONResponse
 
 from tests.support.browser import browser
-from tests.support.platform import fast_settings, person, running_platform, until
+from tests.support.platform import fast_settings, order_body, running_platform, until
 from tests.support.serving import served, served_app
 from tests.support.site.ticket_form import registrations
 from veltrix.domain import limits
@@ -53,7 +53,7 @@ async def test_queued_buyer_sees_the_position_and_is_offered_a_freed_ticket(tmp_
             await tab.fill({"E-mail": LONGEST_EMAIL})
             await platform.stop_processing()
             earlier_order = asyncio.create_task(platform.register(event))
-            await until(lambda: platform.service.base.submitter.gateway.progress[0].undecided == 1)
+            await until(lambda: platform.service.foundation.submitter.gateway.progress[0].undecided == 1)
             await tab.click("Buy now")
             await wait_for_text(tab, QUEUE_TEXT, "you can close this page")
             text = await wait_for_text(tab, QUEUE_TEXT, "1 ticket is left, probably not enough")
@@ -72,7 +72,7 @@ async def test_queued_buyer_sees_the_position_and_is_offered_a_freed_ticket(tmp_
 
             await tab.open(f"{url}/e/{waitlist_event}?step=details")
             await wait_for_text(tab, BUTTON_TEXT, "Buy now")
-            await platform.register(waitlist_event, person("Bob"))
+            await platform.register(waitlist_event, order_body("Bob"))
             await wait_for_text(tab, BUTTON_TEXT, "Join the waitlist")
             assert await tab.run("document.querySelector('[name=gets]').value") == "waitlist", (
                 "the form must record that the buyer expects the waitlist"
@@ -94,7 +94,7 @@ async def test_order_for_a_just_sold_out_event_asks_before_joining_the_waitlist(
             await tab.run(
                 """dispatchEvent(new Event("pagehide")); window.isSamePage = true"""
             )  # closes the page's stream, so that it misses Bob's order
-            await platform.register(event, person("Bob"))
+            await platform.register(event, order_body("Bob"))
             await tab.run(CLICK_ORDER)
             await wait_for_text(tab, STATUS_TEXT, "just sold out. Nothing has been ordered yet.")
             assert await tab.run(f"[isSamePage, {BUTTON_TEXT}]") == [True, "Join the waitlist"]
@@ -155,8 +155,8 @@ async def test_buyer_who_loses_the_last_ticket_in_the_queue_can_leave_the_waitli
             await tab.open(f"{url}/e/{event}?step=details")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
             await platform.stop_processing()
-            earlier_order = asyncio.create_task(platform.register(event, person("Bob")))
-            await until(lambda: platform.service.base.submitter.gateway.progress[0].undecided == 1)
+            earlier_order = asyncio.create_task(platform.register(event, order_body("Bob")))
+            await until(lambda: platform.service.foundation.submitter.gateway.progress[0].undecided == 1)
             await tab.click("Buy now")
             await wait_for_text(tab, QUEUE_TEXT, "If you don’t get one, you’ll join the waitlist.")
             await platform.start_processing()

@@ -9,7 +9,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from tests.support.browser import browser
-from tests.support.platform import person, running_platform
+from tests.support.platform import order_body, running_platform
 from tests.support.serving import served
 from tests.support.site.event_times import times
 
@@ -25,7 +25,7 @@ REQUESTED_URLS = """performance.getEntriesByType("resource").map(({name}) => nam
 """JavaScript that lists the ticket pages and streams that the page has requested."""
 
 
-def today():
+def event_times_today():
     """Return the times of an event that has just begun or begins later today."""
     return times(-0.1 if datetime.now(UTC).hour > 21 else 1)
 
@@ -44,7 +44,7 @@ async def test_tickets_open_without_a_network(tmp_path):
     """Opening the order page is enough to cache the tickets. Cancelled tickets are removed from the cache."""
     async with running_platform() as platform, served(platform) as url:
         event = await platform.open_event(venue="Old Customs House, Quay Street 12")
-        order = (await platform.register(event, person("Ada", seats=2))).json()
+        order = (await platform.register(event, order_body("Ada", seats=2))).json()
         with browser(tmp_path) as tab:
             await tab.emulate(width=390, dark=True, language="en")
             await tab.open(f"{url}/r/{order['link']}")
@@ -94,8 +94,8 @@ async def test_new_order_page_opens_its_stream_only_when_it_regains_focus(tmp_pa
 
 async def test_group_tickets_advance_by_button_key_and_check_in(tmp_path):
     async with running_platform() as platform, served(platform) as url:
-        event = await platform.open_event(**today(), pools=[{"key": "main", "capacity": 9}])
-        order = (await platform.register(event, person("Ada", seats=3))).json()
+        event = await platform.open_event(**event_times_today(), pools=[{"key": "main", "capacity": 9}])
+        order = (await platform.register(event, order_body("Ada", seats=3))).json()
         with browser(tmp_path) as tab:
             await tab.emulate(width=390, dark=False, language="en")
             await tab.open(f"{url}/r/{order['link']}")
@@ -122,7 +122,7 @@ async def test_group_tickets_advance_by_button_key_and_check_in(tmp_path):
 async def test_ticket_says_today_only_if_the_date_matches_in_the_readers_time_zone(tmp_path):
     """Even with a very long title, the QR code must fit the smallest screen, which is 568 px high."""
     async with running_platform() as platform, served(platform) as url:
-        event = await platform.open_event(**today(), title="Conference " * 18)
+        event = await platform.open_event(**event_times_today(), title="Conference " * 18)
         link = (await platform.register(event)).json()["link"]
         distant_zone = "Pacific/Kiritimati" if datetime.now(UTC).hour >= 10 else "Pacific/Pago_Pago"
         with browser(tmp_path) as tab:
@@ -141,7 +141,7 @@ async def test_ticket_says_today_only_if_the_date_matches_in_the_readers_time_zo
 async def test_safari_is_promised_offline_tickets_only_for_a_week(tmp_path):
     """Safari deletes a site's cache seven days after the last visit."""
     async with running_platform() as platform, served(platform) as url:
-        order = (await platform.register(await platform.open_event(), person("Ada"))).json()
+        order = (await platform.register(await platform.open_event(), order_body("Ada"))).json()
         with browser(tmp_path) as tab:
 
             async def shows_offline_note():

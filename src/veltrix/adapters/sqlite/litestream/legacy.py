@@ -25,7 +25,13 @@ from typing import Final
 from veltrix.adapters.sqlite.database import WAL_FILE_MAX_BYTES
 from veltrix.adapters.sqlite.litestream.checkpoints import SMALL_WRITE, Checkpoints
 from veltrix.adapters.sqlite.litestream.manifest import VAULT
-from veltrix.adapters.sqlite.litestream.program import SNAPSHOT, Daemon, Litestream, ReplicatedFile, Upload
+from veltrix.adapters.sqlite.litestream.program import (
+    SNAPSHOT_LEVEL,
+    Daemon,
+    Litestream,
+    ReplicatedFile,
+    Upload,
+)
 from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage, S3Storage, SftpStorage
 from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
@@ -50,11 +56,11 @@ class GuardedCheckpoints(Checkpoints):
     def __init__(self, litestream: Litestream, stack: ExitStack) -> None:
         super().__init__(litestream, stack)
         self._started_s = time.time()
-        self._snapshots_s: dict[str, float] = {}
+        self._last_snapshot_at_s: dict[str, float] = {}
 
     def is_fatal(self, name: str, line: str) -> bool:
         if _SNAPSHOT_BEGUN_OR_SKIPPED.search(line):
-            self._snapshots_s[name] = time.time()
+            self._last_snapshot_at_s[name] = time.time()
         is_sftp = name in self._files and isinstance(self._files[name].storage, SftpStorage)
         return bool(_SNAPSHOT_FAILED.search(line) or (is_sftp and _UPLOAD_FAILED.search(line)))
 
@@ -78,7 +84,7 @@ class GuardedCheckpoints(Checkpoints):
         lock_deadline_s = time.time() + limits.REPLICA_LOCK_S
         due_s = max(self._started_s, lock_deadline_s - lock_deadline_s % limits.REPLICA_SNAPSHOT_S)
         if (
-            self._snapshots_s.get(name, 0) < due_s
+            self._last_snapshot_at_s.get(name, 0) < due_s
             and lock_deadline_s < due_s + limits.REPLICA_SNAPSHOT_ROUND_S
         ):
             return True
@@ -130,7 +136,7 @@ class TolerantLitestream(Litestream):
         file, uploads = self.files[name], self.uploads(name)
         if isinstance(point, str):
             restore_time = datetime.fromisoformat(point)
-            point = max((upload.last for upload in uploads if upload.created < restore_time), default=0)
+            point = max((upload.last_txid for upload in uploads if upload.created < restore_time), default=0)
         with tempfile.TemporaryDirectory(dir=target.parent) as directory:
             for upload in _complete_chain(file, uploads, point):
                 path = Path(directory, file.path_of(upload))
@@ -159,15 +165,19 @@ def is_complete(file: ReplicatedFile, upload: Upload) -> bool:
 def _complete_chain(file: ReplicatedFile, uploads: set[Upload], transaction: int) -> Iterator[Upload]:
     """Yield the complete files needed to restore `transaction`, in order, stopping at the first gap."""
     preferred = sorted(
-        uploads, key=lambda upload: (upload.level == SNAPSHOT, upload.last, upload.level), reverse=True
+        uploads,
+        key=lambda upload: (upload.level == SNAPSHOT_LEVEL, upload.last_txid, upload.level),
+        reverse=True,
     )
     last_covered = 0
     while True:
         candidates = (
-            upload for upload in preferred if upload.first <= last_covered + 1 <= upload.last <= transaction
+            upload
+            for upload in preferred
+            if upload.first_txid <= last_covered + 1 <= upload.last_txid <= transaction
         )
         chosen = next((upload for upload in candidates if is_complete(file, upload)), None)
         if chosen is None:
             return
         yield chosen
-        last_covered = chosen.last
+        last_covered = chosen.last_txid

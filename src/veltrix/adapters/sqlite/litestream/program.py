@@ -26,10 +26,10 @@ from veltrix.ports.errors import Unavailable
 
 VERSION: Final = (0, 5, 18)
 """The tested version, which `veltrix setup` installs."""
-SNAPSHOT: Final = 9
+SNAPSHOT_LEVEL: Final = 9
 """The compaction level at which Litestream stores full snapshots."""
 _NEVER: Final = "876000h"  # 100 years
-_WITH_LIFELINE: Final = ("/bin/sh", "-c", 'exec 3<&0; (read _ <&3; kill -9 0) & exec "$@"', "sh")
+_KILL_ON_STDIN_CLOSE: Final = ("/bin/sh", "-c", 'exec 3<&0; (read _ <&3; kill -9 0) & exec "$@"', "sh")
 """A shell wrapper that kills its command when standard input closes, so that it never outlives this
 process.
 """
@@ -45,8 +45,8 @@ class Upload(NamedTuple):
     """A replica file with a range of transactions. Higher levels merge the files of level 0."""
 
     level: int
-    last: int
-    first: int
+    last_txid: int
+    first_txid: int
     size: int
     created: datetime
 
@@ -74,7 +74,7 @@ class ReplicatedFile:
 
     def path_of(self, upload: Upload) -> str:
         level = self.storage.level_folder.format(upload.level)
-        return f"{self.folder}/{level}/{upload.first:016x}-{upload.last:016x}.ltx"
+        return f"{self.folder}/{level}/{upload.first_txid:016x}-{upload.last_txid:016x}.ltx"
 
 
 class Supervision(Protocol):
@@ -95,7 +95,7 @@ class Litestream:
 
     def transactions(self, name: str) -> list[int]:
         """The transactions to which a file can be restored, the newest first."""
-        return sorted({upload.last for upload in self.uploads(name)}, reverse=True)
+        return sorted({upload.last_txid for upload in self.uploads(name)}, reverse=True)
 
     def uploads(self, name: str) -> set[Upload]:
         rows = self._run("ltx", name, limits.REPLICA_REQUEST_S, "-level", "all")
@@ -113,7 +113,7 @@ class Litestream:
         with (
             self._config_file(supervision.log_level, supervision.busy_timeout) as config,
             subprocess.Popen(  # noqa: S603 - our own arguments
-                [*_WITH_LIFELINE, *self._command("replicate", config)],
+                [*_KILL_ON_STDIN_CLOSE, *self._command("replicate", config)],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.PIPE,
@@ -173,19 +173,19 @@ class Daemon:
         self._process = process
         self._socket_path = socket_path
         self._supervision = supervision
-        self._failure = ""
-        self._error, self._error_s = "", 0.0
+        self._fatal_error = ""
+        self._error, self._error_at_s = "", 0.0
         self._reader = threading.Thread(target=self._read_log, name="litestream", daemon=True)
         self._reader.start()
 
     @property
     def recent_error(self) -> str:
         """The latest error that Litestream logged within about one compaction interval, or ""."""
-        return self._error if time.monotonic() - self._error_s < 1.5 * limits.REPLICA_COMPACTION_S else ""
+        return self._error if time.monotonic() - self._error_at_s < 1.5 * limits.REPLICA_COMPACTION_S else ""
 
     def require_running(self) -> None:
-        if self._failure:
-            raise Unavailable(self._failure)
+        if self._fatal_error:
+            raise Unavailable(self._fatal_error)
         if self._process.poll() is not None:
             self._reader.join(_POLL_S)  # let the reader collect the final error
             raise Unavailable(f"Litestream has ended with code {self._process.returncode}: {self._error}")
@@ -205,7 +205,7 @@ class Daemon:
         try:
             return int(json.loads(self.request("/sync", body, limits.REPLICA_UPLOAD_S))["replicated_txid"])
         except Unavailable as error:
-            self._supervise(path.name, f"upload failed: {error}")
+            self._kill_if_fatal(path.name, f"upload failed: {error}")
             raise
 
     def close(self) -> None:
@@ -215,16 +215,16 @@ class Daemon:
         self._process.stdin.close()
         self._reader.join()
 
-    def _supervise(self, name: str, line: str) -> None:
+    def _kill_if_fatal(self, name: str, line: str) -> None:
         if self._supervision.is_fatal(name, line):
-            self._failure = self._failure or _explain_error(line)
+            self._fatal_error = self._fatal_error or _explain_error(line)
             self._process.kill()
 
     def _read_log(self) -> None:
         for line in self._process.stderr or ():
-            self._supervise(match[1] if (match := _LOGGED_FILE.search(line)) else "", line)
+            self._kill_if_fatal(match[1] if (match := _LOGGED_FILE.search(line)) else "", line)
             if _ERROR.search(line) and not _TOP_COMPACTION_FAILED.search(line):
-                self._error, self._error_s = _explain_error(line), time.monotonic()
+                self._error, self._error_at_s = _explain_error(line), time.monotonic()
 
     def request(self, target: str, body: object, timeout_s: float) -> bytes:
         try:

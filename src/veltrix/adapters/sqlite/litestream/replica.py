@@ -29,7 +29,7 @@ from veltrix.adapters.sqlite.litestream.storage import Storage
 from veltrix.ports.errors import Mismatch, Unavailable
 
 GENERATIONS: Final = "generations"
-COMPLETE: Final = ".complete"
+COMPLETE_SUFFIX: Final = ".complete"
 
 
 class Superseded(Exception):
@@ -58,7 +58,7 @@ class Replica:
                 f"replica.url needs Litestream {'.'.join(map(str, VERSION))} or a later 0.5 release on the "
                 "PATH; install it, or run veltrix setup"
             )
-        self.checkpoints = legacy.GuardedCheckpoints if version == legacy.VERSION else Checkpoints
+        self.checkpoint_strategy = legacy.GuardedCheckpoints if version == legacy.VERSION else Checkpoints
 
     def litestream(self, session: Session) -> Litestream:
         prefix = f"{GENERATIONS}/{session}/" if session.started_ms else ""
@@ -68,7 +68,7 @@ class Replica:
 
     def sessions(self) -> list[Session]:
         """Return the complete sessions, oldest first. `Session()` stands for the files of release 0.9.0."""
-        return ([Session()] if self.storage.names(LOG) else []) + marked_sessions(self.storage)
+        return ([Session()] if self.storage.names(LOG) else []) + complete_sessions(self.storage)
 
     def log_id(self) -> str:
         """Return a short hash of the command log's id, which identifies this installation."""
@@ -90,7 +90,8 @@ class Replica:
         successors = {session.generation: session for session in sessions if session > claim.session}
         # Each marker file holds the time up to which that successor has its predecessor's data.
         times_ms = [
-            int(self.storage.read(f"{GENERATIONS}/{session}{COMPLETE}")) for session in successors.values()
+            int(self.storage.read(f"{GENERATIONS}/{session}{COMPLETE_SUFFIX}"))
+            for session in successors.values()
         ]
         if sessions[0] > claim.session:  # our session expired, and so may its direct successor's
             times_ms.append((Status.load(self.directory) or Status()).synced_ms)
@@ -105,14 +106,18 @@ class Replica:
         claim = Claim(session, Claim.load(self.directory).inherited_ms)
         claim.save(self.directory)
         for storage in self.storages:
-            storage.write(f"{GENERATIONS}/{session}{COMPLETE}", b"%d" % claim.inherited_ms)
+            storage.write(f"{GENERATIONS}/{session}{COMPLETE_SUFFIX}", b"%d" % claim.inherited_ms)
 
     def close(self) -> None:
         for storage in self.storages:
             storage.close()
 
 
-def marked_sessions(storage: Storage) -> list[Session]:
+def complete_sessions(storage: Storage) -> list[Session]:
     """The sessions that are marked as complete, the oldest first. Takes one request."""
-    names = (name.removesuffix(COMPLETE) for name in storage.names(GENERATIONS) if name.endswith(COMPLETE))
+    names = (
+        name.removesuffix(COMPLETE_SUFFIX)
+        for name in storage.names(GENERATIONS)
+        if name.endswith(COMPLETE_SUFFIX)
+    )
     return sorted(filter(None, map(Session.parse, names)))

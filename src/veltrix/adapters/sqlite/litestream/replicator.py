@@ -17,11 +17,11 @@ from typing import Final
 
 from veltrix.adapters.sqlite.database import connect_existing
 from veltrix.adapters.sqlite.litestream.manifest import LOG, Manifest, read_manifest, write_manifest
-from veltrix.adapters.sqlite.litestream.replica import GENERATIONS, Replica, Superseded, marked_sessions
+from veltrix.adapters.sqlite.litestream.replica import GENERATIONS, Replica, Superseded, complete_sessions
 from veltrix.adapters.sqlite.litestream.retention import expire
 from veltrix.adapters.sqlite.litestream.state import Claim, Session, Status
 from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage
-from veltrix.adapters.sqlite.litestream.trial import remove_trial_copy, restore_on_trial
+from veltrix.adapters.sqlite.litestream.trial import remove_trial_copy, run_trial_restore
 from veltrix.adapters.sqlite.uploaded_files import FILES, stored_names
 from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
@@ -38,7 +38,7 @@ class Replicator:
         self.status = status if status and status.urls in (urls, []) else Status()
         self.status.urls = urls
         self.superseded: Superseded | None = None
-        self.has_tried = threading.Event()
+        self.first_round_done = threading.Event()
         """Set when the first round has succeeded or failed."""
         self._replica = replica
         self._on_superseded = on_superseded
@@ -67,7 +67,7 @@ class Replicator:
             if (uploader := self._uploader) is None:
                 continue
             if status.restore_error or abs(time.time() - status.restored_ms / 1000) > limits.REPLICA_TRIAL_S:
-                status.restore_error = restore_on_trial(uploader.litestream, uploader.transactions)
+                status.restore_error = run_trial_restore(uploader.litestream, uploader.transactions)
                 if status.restore_error:
                     continue
                 status.restored_ms = _now_ms()
@@ -94,7 +94,7 @@ class Replicator:
                     self._on_superseded()
             except (PortError, sqlite3.Error, OSError) as error:
                 self.status.error = str(error)
-            self.has_tried.set()
+            self.first_round_done.set()
             if time.monotonic() - began_s > limits.REPLICA_RETRY_MAX_S:
                 pause_s = backoff_s = limits.REPLICA_RETRY_S
             self._stopping.wait(pause_s)
@@ -113,7 +113,7 @@ class Replicator:
         if (
             last_session.started_ms
             and self.status.synced_ms
-            and not all(map(marked_sessions, replica.storages))
+            and not all(map(complete_sessions, replica.storages))
         ):
             self.status.emptied_ms, self.status.synced_ms, self.status.restored_ms = _now_ms(), 0, 0
         return Session(last_session.generation, max(_now_ms(), last_session.started_ms + 1), replica.log_id())
@@ -131,7 +131,7 @@ class Replicator:
                 self.status.synced_ms, self.status.error, self._uploader = uploading.result(), "", uploader
             except Unavailable as error:
                 self.status.error = str(error)
-            self.has_tried.set()
+            self.first_round_done.set()
             uploader.daemon.require_running()
             uploader.shorten_wals()
             self._stopping.wait(began_s + limits.REPLICA_SYNC_S - time.monotonic())
@@ -153,7 +153,7 @@ class _Uploader:
         }
         write_manifest(self._paths[LOG], Manifest(0, {}))  # clear the previous session's transaction ids
         self._copied_files = set(replica.storage.names(FILES))
-        self._checkpoints = replica.checkpoints(self.litestream, stack)
+        self._checkpoints = replica.checkpoint_strategy(self.litestream, stack)
         self.pool = stack.enter_context(ThreadPoolExecutor(len(self._paths) + 1, "replicator"))
         self.daemon = stack.enter_context(self.litestream.daemon(self._checkpoints))
         for path in self._paths.values():
@@ -161,27 +161,29 @@ class _Uploader:
         self.transactions: dict[str, int] = {}
         self._versions: dict[str, int] = {}
         self._manifest_transactions: dict[str, int] = {}
-        self._copying: Future[int] | None = None
+        self._file_copy: Future[int] | None = None
         # When the last complete copy of users' files began, and the version of `documents.db` at that time.
-        self._files_ms, self._files_version = 0, -1
+        self._files_synced_ms, self._files_version = 0, -1
         self._ledger_due_s = self._ownership_check_due_s = 0.0
         self._is_published = False
 
     def upload_round(self, *, is_last: bool) -> int:
         """Upload the changes, and return the time until which the replica is complete."""
         now_ms = _now_ms()
-        self._copying = self._copying or self.pool.submit(self._copy_files, now_ms, self._version(_DOCUMENTS))
+        self._file_copy = self._file_copy or self.pool.submit(
+            self._copy_files, now_ms, self._version(_DOCUMENTS)
+        )
         self._check_ownership()
         self._upload_databases(now_ms, is_last=is_last)
-        if self._copying.done() or is_last or not self._is_published:  # otherwise do not wait for files
-            copying, self._copying = self._copying, None
-            self._files_ms = copying.result()
+        if self._file_copy.done() or is_last or not self._is_published:  # otherwise do not wait for files
+            copying, self._file_copy = self._file_copy, None
+            self._files_synced_ms = copying.result()
         if not self._is_published:
             self._replica.publish(self.session)
             self._is_published = True
         if error := self.daemon.recent_error:
             raise Unavailable(error)
-        return self._files_ms
+        return self._files_synced_ms
 
     def shorten_wals(self) -> None:
         self._checkpoints.shorten_wals(self.daemon)
@@ -195,7 +197,7 @@ class _Uploader:
         is_due = time.monotonic() >= self._ownership_check_due_s
         for storage in reversed(self._replica.storages):
             if is_due or isinstance(storage, DirectoryStorage):
-                sessions = marked_sessions(storage)
+                sessions = complete_sessions(storage)
                 if storage is self._replica.storage and sessions[-1:] != [self.session]:
                     self._replica.require_owner(sessions)
                 if self._is_published and self.session not in sessions:

@@ -12,8 +12,8 @@ import time
 from typing import Final
 
 from veltrix.adapters.sqlite.durable_files import write_durably
-from veltrix.adapters.sqlite.litestream.program import SNAPSHOT, Litestream
-from veltrix.adapters.sqlite.litestream.replica import COMPLETE, GENERATIONS, Replica
+from veltrix.adapters.sqlite.litestream.program import SNAPSHOT_LEVEL, Litestream
+from veltrix.adapters.sqlite.litestream.replica import COMPLETE_SUFFIX, GENERATIONS, Replica
 from veltrix.adapters.sqlite.litestream.state import Session
 from veltrix.adapters.sqlite.uploaded_files import FILES, needed_names, stored_names
 
@@ -34,7 +34,7 @@ def expire(replica: Replica, running: Session) -> None:
         _expire_uploads(replica.litestream(sessions[0]), cutoff_s)
     for storage in reversed(replica.storages):
         for name in sorted(storage.names(GENERATIONS), reverse=True):  # each marker before its folder
-            session = Session.parse(name.removesuffix(COMPLETE))
+            session = Session.parse(name.removesuffix(COMPLETE_SUFFIX))
             if session and session < running and session not in sessions:
                 storage.remove(f"{GENERATIONS}/{name}")
     if Session() in sessions_before_cutoff[:-1]:
@@ -51,12 +51,14 @@ def _expire_uploads(litestream: Litestream, cutoff_s: float) -> None:
     """
     for name, file in litestream.files.items():
         uploads = litestream.uploads(name)
-        snapshots = (upload for upload in uploads if upload.level == SNAPSHOT)
+        snapshots = (upload for upload in uploads if upload.level == SNAPSHOT_LEVEL)
         if snapshot := max(
             (upload for upload in snapshots if upload.created.timestamp() < cutoff_s), default=None
         ):
             for upload in uploads - {snapshot}:
-                if upload.last < snapshot.last or (upload.last == snapshot.last and upload.level):
+                if upload.last_txid < snapshot.last_txid or (
+                    upload.last_txid == snapshot.last_txid and upload.level
+                ):
                     file.storage.remove(file.path_of(upload))
 
 

@@ -15,15 +15,15 @@ from veltrix.ports.errors import Mismatch, Unavailable
 _FOLDER: Final = "trial-restore"
 
 
-def restore_on_trial(litestream: Litestream, transactions: Mapping[str, int]) -> str:
+def run_trial_restore(litestream: Litestream, transactions: Mapping[str, int]) -> str:
     """Restore and check each database in turn. Return the first error message, or "" on success.
 
     `transactions` maps each file name to its last uploaded transaction, and another thread keeps updating it.
     Each file gets two attempts, because a concurrent compaction can remove uploads.
     """
     for name in list(transactions):
-        if _attempt(litestream, name, transactions[name]) and (
-            error := _attempt(litestream, name, transactions[name])
+        if _restore_error(litestream, name, transactions[name]) and (
+            error := _restore_error(litestream, name, transactions[name])
         ):
             return f"{name}: {error}"
     return ""
@@ -33,7 +33,7 @@ def remove_trial_copy(directory: Path) -> None:
     shutil.rmtree(directory / _FOLDER, ignore_errors=True)
 
 
-def _attempt(litestream: Litestream, name: str, transaction: int) -> str:
+def _restore_error(litestream: Litestream, name: str, transaction: int) -> str:
     """Restore one database into a temporary folder and check it.
 
     Return an error message, or "" on success.

@@ -13,7 +13,7 @@ from itertools import count
 from pathlib import Path
 
 from veltrix.adapters.sqlite import log, schema
-from veltrix.adapters.sqlite.database import connect_existing, rows_of, single_row
+from veltrix.adapters.sqlite.database import connect_existing, query_file, single_row
 from veltrix.adapters.sqlite.tables import OutreachFile
 from veltrix.domain import limits
 from veltrix.domain.identifiers import first_offset
@@ -40,7 +40,7 @@ def is_ledger_ahead(directory: Path) -> bool:
         return False
     topic_id, _, generation = identity
     heads_query = "SELECT partition, next_offset, topic_id FROM partitions"
-    for partition, next_offset, ledger_topic_id in rows_of(
+    for partition, next_offset, ledger_topic_id in query_file(
         directory / "ledger.db", schema.KIND, "partitions", heads_query
     ):
         last_decided = next_offset - first_offset(generation) - 1
@@ -49,7 +49,7 @@ def is_ledger_ahead(directory: Path) -> bool:
         if (
             ledger_topic_id == topic_id
             and last_decided >= 0
-            and not rows_of(directory / "log.db", log.KIND, "records", query)
+            and not query_file(directory / "log.db", log.KIND, "records", query)
         ):
             return True
     return False
@@ -76,14 +76,16 @@ def align_notices(directory: Path, *, is_outdated: bool) -> None:
     `notices.db` is older than the other files (`is_outdated`), all existing admin actions are marked as
     processed, because their mails were already sent.
     """
-    actions = rows_of(directory / "outreach.db", OutreachFile.kind, "orders", "SELECT max(seq) FROM orders")
+    actions = query_file(
+        directory / "outreach.db", OutreachFile.kind, "orders", "SELECT max(seq) FROM orders"
+    )
     last_action_seq = (actions and actions[0][0]) or 0
     heads_query = "SELECT partition, next_seq - 1 FROM partitions"
-    last_seqs = dict(rows_of(directory / "ledger.db", schema.KIND, "partitions", heads_query))
+    last_seqs = dict(query_file(directory / "ledger.db", schema.KIND, "partitions", heads_query))
     # Notices of admin actions use pseudo-partitions, and are numbered by their action. An action that resends
-    # tickets has a range of `TICKETS_AGAIN_MAX` numbers.
+    # tickets has a range of `TICKET_RESEND_ORDERS_MAX` numbers.
     last_seqs[ACTION_PARTITION] = last_seqs[MESSAGE_PARTITION] = last_action_seq
-    last_seqs[TICKETS_PARTITION] = (last_action_seq + 1) * limits.TICKETS_AGAIN_MAX - 1
+    last_seqs[TICKETS_PARTITION] = (last_action_seq + 1) * limits.TICKET_RESEND_ORDERS_MAX - 1
     after_last_seq = "WHERE partition = ?1 AND seq > ?2"
     with closing(connect_existing(directory / "notices.db")) as connection:
         connection.execute("BEGIN IMMEDIATE")

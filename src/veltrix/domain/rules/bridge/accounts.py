@@ -3,7 +3,7 @@
 These versions stored no account, only lists of received and refunded `Money`, in which `of_giver` marks a
 previous holder's payment. Apart from VAT rates, the result depends only on the registration. The journal rows
 that are converted from old history therefore add up to the account with which the current rules continue.
-`Registration.seats` holds the tickets, and `kept_minor` is a cancellation fee.
+`Registration.active_items` holds the tickets, and `kept_minor` is a cancellation fee.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from veltrix.domain.accounts.account import (
     RefundStatus,
     TicketCharge,
 )
-from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.identifiers import PAYMENT, REGISTRATION, is_id
 from veltrix.domain.money.allocation import is_charged, is_undecided, rates_of, retainable_minor
@@ -43,7 +43,7 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.rules.legacy import methods, payers, refunds
 
-_SHARED_BY_TRANSFERS: Final = len(REGISTRATION) + 16
+_SHARED_ID_PREFIX_LENGTH: Final = len(REGISTRATION) + 16
 """The length of the id prefix that a transferred ticket's registration shares with the original one."""
 _WITHOUT_SOURCE: Final = Money(MoneySource.BY_HAND, 0)
 """A placeholder for payments recorded before rules version 6, which stored no source."""
@@ -111,7 +111,7 @@ def _full_account(registration: Registration, rates: Callable[[Ticket], Rates]) 
         books.charge(Claim(ticket.number, order, Pot.FEE), ticket.fee_minor)
     if registration.payment is not UNSET:
         balances = _add_payments(books, registration)
-        undecided, owed = _refundable(registration, balances)
+        undecided, owed = _split_excess(registration, balances)
         _allocate_payments(books, registration, balances - undecided - owed, owed)
         _add_refundable(books, registration, order, undecided, owed)
     return books.account()
@@ -144,9 +144,9 @@ def previous_order(registration: Registration) -> str:
 
     Holder version 1 is the original buyer; 0 gives a placeholder id for an unknown holder.
     """
-    if registration.from_booking is not UNSET and not _received_invoice(registration):
+    if registration.from_booking is not UNSET and not _has_transferred_invoice(registration):
         return order_of_purchase(registration.from_booking)
-    is_first = registration.is_passed_on and not _received_invoice(registration)
+    is_first = registration.is_passed_on and not _has_transferred_invoice(registration)
     return order_of_holder(registration, 1 if is_first else 0)
 
 
@@ -164,7 +164,7 @@ def order_of_invoice(registration: Registration, invoice: Invoice) -> str:
     return order_of_holder(registration, registration.held_since(invoice.holder))
 
 
-def _received_invoice(registration: Registration) -> bool:
+def _has_transferred_invoice(registration: Registration) -> bool:
     return any(invoice.received for invoice in registration.invoices or ())
 
 
@@ -194,7 +194,7 @@ def unrecorded_promises(spec: EventSpec, registration: Registration) -> dict[int
 def _payment_id(registration: Registration, money: Money) -> str:
     if money.source is MoneySource.PROVIDER and is_id(PAYMENT, money.reference):
         return money.reference
-    scope = registration.id[:_SHARED_BY_TRANSFERS]
+    scope = registration.id[:_SHARED_ID_PREFIX_LENGTH]
     return payment_id(registration.event, scope, money.source, money.reference, str(money.at_ms or 0))
 
 
@@ -203,7 +203,7 @@ def is_converted(registration: Registration, payment: ReceivedPayment) -> bool:
     return payment.id == _payment_id(registration, Money(payment.source, 0, payment.reference, payment.at_ms))
 
 
-def _by_payment(registration: Registration, parts: Iterable[Money], total_minor: int = 0) -> Counter[str]:
+def _sum_by_payment(registration: Registration, parts: Iterable[Money], total_minor: int = 0) -> Counter[str]:
     """Sum the parts by payment id. Any shortfall from `total_minor` counts as money without a source."""
     amounts = Counter[str]()
     for part in parts:
@@ -217,10 +217,10 @@ def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]
     """Add the payments and refunds to `books`, and return the unrefunded balance of each payment by id."""
     assert registration.payment is not UNSET, "the caller has checked it"
     money, returned = registration.payment.money or (), registration.payment.returned or ()
-    balances = _by_payment(registration, money, registration.payment.paid_minor)
+    balances = _sum_by_payment(registration, money, registration.payment.paid_minor)
     received, order = balances.copy(), charged_order(registration)
     for old_refund in returned:
-        refunded = _by_payment(registration, old_refund.taken or (), old_refund.amount_minor)
+        refunded = _sum_by_payment(registration, old_refund.taken or (), old_refund.amount_minor)
         received += refunded
         derived_id = refund_id(
             registration.id, old_refund.source, old_refund.reference, str(old_refund.at_ms or 0)
@@ -261,24 +261,26 @@ def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]
     return balances
 
 
-def _refundable(registration: Registration, balances: Counter[str]) -> tuple[Counter[str], Counter[str]]:
+def _split_excess(registration: Registration, balances: Counter[str]) -> tuple[Counter[str], Counter[str]]:
     """Split the money that exceeds the charges, as the old rules did.
 
     Return two counters by payment id: amounts whose refund the organizer has yet to decide, and amounts owed.
     """
     excess_minor = max(0, balances.total() - methods.total_minor(registration))
-    excess = _by_payment(registration, payers.going_back(registration), excess_minor) & balances
+    excess = _sum_by_payment(registration, payers.going_back(registration), excess_minor) & balances
     # Take any remaining excess from the other balances, starting with the last payment.
-    excess += Counter(dict(in_turn(excess_minor - excess.total(), reversed((balances - excess).items()))))
+    excess += Counter(
+        dict(take_in_order(excess_minor - excess.total(), reversed((balances - excess).items())))
+    )
     promised_refunds = Counter[str]()
     if registration.status is not RegistrationStatus.EXPIRED:
         retainable = [_retainable_price_minor(ticket) for ticket in registration.seats]
-        promised_refunds = _by_payment(registration, payers.shares(registration, retainable))
+        promised_refunds = _sum_by_payment(registration, payers.shares(registration, retainable))
     tickets_before_and_after = zip(registration.seats, refunds.with_rest_kept(registration, 0), strict=True)
     undecided_minor = sum(
         after.kept_minor or 0 for before, after in tickets_before_and_after if after is not before
     )
-    undecided = Counter(dict(in_turn(undecided_minor, (excess - promised_refunds).items())))
+    undecided = Counter(dict(take_in_order(undecided_minor, (excess - promised_refunds).items())))
     return undecided, excess - undecided
 
 
@@ -305,7 +307,7 @@ def _allocate_payments(
     claims = sorted(unpaid, key=lambda claim: (tickets[claim.seat].held_until_ms is not None, claim.seat))
 
     def pay(claim: Claim, available: list[tuple[str, int]]) -> None:
-        for payment, part_minor in in_turn(unpaid[claim], available):
+        for payment, part_minor in take_in_order(unpaid[claim], available):
             books.post(Position(payment, claim.pot, claim.seat, claim.order), part_minor)
             unallocated[payment] -= part_minor
             unpaid[claim] -= part_minor
@@ -317,7 +319,7 @@ def _allocate_payments(
                 for paid in books.payments.values()
                 if (paid.source, paid.reference) == (part.source, part.reference)
             ]
-            pay(claim, list(in_turn(part.amount_minor, matching_payments)))
+            pay(claim, list(take_in_order(part.amount_minor, matching_payments)))
     for claim in claims:
         pay(claim, list(unallocated.items()))
     owed += unallocated
@@ -339,7 +341,7 @@ def _add_refundable(
 
     def add(pot: Pot, amounts: Counter[str], limits: Counter[int]) -> None:
         for payment, amount_minor in amounts.items():
-            for number, part_minor in in_turn(
+            for number, part_minor in take_in_order(
                 amount_minor, [*(limits & assignable).items(), (0, amount_minor)]
             ):
                 books.post(Position(payment, pot, number, order), part_minor)
@@ -352,7 +354,7 @@ def _add_refundable(
     for refund in list(books.refunds.values()):
         parts = []
         for part in refund.parts:
-            for number, part_minor in in_turn(
+            for number, part_minor in take_in_order(
                 part.amount_minor, [*assignable.items(), (0, part.amount_minor)]
             ):
                 parts.append(replace_fields(part, seat=number, amount_minor=part_minor))

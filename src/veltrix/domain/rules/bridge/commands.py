@@ -31,7 +31,7 @@ from veltrix.domain.commands import (
 )
 
 # The command types that the old rules do not know.
-_TRANSLATED: Final = (BeginRefund, EndRefund, RecordRefund, ReversePayment, SettleAccount)
+_ADDED_COMMAND_TYPES: Final = (BeginRefund, EndRefund, RecordRefund, ReversePayment, SettleAccount)
 # The fields that the old rules do not know, by command type.
 _ADDED_FIELDS: Final[dict[type, tuple[str, ...]]] = {
     Register: ("order",),
@@ -49,7 +49,7 @@ def needs_translation(command: Command) -> bool:
     for name in _ADDED_FIELDS.get(type(command), ()):
         if getattr(command, name) is not UNSET:
             return True
-    return isinstance(command, _TRANSLATED)
+    return isinstance(command, _ADDED_COMMAND_TYPES)
 
 
 def for_old_rules(command: Command) -> Command:
@@ -60,7 +60,7 @@ def for_old_rules(command: Command) -> Command:
     """
     if isinstance(command, CreateEvent | ChangeEvent):
         return replace(command, spec=command.spec.without_code_texts())
-    if not isinstance(command, _TRANSLATED):
+    if not isinstance(command, _ADDED_COMMAND_TYPES):
         return replace(command, **dict.fromkeys(_ADDED_FIELDS.get(type(command), ()), UNSET))  # type: ignore[arg-type] # the table names its fields
     # Resolving an unmatched payment with an empty id changes nothing.
     no_op = QuestionPayment(command.registration, "", answered=True)

@@ -35,7 +35,7 @@ from veltrix.domain.rules.legacy.table import LEGACY_RULES
 from veltrix.domain.rules_versions import NEW_COMMANDS, NEW_QUESTION_KINDS, Fix, Since, as_read_by
 from veltrix.domain.seats.hall import has_tables
 
-_KIND_VERSIONS: Final[dict[type[Command], int]] = {
+_COMMAND_VERSIONS: Final[dict[type[Command], int]] = {
     AdoptRules: 1,
     CorrectTime: 3,
     **{
@@ -68,7 +68,7 @@ _FIELD_VERSIONS: Final[dict[type[Command], dict[str, int]]] = {
 
 Fields that older rules can safely ignore, such as a check-in's device, are not listed.
 """
-_FIRST_QUESTION_KINDS: Final = (QuestionKind.TEXT, QuestionKind.CHOICE, QuestionKind.BOOLEAN)
+_VERSION_1_QUESTION_KINDS: Final = (QuestionKind.TEXT, QuestionKind.CHOICE, QuestionKind.BOOLEAN)
 
 
 def required_rules(command: Command) -> int:
@@ -102,7 +102,7 @@ def oldest_rules_for(command: Command) -> int:
     for name, version in _FIELD_VERSIONS.get(type(command), {}).items():
         if version > oldest and getattr(command, name) is not UNSET:
             oldest = version
-    return max(oldest, _KIND_VERSIONS.get(type(command), BASE_RULES))
+    return max(oldest, _COMMAND_VERSIONS.get(type(command), BASE_RULES))
 
 
 def rules_for_refund(event: Event, percent: int | None) -> int:
@@ -112,7 +112,7 @@ def rules_for_refund(event: Event, percent: int | None) -> int:
     """
     if event.status is EventStatus.CANCELLED and percent not in (None, 100):
         return Fix.EXACT_PARTIAL_REFUND.since
-    return _KIND_VERSIONS[ReturnMoney]
+    return _COMMAND_VERSIONS[ReturnMoney]
 
 
 def _oldest_rules_for_event(spec: EventSpec) -> int:
@@ -143,7 +143,7 @@ def _uses_version_4(spec: EventSpec) -> bool:
         or bool(spec.code_batches)
         or any(code.discount or code.valid or not code.locks for code in spec.access_codes)
         or any(
-            question.kind not in _FIRST_QUESTION_KINDS or question.asked_with
+            question.kind not in _VERSION_1_QUESTION_KINDS or question.asked_with
             for question in spec.form.questions
         )
         or any(

@@ -32,7 +32,7 @@ from veltrix.domain.draws.model import DrawnPool, DrawProgress, Entry
 from veltrix.domain.draws.protocol import EntryOutcome
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import DRAWN, FactKind
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.cancelling import cancel
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import finished_refusal, next_event_version
@@ -45,7 +45,7 @@ _SECRET: Final = re.compile(r"[0-9a-f]{64}")
 _SIGNATURE: Final = re.compile(r"(?:[0-9a-f]{2})+")
 
 
-def close_draw(context: Context, body: CloseDraw) -> Decided:
+def close_draw(context: Context, body: CloseDraw) -> StepResult:
     event, entries = context.event, context.event_state.entries
     if event.draw is not None:
         return accepted()
@@ -76,7 +76,7 @@ def _drawn_pools(event: EventState) -> tuple[DrawnPool, ...]:
     )
 
 
-def fix_round(context: Context, body: FixRound) -> Decided:
+def fix_round(context: Context, body: FixRound) -> StepResult:
     draw = context.event.draw
     # The round is chosen once a relay (a server of the beacon) has reported its latest round.
     if draw is None or not draw.awaits_relay:
@@ -86,7 +86,7 @@ def fix_round(context: Context, body: FixRound) -> Decided:
     return _not_running_refusal(context.event) or _record_progress(context, FactKind.DRAW_ROUND_FIXED, fixed)
 
 
-def confirm_publication(context: Context, body: ConfirmPublication) -> Decided:
+def confirm_publication(context: Context, body: ConfirmPublication) -> StepResult:
     """Record when the draw's list was published.
 
     The time of an earlier step does not prove that, because during an outage a command is decided long after
@@ -101,7 +101,7 @@ def confirm_publication(context: Context, body: ConfirmPublication) -> Decided:
     )
 
 
-def give_up_beacon(context: Context, body: GiveUpBeacon) -> Decided:
+def give_up_beacon(context: Context, body: GiveUpBeacon) -> StepResult:
     """Continue without an overdue beacon round.
 
     Only the organizer may, as this chooses between two results.
@@ -118,7 +118,7 @@ def give_up_beacon(context: Context, body: GiveUpBeacon) -> Decided:
     return _record_progress(context, FactKind.DRAW_BEACON_GIVEN_UP, replace(draw, given_up_ms=context.now_ms))
 
 
-def reveal_draw(context: Context, body: RevealDraw) -> Decided:
+def reveal_draw(context: Context, body: RevealDraw) -> StepResult:
     terms, draw = context.event.spec.draw, context.event.draw
     if draw is not None and draw.revealed_ms is not None:
         return accepted()
@@ -141,7 +141,7 @@ def reveal_draw(context: Context, body: RevealDraw) -> Decided:
     return _record_progress(context, FactKind.DRAW_REVEALED, revealed)
 
 
-def continue_draw(context: Context, body: ContinuePromotions) -> Decided:
+def continue_draw(context: Context, body: ContinuePromotions) -> StepResult:
     """Decide the next batch of entries. The decider itself runs waitlist promotions after the command."""
     if not is_drawing(context.event, context.now_ms):
         return accepted()
@@ -154,7 +154,7 @@ def is_drawing(event: Event, now_ms: int) -> bool:
     return is_revealed and event.has_pending_draw and now_ms < event.spec.ends_ms()
 
 
-def _decide_next(context: Context, max_entries: int) -> Decided:
+def _decide_next(context: Context, max_entries: int) -> StepResult:
     """Decide the next entry: it wins seats or joins the waitlist, even if the waitlist is full."""
     event, draw = context.event_state, context.event.draw
     assert draw is not None, "only a revealed draw is continued"
@@ -186,19 +186,19 @@ def _decide_next(context: Context, max_entries: int) -> Decided:
         (cancellation,) = cancel(context, Cancel(before.id)).facts
         assert cancellation.registration is not None
         cancellation.registration.entry = replace(entry, outcome=outcome)
-        return Decided([cancellation], then=next_step)
+        return StepResult([cancellation], then=next_step)
     after.arrival = turn.arrival
-    after.entry = Entry(entry.mailbox, entry.arrival, entry.listed, turn.place, UNSET, entry.need, outcome)
+    after.entry = Entry(entry.mailbox, entry.arrival, entry.listed, turn.rank, UNSET, entry.need, outcome)
     decide = seat_winner if wins else join_waitlist
     fact = decide(entry_context, after, DRAWN)
-    return Decided([fact], then=next_step)
+    return StepResult([fact], then=next_step)
 
 
-def _not_running_refusal(event: Event) -> Decided | None:
+def _not_running_refusal(event: Event) -> StepResult | None:
     if event.status is EventStatus.DRAFT:
         return refused(Refusal.NOT_OPEN, "the event is a draft")
     return finished_refusal(event)
 
 
-def _record_progress(context: Context, kind: FactKind, draw: DrawProgress) -> Decided:
+def _record_progress(context: Context, kind: FactKind, draw: DrawProgress) -> StepResult:
     return accepted(context.event_fact(kind, next_event_version(context, draw=draw)))

@@ -17,13 +17,13 @@ from veltrix.domain.draws.model import DrawPhase, Entry
 from veltrix.domain.draws.protocol import EntryOutcome, Removal
 from veltrix.domain.facts import ADDRESS_CORRECTED, ERASURE, WITHDRAWAL_DEFERRED, Fact, FactKind
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.admission import is_on_sale
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import next_version
 
 
-def guard_entries(context: Context, decided: Decided) -> Decided:
+def guard_entries(context: Context, decided: StepResult) -> StepResult:
     """Refuse a decision that changes a locked entry; otherwise update the draw entries in its facts."""
     event = context.event
     if event.spec.draw is None or not event.has_pending_draw:
@@ -63,7 +63,7 @@ def guard_entries(context: Context, decided: Decided) -> Decided:
     return decided
 
 
-def _defer_withdrawal(context: Context, registration: Registration, entry: Entry) -> Decided:
+def _defer_withdrawal(context: Context, registration: Registration, entry: Entry) -> StepResult:
     """Postpone a withdrawal until the entry's turn, so that withdrawing cannot make another entry win."""
     if entry.withdrew_late:
         return accepted()

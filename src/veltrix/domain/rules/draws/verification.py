@@ -11,7 +11,7 @@ from veltrix.domain.draws.model import DrawPhase, Entry
 from veltrix.domain.facts import ENTRY_REFUSED, MAILBOX_VERIFIED, FactKind
 from veltrix.domain.money.unpaid import priced_tickets
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import SalesChannel
 from veltrix.domain.rules.admission import (
     closed_refusal,
@@ -25,7 +25,7 @@ from veltrix.domain.rules.granting import readmit, seat_or_waitlist
 from veltrix.domain.rules.lookup import find_any_registration, next_version, not_active
 
 
-def verify_entry(context: Context, body: VerifyEntry) -> Decided:
+def verify_entry(context: Context, body: VerifyEntry) -> StepResult:
     """Add a confirmed entry to the draw's list or, after closing, queue it behind the listed entries.
 
     If the draw has finished, the entry is treated like a new order. Limits that depend on other registrations
@@ -33,7 +33,7 @@ def verify_entry(context: Context, body: VerifyEntry) -> Decided:
     Exceeding such a limit cancels the entry.
     """
     registration = find_any_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     if registration.entry and registration.entry.refusal:
         return refused(Refusal(registration.entry.refusal), "its confirmation was refused before")
@@ -52,7 +52,7 @@ def verify_entry(context: Context, body: VerifyEntry) -> Decided:
     return replace(decided, facts=[fact])
 
 
-def _enter(context: Context, body: VerifyEntry, registration: Registration) -> Decided:
+def _enter(context: Context, body: VerifyEntry, registration: Registration) -> StepResult:
     phase = context.event.draw_phase(context.now_ms)
     after = next_version(context, registration, status=RegistrationStatus.ENTERED)
     after.entry = Entry(body.mailbox, context.arrival, listed=phase is DrawPhase.OPEN)
@@ -70,7 +70,7 @@ def _enter(context: Context, body: VerifyEntry, registration: Registration) -> D
     return accepted(context.fact(FactKind.REGISTRATION_ENTERED, after))
 
 
-def _outdated_refusal(context: Context, registration: Registration) -> Decided | None:
+def _outdated_refusal(context: Context, registration: Registration) -> StepResult | None:
     """Refuse if these tickets can no longer be ordered.
 
     Unverified entries never expire, so they may be old.
@@ -89,7 +89,7 @@ def _outdated_refusal(context: Context, registration: Registration) -> Decided |
 
 def _verification_refusal(
     context: Context, body: VerifyEntry, before: Registration, after: Registration
-) -> Decided | None:
+) -> StepResult | None:
     duplicate = None
     if after.is_listed() and _has_other_entry(context, body.mailbox, before):
         duplicate = refused(Refusal.ALREADY_ENTERED, "this mailbox has an entry")

@@ -33,7 +33,7 @@ def find_code(spec: EventSpec, name: str) -> AccessCode | None:
 
 def price_with(code: AccessCode | None, category: TicketType) -> int:
     """The price of a category in minor units, reduced if the code is for it."""
-    if code is None or code.discount is None or not code.opens((category.key,)):
+    if code is None or code.discount is None or not code.applies_to((category.key,)):
         return category.price_minor
     return methods.applied(code.discount, category.price_minor)
 

@@ -20,7 +20,7 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.state import EventState
-from veltrix.domain.waitlist import Need, split_key
+from veltrix.domain.waitlist import PoolDemand, split_key
 
 HOLDS_END_WITH_EVENT: Final = 3
 """From this rules version on, holds end with their event at the latest, and nobody is promoted after its
@@ -31,7 +31,7 @@ TICKETING: Final = 4
 and codes for single categories."""
 
 
-def fits(event: EventState, need: Need) -> bool:
+def fits(event: EventState, need: PoolDemand) -> bool:
     """Whether there are enough free seats for the whole party."""
     pools = event.pools
     for pool, count in need:
@@ -41,12 +41,12 @@ def fits(event: EventState, need: Need) -> bool:
     return True
 
 
-def could_ever_fit(event: EventState, need: Need) -> bool:
+def could_ever_fit(event: EventState, need: PoolDemand) -> bool:
     """Whether the party would fit into the empty event."""
     return all(event.pools[pool].capacity >= count for pool, count in need)
 
 
-def must_queue(event: EventState, need: Need) -> bool:
+def must_queue(event: EventState, need: PoolDemand) -> bool:
     """Whether a newcomer with this need must go behind the waitlist, by the event's waitlist mode."""
     waitlist = event.event.spec.waitlist
     if not event.waiting.parties:
@@ -56,7 +56,9 @@ def must_queue(event: EventState, need: Need) -> bool:
     return any_waiting_fits(event)
 
 
-def must_queue_where_short(event: EventState, need: Need, free: Mapping[str, int] | None = None) -> bool:
+def must_queue_where_short(
+    event: EventState, need: PoolDemand, free: Mapping[str, int] | None = None
+) -> bool:
     """Whether a newcomer must go behind somebody who waits for one of the same pools.
 
     In a strict event that is so if one of the common pools is short for the other one. In any event it is so
@@ -80,12 +82,12 @@ def must_queue_where_short(event: EventState, need: Need, free: Mapping[str, int
     )
 
 
-def has_room(free: Mapping[str, int], need: Need) -> bool:
+def has_room(free: Mapping[str, int], need: PoolDemand) -> bool:
     """Whether so many free seats are enough for the whole party."""
     return all(free[pool] >= count for pool, count in need)
 
 
-def _short(need: Need, pools: set[str], free: Mapping[str, int]) -> bool:
+def _short(need: PoolDemand, pools: set[str], free: Mapping[str, int]) -> bool:
     """Whether one of these pools has too few seats for this need."""
     return any(free[pool] < count for pool, count in need if pool in pools)
 
@@ -253,8 +255,8 @@ def promotions(
 
 
 def _ahead(
-    heads: dict[Need, tuple[int, str]], need: Need, arrival: int, short: Mapping[str, int] | None
-) -> list[tuple[int, str, Need]]:
+    heads: dict[PoolDemand, tuple[int, str]], need: PoolDemand, arrival: int, short: Mapping[str, int] | None
+) -> list[tuple[int, str, PoolDemand]]:
     """Earlier parties that wait for one of the same pools: the first one of each need.
 
     `short` has the free seats of each pool: only parties count for which a common pool has too few.
@@ -268,7 +270,7 @@ def _ahead(
     ]
 
 
-def _skipped(ahead: list[tuple[int, str, Need]], free: dict[str, int]) -> tuple[Skipped, ...]:
+def _skipped(ahead: list[tuple[int, str, PoolDemand]], free: dict[str, int]) -> tuple[Skipped, ...]:
     passed: list[Skipped] = []
     for _, registration, need in sorted(ahead)[: limits.SKIPPED_SHOWN]:
         pool, count = next((pool, count) for pool, count in need if free[pool] < count)

@@ -1,6 +1,6 @@
 """Assigns reserved seats just before a fact is applied, so that no other rule needs the seating plan.
 
-`Ticket.spot` holds the key of a ticket's seat, and `Registration.seats` holds the tickets.
+`Ticket.spot` holds the key of a ticket's seat, and `Registration.active_items` holds the tickets.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ def record_requested_seats(
 ) -> None:
     """Store each requested seat in `Ticket.spot` until seats are assigned. Unknown seats are ignored."""
     for ticket, requested in zip(registration.tickets(), requested_seats, strict=False):
-        if requested and event.occupancy and requested in event.occupancy.hall.spots:
+        if requested and event.occupancy and requested in event.occupancy.hall.seats:
             ticket.spot = requested
 
 

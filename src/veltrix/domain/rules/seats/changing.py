@@ -10,17 +10,17 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.commands import ChangeSeats
-from veltrix.domain.facts import SPOTS_CHANGED, FactKind
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.facts import SEATS_CHANGED, FactKind
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import has_passed
 from veltrix.domain.rules.lookup import find_active_registration, next_version
 
 
-def change_seats(context: Context, body: ChangeSeats) -> Decided:
+def change_seats(context: Context, body: ChangeSeats) -> StepResult:
     """Move tickets to other seats, which may be each other's. Prices, codes and deadlines are unchanged."""
     registration = find_active_registration(context, body.registration)
-    if isinstance(registration, Decided):
+    if isinstance(registration, StepResult):
         return registration
     event, occupancy = context.event, context.event_state.occupancy
     # `envelope.seat` is set for a single ticket's link, which may not change seats.
@@ -38,7 +38,7 @@ def change_seats(context: Context, body: ChangeSeats) -> Decided:
     ):
         return refused(Refusal.SEAT_CHECKED_IN, "a ticket that was checked in keeps its spot")
     hall, seats = occupancy.hall, set((current | moves).values())
-    if not all(hall.offers(key, hall.spots[current[number]].pool) for number, key in moves.items()):
+    if not all(hall.offers(key, hall.seats[current[number]].pool) for number, key in moves.items()):
         return refused(Refusal.SPOT_NOT_OFFERED, "a spot is not for sale in its ticket's pool")
     if len(seats) < len(current) or seats.difference(current.values()) & occupancy.taken:
         return refused(Refusal.SPOT_TAKEN, "a spot has another ticket")
@@ -49,6 +49,6 @@ def change_seats(context: Context, body: ChangeSeats) -> Decided:
         for ticket in registration.seats
     )
     after = next_version(context, registration, seats=tickets)
-    fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=min(moves), reason=SPOTS_CHANGED)
+    fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=min(moves), reason=SEATS_CHANGED)
     fact.previous = registration
     return accepted(fact)

@@ -14,8 +14,8 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.commands import Register
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.events.programme import seat_kind
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.events.programme import ticket_kind_key
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.policies import slot_offered_until_ms
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.slots.timetable import Slot, clashing_slot, event_slots, find_slot, is_on_days_of
@@ -23,7 +23,7 @@ from veltrix.domain.slots.timetable import Slot, clashing_slot, event_slots, fin
 
 def chosen_slot(
     context: Context, category: str, requested_key: str | UnsetType | None, party_size: int = 0
-) -> str | Decided | None:
+) -> str | StepResult | None:
     """Return the key of the ticket's slot, a refusal, or None if the ticket type has no slots.
 
     If no slot is requested and only one is offered, that slot is used. If several are offered and
@@ -52,7 +52,7 @@ def _is_offered(context: Context, slot: Slot) -> bool:
     return context.now_ms < slot_offered_until_ms(slot, context.channel)
 
 
-def with_chosen_slots(context: Context, body: Register) -> Register | Decided:
+def with_chosen_slots(context: Context, body: Register) -> Register | StepResult:
     """Return the command with every slot filled in, or a refusal.
 
     Tickets from the box office, an import or a pass are assigned a slot if they request none.
@@ -62,7 +62,7 @@ def with_chosen_slots(context: Context, body: Register) -> Register | Decided:
     requested_keys, slots = iter(body.slots or ()), []
     for type_key, party_size in items:
         slot = chosen_slot(context, type_key, next(requested_keys, None), party_size)
-        if isinstance(slot, Decided):
+        if isinstance(slot, StepResult):
             return slot
         slots.append(slot)
     return replace(body, slots=tuple(slots))
@@ -75,7 +75,9 @@ def ordered_slot(body: Register, index: int) -> str | UnsetType:
 
 def ticket_kinds(body: Register) -> tuple[str, ...]:
     """Return a key for each ordered ticket that combines its ticket type and its slot, if any."""
-    return body.categories if body.slots is UNSET else tuple(map(seat_kind, body.categories, body.slots))
+    return (
+        body.categories if body.slots is UNSET else tuple(map(ticket_kind_key, body.categories, body.slots))
+    )
 
 
 def slot_conflict(spec: EventSpec, type_key: str, other_keys: Sequence[str], slot: Slot) -> str | None:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Final
 
-from veltrix.lab.simulator.availability.profile import Behaviour, Failure, Profile, Spread, Stops
+from veltrix.lab.simulator.availability.profile import Behaviour, Failure, MinMedianMax, Profile, Stops
 
 DAY_S: Final = 86_400.0
 MONTH_S: Final = 365.25 / 12 * DAY_S
@@ -31,7 +31,7 @@ class ServiceOutage:
     """A period in which one function of the platform was unavailable."""
 
     cause: str
-    what: Stops
+    stops: Stops
     start_s: float
     end_s: float
 
@@ -112,10 +112,10 @@ def simulate(profile: Profile, seed: int, months: float, *, slower: float = 1.0)
         outages.extend(_without_quorum(group, units - required_units, downtimes, end_s))
     outcome.failures = sum(outcome.failures_by.values())
     for outage in sorted(outages, key=lambda outage: (outage.start_s, outage.end_s, outage.cause)):
-        if outage.what is not Stops.NOTHING:
+        if outage.stops is not Stops.NOTHING:
             outcome.longest_s = max(outcome.longest_s, outage.end_s - outage.start_s)
             _simulate_outage(random, profile, outage, outcome)
-        if outage.what in (Stops.INTAKE, Stops.DECIDING):
+        if outage.stops in (Stops.INTAKE, Stops.DECIDING):
             _interrupt_journeys(profile, outage, outcome)
     unaffected_commands = outcome.commands - outcome.refused - outcome.decided_late
     late = _poisson(random, max(0, unaffected_commands) * profile.behaviour.decided_late)
@@ -138,7 +138,7 @@ def _draw_failures(
             at_s = repaired_s
 
 
-def _draw(random: Random, spread: Spread) -> float:
+def _draw(random: Random, spread: MinMedianMax) -> float:
     """Draw a value from (minimum, median, maximum), equally likely on either side of the median."""
     minimum, median, maximum = spread
     return random.uniform(minimum, median) if random.random() < 0.5 else random.uniform(median, maximum)
@@ -186,12 +186,12 @@ def _simulate_outage(random: Random, profile: Profile, outage: ServiceOutage, ou
     drain_s = profile.commands_per_s * length_s / profile.behaviour.decided_per_s
     for _ in range(_poisson(random, profile.commands_per_s * length_s)):
         remaining_s = random.uniform(0.0, length_s)
-        if outage.what is Stops.INTAKE:
+        if outage.stops is Stops.INTAKE:
             _simulate_blocked_request(random, profile.behaviour, outage, remaining_s, outcome)
-        elif outage.what is Stops.DECIDING and remaining_s + drain_s > DECIDED_OBJECTIVE_S:
+        elif outage.stops is Stops.DECIDING and remaining_s + drain_s > DECIDED_OBJECTIVE_S:
             outcome.decided_late += 1
             outcome.late_by[outage.cause] += 1
-        elif outage.what is Stops.TELLING and remaining_s > NOTIFIED_OBJECTIVE_S:
+        elif outage.stops is Stops.NOTIFYING and remaining_s > NOTIFIED_OBJECTIVE_S:
             outcome.told_late += 1
 
 
@@ -203,7 +203,7 @@ def _interrupt_journeys(profile: Profile, outage: ServiceOutage, outcome: Outcom
         return profile.commands_per_s * min(JOURNEY_STEPS * window_s, window_s + JOURNEY_S)
 
     behaviour = profile.behaviour
-    has_waiting_page = outage.what is Stops.DECIDING and behaviour.pages_wait
+    has_waiting_page = outage.stops is Stops.DECIDING and behaviour.pages_wait
     outcome.journeys_failed += waiting_longer_than(
         behaviour.patience_s if has_waiting_page else behaviour.held_s
     )

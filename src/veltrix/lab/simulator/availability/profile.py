@@ -11,14 +11,14 @@ import msgspec
 
 from veltrix.manual import MANUAL
 
-_HERE: Final = Path(__file__).parent
+_PROFILES_DIRECTORY: Final = Path(__file__).parent
 FAILURES_MAX: Final = 100
 REPAIR_MAX_H: Final = 24 * 365.0
 
 Positive = Annotated[float, msgspec.Meta(gt=0)]
 NotNegative = Annotated[float, msgspec.Meta(ge=0)]
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
-Spread = tuple[NotNegative, NotNegative, NotNegative]
+MinMedianMax = tuple[NotNegative, NotNegative, NotNegative]
 """Minimum, median and maximum."""
 
 
@@ -32,7 +32,7 @@ class Stops(StrEnum):
     NOTHING = "nothing"
     INTAKE = "intake"
     DECIDING = "deciding"
-    TELLING = "telling"
+    NOTIFYING = "telling"
 
 
 class Failure(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
@@ -44,10 +44,10 @@ class Failure(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     source: str
     """Where the figures for this failure come from."""
     stops: Stops
-    recovery_s: Spread
+    recovery_s: MinMedianMax
     """How long users are affected."""
     units: Annotated[int, msgspec.Meta(ge=1, le=1000)] = 1
-    repair_h: Spread = (0.0, 0.0, 0.0)
+    repair_h: MinMedianMax = (0.0, 0.0, 0.0)
     """How long the unit is down."""
     group: str = ""
     needs: Annotated[int, msgspec.Meta(ge=0, le=1000)] = 0
@@ -96,20 +96,21 @@ class Profile(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     what_if: list[WhatIf] = []
 
 
-def shipped() -> list[str]:
+def built_in_profiles() -> list[str]:
     """The names of the profiles that come with Veltrix."""
-    return sorted(path.stem for path in _HERE.glob("*.toml"))
+    return sorted(path.stem for path in _PROFILES_DIRECTORY.glob("*.toml"))
 
 
 def load(name: str) -> Profile:
     """Load a built-in profile by name, or a profile file by path. Raises `ProfileError`."""
-    path = _HERE / f"{name}.toml" if name in shipped() else Path(name)
+    path = _PROFILES_DIRECTORY / f"{name}.toml" if name in built_in_profiles() else Path(name)
     try:
         text = path.read_text(encoding="utf-8")
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "it is not UTF-8 text"
         raise ProfileError(
-            f"the profile {name} cannot be read: {reason}; name a file, or one of {', '.join(shipped())}"
+            f"the profile {name} cannot be read: {reason}; name a file, or one of "
+            f"{', '.join(built_in_profiles())}"
         ) from None
     try:
         profile = msgspec.convert(tomllib.loads(text), Profile)

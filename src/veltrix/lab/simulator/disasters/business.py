@@ -14,14 +14,18 @@ from typing import Any, Final
 
 from veltrix.lab.invariants.restores import BankRefund
 from veltrix.lab.invariants.work import BankTransfer
-from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster
-from veltrix.lab.simulator.conference import ONLINE, TICKET_MINOR, TRANSFER
+from veltrix.lab.simulator.conference import (
+    BANK_TRANSFER_SETTINGS,
+    ONLINE_PAYMENT_SETTINGS,
+    TICKET_PRICE_MINOR,
+)
 from veltrix.lab.simulator.exchanges import BUYER
 from veltrix.lab.simulator.passes import PassHolders, create_pass_holders
-from veltrix.lab.simulator.series import occurrence, publish_series
-from veltrix.lab.simulator.shop import ACCOUNT, SELLER
-from veltrix.lab.simulator.workload import PATIENCE_S, Workload
+from veltrix.lab.simulator.series import occurrence_spec, publish_series
+from veltrix.lab.simulator.shop import PAYMENT_ACCOUNT, SELLER
+from veltrix.lab.simulator.workload import REQUEST_TIMEOUT_S, Workload
 
 TRIES: Final = 3
 """How often a client sends a request before it gives up, or waits for the recovery."""
@@ -30,9 +34,10 @@ RETRY_AFTER_RECOVERY_SHARE: Final = 0.5
 LEAD_S: Final = 0.08
 """Customers act up to this long before a key time: about as long as a background job takes."""
 REFUND_PERCENT: Final = 80
-REFUNDABLE_MINOR: Final = TICKET_MINOR * REFUND_PERCENT // 100
-_TERMS: Final = {
-    "payment": ONLINE | {"transfer": TRANSFER | {"days": 14, "remind_days": 0}},
+REFUNDABLE_MINOR: Final = TICKET_PRICE_MINOR * REFUND_PERCENT // 100
+_PAYMENT_AND_REFUND_SETTINGS: Final = {
+    "payment": ONLINE_PAYMENT_SETTINGS
+    | {"transfer": BANK_TRANSFER_SETTINGS | {"days": 14, "remind_days": 0}},
     "refund_steps": [{"hours": 0, "percent": REFUND_PERCENT}],
 }
 _ADDRESS: Final = {"street": "Quay 2", "postal_code": "20457", "city": "Hamburg"}
@@ -53,8 +58,8 @@ class Request:
     headers: dict[str, str]
     method: str = "POST"
     status: int | None = None
-    answer: Any = None
-    is_forgotten: bool = False
+    response_body: Any = None
+    job_was_lost: bool = False
 
     @property
     def accepted(self) -> bool | None:
@@ -62,7 +67,7 @@ class Request:
 
 
 @dataclass(frozen=True, slots=True)
-class Offers:
+class EventsOnSale:
     """The events on sale. A course is sold only as a whole, and workshops allow rebooking."""
 
     course: list[str]
@@ -72,33 +77,44 @@ class Offers:
     passes: PassHolders
 
 
-async def publish_offers(cluster: Cluster, headers: dict[str, str]) -> Offers:
+async def publish_offers(cluster: Cluster, headers: dict[str, str]) -> EventsOnSale:
     """Set the organizer up while everything is healthy."""
     dice = cluster.chance.dice("offers")
     ask = Workload(cluster, dice, headers).ask
-    await ask("PUT", "/v1/payment-account", ACCOUNT, headers)
+    await ask("PUT", "/v1/payment-account", PAYMENT_ACCOUNT, headers)
     await ask("PUT", "/v1/invoice-details", SELLER, headers)
-    pottery = occurrence("pottery", dice.choice([8, 100]), TICKET_MINOR) | _TERMS
+    pottery = (
+        occurrence_spec("pottery", dice.choice([8, 100]), TICKET_PRICE_MINOR) | _PAYMENT_AND_REFUND_SETTINGS
+    )
     _, course = await publish_series(ask, headers, pottery, only_together=True)
-    workshop = occurrence("workshop", dice.choice([3, 100]), TICKET_MINOR) | _TERMS
+    workshop = (
+        occurrence_spec("workshop", dice.choice([3, 100]), TICKET_PRICE_MINOR) | _PAYMENT_AND_REFUND_SETTINGS
+    )
     _, workshops = await publish_series(ask, headers, workshop, changeable_until=0)
     events = []
     for slug in ("gala", "concert"):
-        event = await ask("POST", "/v1/events", occurrence(slug, 100, TICKET_MINOR) | _TERMS, headers)
+        event = await ask(
+            "POST",
+            "/v1/events",
+            occurrence_spec(slug, 100, TICKET_PRICE_MINOR) | _PAYMENT_AND_REFUND_SETTINGS,
+            headers,
+        )
         await ask("POST", f"/v1/events/{event['id']}/open", None, headers)
         events.append(event["id"])
-    return Offers(course, workshops, events[0], events[1], await create_pass_holders(dice, ask, headers))
+    return EventsOnSale(
+        course, workshops, events[0], events[1], await create_pass_holders(dice, ask, headers)
+    )
 
 
-class Business:
+class DisasterWorkload:
     """Simulates the customers and the organizer. The last of `key_times_s` is after the recovery."""
 
     def __init__(
-        self, cluster: Cluster, headers: dict[str, str], offers: Offers, key_times_s: Sequence[float]
+        self, cluster: Cluster, headers: dict[str, str], offers: EventsOnSale, key_times_s: Sequence[float]
     ) -> None:
         self._cluster = cluster
         self.headers = headers
-        self._moments = key_times_s
+        self._key_times_s = key_times_s
         self._numbers = count(1)
         self.offers = offers
         self.requests: list[Request] = []
@@ -109,20 +125,20 @@ class Business:
         return [
             BankTransfer(request.body["reference"], request.body["amount_minor"], request.accepted)
             for request in self.requests
-            if request.path.endswith("/payments") and not request.is_forgotten
+            if request.path.endswith("/payments") and not request.job_was_lost
         ]
 
     @property
-    def forgotten_cancellations(self) -> set[str]:
+    def interrupted_cancellations(self) -> set[str]:
         """The registrations whose course may be partly cancelled, because a restore lost the job."""
         links = [
             self._cluster.signer.read_link(request.path.split("/")[3])
             for request in self.requests
-            if request.is_forgotten and request.path.endswith("/dates/cancel")
+            if request.job_was_lost and request.path.endswith("/dates/cancel")
         ]
         return {link.registration for link in links if link is not None}
 
-    async def serve(self, random: Dice) -> None:
+    async def run_scenario(self, random: LightRandom) -> None:
         """Play one random scenario as a customer or the organizer."""
         scenario = random.choice(
             [
@@ -136,10 +152,10 @@ class Business:
             ]
         )
         if random.random() < 0.25:
-            await self._wait_for_moment(random)
+            await self._wait_for_key_time(random)
         await scenario(random)
 
-    async def send(self, random: Dice, request: Request, tries: int) -> bool:
+    async def send(self, random: LightRandom, request: Request, tries: int) -> bool:
         """Send a request until it has a final response. Returns whether one came."""
         cluster = self._cluster
         hosts = [host for host in cluster.hosts.values() if host.kind == "registration"]
@@ -151,15 +167,15 @@ class Business:
                 request.path,
                 request.body,
                 request.headers,
-                PATIENCE_S,
+                REQUEST_TIMEOUT_S,
             )
             if response is not None and not _is_pending(response.status, response.value):
-                request.status, request.answer = response.status, response.value
+                request.status, request.response_body = response.status, response.value
                 return True
             await asyncio.sleep(2 * random.random())
         return False
 
-    async def send_refunds(self, random: Dice) -> None:
+    async def send_refunds(self, random: LightRandom) -> None:
         """Create a bank refund file for the gala, and submit all open files to the bank, which ignores
         duplicates.
         """
@@ -178,7 +194,7 @@ class Business:
                 ]
             await self.ask(random, f"{path}/{file}/sent", {}, headers)
 
-    async def _confirm_refunds(self, random: Dice) -> None:
+    async def _confirm_refunds(self, random: LightRandom) -> None:
         """Tell Veltrix whether the bank has sent each refund that a restore left unconfirmed."""
         path = f"/v1/events/{self.offers.gala}/transfer-refunds"
         refunds = await self.ask(random, path, None, self.headers, "GET")
@@ -188,71 +204,71 @@ class Business:
                 body = {"sent": is_sent, "registrations": [refund["registration"]]}
                 await self.ask(random, f"{path}/confirm", body, self.headers)
 
-    async def _pay_course_online(self, random: Dice) -> None:
+    async def _pay_course_online(self, random: LightRandom) -> None:
         link = await self._book_course(random, "online")
         if link is not None and await self._pay_online(random, link):
-            await self._wait_for_moment(random)
+            await self._wait_for_key_time(random)
             await self.ask(random, f"/v1/registrations/{link}/dates/cancel", {})
 
-    async def _pay_course_by_transfer(self, random: Dice) -> None:
+    async def _pay_course_by_transfer(self, random: LightRandom) -> None:
         link = await self._book_course(random, "transfer")
         if link is None:
             return
         content = self._cluster.signer.read_link(link)
         assert content is not None, "the API gave this link"
         path = f"/v1/registrations/{content.registration}/dates/payments"
-        price_minor = len(self.offers.course) * TICKET_MINOR
-        await self._wait_for_moment(random)
+        price_minor = len(self.offers.course) * TICKET_PRICE_MINOR
+        await self._wait_for_key_time(random)
         await self._record_transfer(random, path, price_minor)
         if random.random() < 0.5:
-            await self._wait_for_moment(random)
+            await self._wait_for_key_time(random)
             await self.ask(random, f"/v1/registrations/{link}/dates/cancel", {})
 
-    async def _rebook(self, random: Dice) -> None:
+    async def _rebook(self, random: LightRandom) -> None:
         event = random.choice(self.offers.workshops)
         order = await self._register(random, event, "online")
         if order is not None and await self._pay_online(random, order["link"]):
-            await self._wait_for_moment(random)
+            await self._wait_for_key_time(random)
             other = random.choice([other for other in self.offers.workshops if other != event])
             await self.ask(random, f"/v1/registrations/{order['link']}/other-dates", {"event": other})
 
-    async def _use_pass(self, random: Dice) -> None:
-        await self._wait_for_moment(random)
+    async def _use_pass(self, random: LightRandom) -> None:
+        await self._wait_for_key_time(random)
         await self.offers.passes.visit(self.ask)
 
-    async def _buy_gala_online(self, random: Dice) -> None:
+    async def _buy_gala_online(self, random: LightRandom) -> None:
         """Buy and cancel a gala ticket, sometimes with a partial refund by the organizer in between."""
         order = await self._register(random, self.offers.gala, "online")
         payment = order and await self._pay_online(random, order["link"])
         if not payment:
             return
         if random.random() < 0.6:
-            await self._wait_for_moment(random)
+            await self._wait_for_key_time(random)
             body = {"payment": payment, "amount_minor": random.choice([500, 1_000])}
             path = f"/v1/registrations/{order['registration']['id']}/refunds"
             await self.ask(random, path, body, self.headers)
-        await self._wait_for_moment(random)
+        await self._wait_for_key_time(random)
         await self.ask(random, f"/v1/registrations/{order['link']}/cancel", {})
 
-    async def _buy_gala_by_transfer(self, random: Dice) -> None:
+    async def _buy_gala_by_transfer(self, random: LightRandom) -> None:
         order = await self._register(random, self.offers.gala, "transfer")
         if order is None:
             return
         path = f"/v1/registrations/{order['registration']['id']}"
-        await self._record_transfer(random, f"{path}/payments", TICKET_MINOR)
+        await self._record_transfer(random, f"{path}/payments", TICKET_PRICE_MINOR)
         if random.random() < 0.4:
-            await self._wait_for_moment(random)
+            await self._wait_for_key_time(random)
         await self.ask(random, f"/v1/registrations/{order['link']}/cancel", {})
         await self.ask(random, f"{path}/refund-account", _BANK_ACCOUNT, self.headers, "PUT")
-        await self._wait_for_moment(random)
+        await self._wait_for_key_time(random)
         await self.send_refunds(random)
 
-    async def _run_job(self, random: Dice) -> None:
+    async def _run_job(self, random: LightRandom) -> None:
         """Register people for the concert, then start a job that confirms, cancels or exports everybody."""
         concert = self.offers.concert
         for _ in range(2):
             await self._register(random, concert, "transfer")
-        await self._wait_for_moment(random)
+        await self._wait_for_key_time(random)
         operation, body = random.choice(
             [
                 ("actions", {"action": "confirm", "at_once": True}),
@@ -262,12 +278,12 @@ class Business:
         )
         await self.ask(random, f"/v1/events/{concert}/{operation}", body, self.headers)
 
-    async def _book_course(self, random: Dice, payment: str) -> str | None:
+    async def _book_course(self, random: LightRandom, payment: str) -> str | None:
         dates = [{"event": event, "seats": _ONE_TICKET} for event in self.offers.course]
         booking = await self.ask(random, "/v1/bookings", self._order(payment) | {"dates": dates})
         return None if booking is None else random.choice(booking["dates"])["link"]
 
-    async def _register(self, random: Dice, event: str, payment: str) -> Any:
+    async def _register(self, random: LightRandom, event: str, payment: str) -> Any:
         body = self._order(payment) | {"seats": _ONE_TICKET}
         return await self.ask(random, f"/v1/events/{event}/registrations", body)
 
@@ -276,7 +292,7 @@ class Business:
         contact = {"name": name, "email": f"{name}@example.org"}
         return {"contact": contact, "payment": payment, "invoice": _ADDRESS}
 
-    async def _pay_online(self, random: Dice, link: str) -> str | None:
+    async def _pay_online(self, random: LightRandom, link: str) -> str | None:
         """Pay on the provider's page, perhaps much later. Returns the payment's id."""
         payment = None
         for _ in range(TRIES):
@@ -287,37 +303,42 @@ class Business:
         if payment is None or payment["url"] is None:
             return None
         if random.random() < 0.3:
-            await self._wait_for_moment(random)
+            await self._wait_for_key_time(random)
         if not self._cluster.shop.provider.pay_at(payment["url"]):
             return None
         await self.ask(random, "/payment-notices/stripe/acme", payment["id"])
         await asyncio.sleep(random.random())
         return str(payment["id"])
 
-    async def _record_transfer(self, random: Dice, path: str, amount_minor: int) -> None:
+    async def _record_transfer(self, random: LightRandom, path: str, amount_minor: int) -> None:
         reference = f"statement {next(self._numbers)}"
         body = {"amount_minor": amount_minor, "source": "transfer", "reference": reference}
         await self.ask(random, path, body, self.headers)
 
-    async def _wait_for_moment(self, random: Dice) -> None:
+    async def _wait_for_key_time(self, random: LightRandom) -> None:
         """Sleep until just before a random upcoming key time of the disaster, favouring the next one."""
         now_s = self._cluster.loop.time()
-        upcoming_s = [at_s for at_s in self._moments if at_s > now_s]
+        upcoming_s = [at_s for at_s in self._key_times_s if at_s > now_s]
         if upcoming_s:
             at_s = upcoming_s[0] if random.random() < 0.4 else random.choice(upcoming_s)
             await asyncio.sleep(max(0.0, at_s - now_s - LEAD_S * random.random()))
 
     async def ask(
-        self, random: Dice, path: str, body: Any, headers: dict[str, str] | None = None, method: str = "POST"
+        self,
+        random: LightRandom,
+        path: str,
+        body: Any,
+        headers: dict[str, str] | None = None,
+        method: str = "POST",
     ) -> Any:
         """Send a request with retries. Return the response body, or None if refused or unanswered."""
         key = {"idempotency-key": f"customer-{next(self._numbers):024d}", "prefer": "wait=3"}
         request = Request(path, body, (headers or {}) | key, method)
         self.requests.append(request)
         if not await self.send(random, request, TRIES) and random.random() < RETRY_AFTER_RECOVERY_SHARE:
-            await asyncio.sleep(max(0.0, self._moments[-1] - self._cluster.loop.time()))
+            await asyncio.sleep(max(0.0, self._key_times_s[-1] - self._cluster.loop.time()))
             await self.send(random, request, TRIES)
-        return request.answer if request.accepted else None
+        return request.response_body if request.accepted else None
 
 
 def _is_pending(status: int, body: Any) -> bool:

@@ -15,20 +15,20 @@ from functools import partial
 from typing import Final
 
 from veltrix.lab.invariants.work import missing_backoff
-from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster
-from veltrix.lab.simulator.disasters.business import Business, Request
+from veltrix.lab.simulator.disasters.business import DisasterWorkload, Request
 
-HOURS: Final = (1, 2, 6)
+OUTAGE_HOURS: Final = (1, 2, 6)
 BACKED_OFF_S: Final = 300.0
 """The time into an outage after which retries are expected to have backed off."""
-COUNTED_S: Final = 180.0
+COUNTING_WINDOW_S: Final = 180.0
 """After `BACKED_OFF_S`, retries are counted for this long. No customer acts meanwhile."""
 SKIPPED_S: Final = 300.0
-AWAKE_S: Final = 3.0
+RUN_BETWEEN_SKIPS_S: Final = 3.0
 """How long the cluster runs between two skips of `SKIPPED_S`."""
-REPEATS: Final = 20
-_REPEATABLE: Final = ("/dates/cancel", "/payments", "/other-dates", "/actions", "/exports")
+FOLLOW_UP_TRIES: Final = 20
+_REPEATABLE_PATHS: Final = ("/dates/cancel", "/payments", "/other-dates", "/actions", "/exports")
 """Path suffixes of requests that must succeed again when repeated.
 
 Bookings and pass visits are left out, because they may have expired or been cancelled since.
@@ -36,7 +36,7 @@ Bookings and pass visits are left out, because they may have expired or been can
 
 
 @contextmanager
-def _hosts_down(kind: str, cluster: Cluster, random: Dice) -> Generator[None]:
+def _hosts_down(kind: str, cluster: Cluster, random: LightRandom) -> Generator[None]:
     hosts = [host for host in cluster.hosts.values() if host.kind == kind]
     for host in hosts:
         cluster.crash(host)
@@ -46,7 +46,9 @@ def _hosts_down(kind: str, cluster: Cluster, random: Dice) -> Generator[None]:
 
 
 @contextmanager
-def _servers_down(name: str, colocated: tuple[str, ...], cluster: Cluster, random: Dice) -> Generator[None]:
+def _servers_down(
+    name: str, colocated: tuple[str, ...], cluster: Cluster, random: LightRandom
+) -> Generator[None]:
     """Stop a server or cut it off, sometimes with the `colocated` stores of the same database or broker."""
     names = [name, *(colocated if random.random() < 0.5 else ())]
     servers = [(cluster.engines.servers | cluster.shop.servers)[name] for name in names]
@@ -59,10 +61,10 @@ def _servers_down(name: str, colocated: tuple[str, ...], cluster: Cluster, rando
     yield
     cluster.network.heal()
     for server in servers:
-        server.back()
+        server.recover()
 
 
-OUTAGES: Final[dict[str, Callable[[Cluster, Dice], AbstractContextManager[None]]]] = {
+OUTAGES: Final[dict[str, Callable[[Cluster, LightRandom], AbstractContextManager[None]]]] = {
     "processing_outage": partial(_hosts_down, "processing"),
     "registration_outage": partial(_hosts_down, "registration"),
     "log_outage": partial(_servers_down, "log", ("topics",)),
@@ -78,55 +80,55 @@ class Outage:
         self._name = name
         self._cluster = cluster
         self._random = cluster.chance.dice("outage")
-        self._skips = round(self._random.choice(HOURS) * 3_600 / SKIPPED_S)
-        first_skip_s = at_s + BACKED_OFF_S + COUNTED_S
+        self._skips = round(self._random.choice(OUTAGE_HOURS) * 3_600 / SKIPPED_S)
+        first_skip_s = at_s + BACKED_OFF_S + COUNTING_WINDOW_S
         # Two seconds before the middle skip, while the cluster is running.
-        midway_s = first_skip_s + self._skips // 2 * (SKIPPED_S + AWAKE_S) - 2
-        ends_s = first_skip_s + self._skips * (SKIPPED_S + AWAKE_S)
+        midway_s = first_skip_s + self._skips // 2 * (SKIPPED_S + RUN_BETWEEN_SKIPS_S) - 2
+        ends_s = first_skip_s + self._skips * (SKIPPED_S + RUN_BETWEEN_SKIPS_S)
         self.excused_payments: Container[str] = ()
         """The payments that the final check allows to differ from the accounts: none after an outage."""
-        self.moments = (at_s, at_s + 2, midway_s, ends_s + 1)
+        self.key_times_s = (at_s, at_s + 2, midway_s, ends_s + 1)
 
-    async def strike(self, workload: Business) -> list[str]:
+    async def strike(self, workload: DisasterWorkload) -> list[str]:
         """Run the outage, and report callers that retried without backing off."""
         cluster = self._cluster
         with OUTAGES[self._name](cluster, self._random):
             await asyncio.sleep(BACKED_OFF_S)
             retries, calls = Counter(cluster.network.attempts), Counter(cluster.network.calls)
-            await asyncio.sleep(COUNTED_S)
+            await asyncio.sleep(COUNTING_WINDOW_S)
             retries, calls = cluster.network.attempts - retries, cluster.network.calls - calls
             for _ in range(self._skips):
                 cluster.loop.skip(SKIPPED_S)
-                await asyncio.sleep(AWAKE_S)
+                await asyncio.sleep(RUN_BETWEEN_SKIPS_S)
         calls_by_description = {f"{host} called {server}": count for (host, server), count in calls.items()}
-        return list(missing_backoff(retries, calls_by_description, COUNTED_S))
+        return list(missing_backoff(retries, calls_by_description, COUNTING_WINDOW_S))
 
-    async def follow_up(self, workload: Business) -> list[str]:
+    async def follow_up(self, workload: DisasterWorkload) -> list[str]:
         """Repeat requests with their keys, and check that each gets a result and that successes persist."""
         violations = await asyncio.gather(
             *(
                 self._repeat(workload, request)
                 for request in workload.requests
-                if request.status is None or request.path.endswith(_REPEATABLE)
+                if request.status is None or request.path.endswith(_REPEATABLE_PATHS)
             )
         )
         return [violation for violation in violations if violation]
 
-    def check(self, workload: Business) -> list[str]:
+    def check(self, workload: DisasterWorkload) -> list[str]:
         """Report 404, 500 and key_reused responses, which valid requests must never get."""
         return [
-            f"a valid request got {request.answer['type']}: {request.path}"
+            f"a valid request got {request.response_body['type']}: {request.path}"
             for request in workload.requests
             if request.status in (404, 500)
-            or (request.accepted is False and request.answer["type"].endswith(":key_reused"))
+            or (request.accepted is False and request.response_body["type"].endswith(":key_reused"))
         ]
 
-    async def _repeat(self, workload: Business, request: Request) -> str:
+    async def _repeat(self, workload: DisasterWorkload, request: Request) -> str:
         original, key = replace(request), request.headers["idempotency-key"]
         random = self._cluster.chance.dice(key)
         await asyncio.sleep(10 * random.random())
-        if not await workload.send(random, request, REPEATS):
+        if not await workload.send(random, request, FOLLOW_UP_TRIES):
             return f"{key} gets no result although all is well: {request.path}"
         if original.accepted and not request.accepted:
-            return f"{key} got {original.status}, and then {request.answer['type']}: {request.path}"
+            return f"{key} got {original.status}, and then {request.response_body['type']}: {request.path}"
         return ""

@@ -17,23 +17,23 @@ from veltrix.commands.settings import Settings
 from veltrix.domain.facts import NumberedFact
 from veltrix.encoding.wire import encode_fact
 from veltrix.lab.invariants.restores import (
-    concealed_money,
     doubled_bank_refunds,
     reused_invoice_numbers,
     unaccounted_money,
+    unreported_differences,
     wrong_verdict,
 )
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.convergence import await_convergence
 from veltrix.lab.simulator.coordinator import SimCoordinator
-from veltrix.lab.simulator.disasters.business import REFUNDABLE_MINOR, Business
+from veltrix.lab.simulator.disasters.business import REFUNDABLE_MINOR, DisasterWorkload
 from veltrix.lab.simulator.engines import SimLog
 from veltrix.lab.simulator.exchanges import Recorder
 from veltrix.lab.simulator.observer import EngineObserver
 from veltrix.lab.simulator.topics import SimFeed
 from veltrix.ops.audit import Step
 from veltrix.ops.restoring.repair import RestoreReport, Stores, repair, run_steps
-from veltrix.ops.restoring.session import RestoreSession, session_on
+from veltrix.ops.restoring.session import RestoreSession, start_restore_session
 from veltrix.ports.feed import Replies
 from veltrix.ports.log import Log
 from veltrix.ports.queries import Queries
@@ -44,13 +44,13 @@ RESTORES: Final = ("restore", "database_restore")
 
 In `database_restore`, as in a cluster, the log, published facts and vault survive.
 """
-LOST_S: Final = 8.0
+LOST_PERIOD_S: Final = 8.0
 """How long sales continue after the backup. The restore loses this period."""
-DOWN_S: Final = 30.0
+DOWNTIME_S: Final = 30.0
 """How long all hosts stay down, which is longer than any message is in transit."""
-RESTORED_S: Final = 60.0
+RECOVERY_S: Final = 60.0
 """The time from the crash until customers return."""
-POLLED_S: Final = 20.0
+POLL_CYCLE_S: Final = 20.0
 """The time within which the services poll for all due work."""
 
 
@@ -70,7 +70,9 @@ class _Backup:
         self._documents = dict(cluster.shop.stored_documents._documents)
         self._journal = deepcopy(vars(cluster.shop.stored_journal))
         self._claims = Counter(observer.claims)
-        self._mails = Counter({notice: cluster.channel.arrived[notice] for notice in cluster.over})
+        self._mails = Counter(
+            {notice: cluster.channel.arrived[notice] for notice in cluster.finished_notices}
+        )
 
     def restore(self, *, only_database: bool) -> None:
         cluster = self._cluster
@@ -98,28 +100,28 @@ class Restore:
         self._cluster = cluster
         self._recorder = recorder
         self._observer = observer
-        self._lost_facts: list[NumberedFact] = []
+        self._facts_before_restore: list[NumberedFact] = []
         self._report = RestoreReport()
-        self._paid: set[str] = set()
+        self._payments_before_restore: set[str] = set()
         self.excused_payments: set[str] = set()
         """The payments that may differ from the accounts, because their excess refund was reported."""
-        crash_s, recovered_s = at_s + LOST_S, at_s + LOST_S + RESTORED_S
-        self.moments = (at_s, at_s + 1, at_s + LOST_S / 2, crash_s, recovered_s, recovered_s + 3)
+        crash_s, recovered_s = at_s + LOST_PERIOD_S, at_s + LOST_PERIOD_S + RECOVERY_S
+        self.key_times_s = (at_s, at_s + 1, at_s + LOST_PERIOD_S / 2, crash_s, recovered_s, recovered_s + 3)
 
-    async def strike(self, workload: Business) -> list[str]:
+    async def strike(self, workload: DisasterWorkload) -> list[str]:
         """Take a backup, let sales continue, crash all hosts, restore and restart. Return the violations."""
         cluster = self._cluster
         backup = _Backup(cluster, self._observer)
         unanswered = [request for request in workload.requests if request.status is None]
         requests_before_backup = len(workload.requests)
-        await asyncio.sleep(LOST_S)
+        await asyncio.sleep(LOST_PERIOD_S)
         for host in cluster.hosts.values():
             cluster.crash(host)
-        await asyncio.sleep(DOWN_S)
-        self._lost_facts = cluster.facts
+        await asyncio.sleep(DOWNTIME_S)
+        self._facts_before_restore = cluster.facts
         backup.restore(only_database=self._only_database)
         for request in workload.requests[requests_before_backup:] if self._only_database else ():
-            request.is_forgotten = request.status is None
+            request.job_was_lost = request.status is None
         # The restore may have undone requests that were answered after the backup, so treat them as
         # unanswered.
         for request in (*unanswered, *workload.requests[requests_before_backup:]):
@@ -127,29 +129,31 @@ class Restore:
         for exchange in self._recorder.exchanges:
             if exchange.received_s is not None and exchange.received_s >= backup.at_s:
                 exchange.received_s = exchange.status = exchange.answer = None
-        self._paid = {payment.payment for payment in cluster.shop.payments()}
-        operator = cluster.loop.begin("operator")
+        self._payments_before_restore = {payment.payment for payment in cluster.shop.payments()}
+        operator = cluster.loop.start_process("operator")
         self._report = await cluster.loop.spawn(operator, self._run_restore())
         cluster.loop.crash(operator)
         for host in cluster.hosts.values():
             cluster.ensure_running(host)
-        await asyncio.sleep(POLLED_S)
+        await asyncio.sleep(POLL_CYCLE_S)
         await cluster.engines.notices.release(send=True)
         return [] if self._report.can_start else [f"the restore failed: {self._report.reason}"]
 
-    async def follow_up(self, workload: Business) -> list[str]:
+    async def follow_up(self, workload: DisasterWorkload) -> list[str]:
         """An hour later, the organizer refunds unknown payments, and sends the bank refunds that are owed."""
         cluster, random = self._cluster, self._cluster.chance.dice("after the restore")
         cluster.loop.skip(3_600.0)
-        await asyncio.sleep(POLLED_S)
+        await asyncio.sleep(POLL_CYCLE_S)
         violations = await await_convergence(cluster)
         path = "/v1/unaccounted-payments"
         unaccounted_payments = (await workload.ask(random, path, None, workload.headers, "GET"))["items"]
         differences = unaccounted_money(cluster.shop.payments(), cluster.registrations)
         reported_payments = {item.details.get("payment", "") for item in self._report.open_items}
-        violations += concealed_money(differences, unaccounted_payments)
+        violations += unreported_differences(differences, unaccounted_payments)
         violations += wrong_verdict(
-            sorted(self._paid & differences.keys()), reported_payments, passed=self._report.passed
+            sorted(self._payments_before_restore & differences.keys()),
+            reported_payments,
+            passed=self._report.passed,
         )
         for item in unaccounted_payments:
             if item["kind"] == "unknown_payment":
@@ -161,9 +165,9 @@ class Restore:
         await workload.send_refunds(random)
         return violations
 
-    def check(self, workload: Business) -> list[str]:
+    def check(self, workload: DisasterWorkload) -> list[str]:
         return [
-            *reused_invoice_numbers([*self._lost_facts, *self._cluster.facts]),
+            *reused_invoice_numbers([*self._facts_before_restore, *self._cluster.facts]),
             *doubled_bank_refunds(workload.bank_refunds, REFUNDABLE_MINOR),
         ]
 
@@ -171,7 +175,7 @@ class Restore:
         last_seq = self._cluster.topic.last_seqs[partition]
         return {
             fact.seq: encode_fact(fact)
-            for fact in self._lost_facts
+            for fact in self._facts_before_restore
             if fact.partition == partition and after_seq < fact.seq <= last_seq
         }
 
@@ -182,7 +186,7 @@ class Restore:
             log: Log, queries: Queries, vault: Vault, replies: Replies, progress: Step
         ) -> AbstractAsyncContextManager[RestoreSession]:
             externals = cluster.externals(cluster.clock, cluster.chance.of("operator"), replies)
-            return session_on(externals, Settings(), progress)
+            return start_restore_session(externals, Settings(), progress)
 
         stores = Stores(
             SimLog(engines),

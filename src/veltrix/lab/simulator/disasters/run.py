@@ -10,12 +10,12 @@ from collections.abc import Container, Sequence
 from typing import Final, Protocol
 
 from veltrix.jobs.runner import KIND, Job
-from veltrix.lab.invariants.work import half_bookings, misrecorded_transfers, unfinished_jobs
+from veltrix.lab.invariants.work import misrecorded_transfers, partial_bookings, unfinished_jobs
 from veltrix.lab.simulator import checks
-from veltrix.lab.simulator.chance import Chance
+from veltrix.lab.simulator.chance import RandomStreams
 from veltrix.lab.simulator.cluster import NEW_RELEASE, Cluster
-from veltrix.lab.simulator.convergence import POLL_INTERVAL_S, await_convergence, hasten_notices
-from veltrix.lab.simulator.disasters.business import Business, publish_offers
+from veltrix.lab.simulator.convergence import POLL_INTERVAL_S, advance_mail_retries, await_convergence
+from veltrix.lab.simulator.disasters.business import DisasterWorkload, publish_offers
 from veltrix.lab.simulator.disasters.outages import OUTAGES, Outage
 from veltrix.lab.simulator.disasters.restores import RESTORES, Restore
 from veltrix.lab.simulator.exchanges import Recorder
@@ -38,7 +38,7 @@ class Disaster(Protocol):
     """The interface of `Outage` and `Restore`."""
 
     @property
-    def moments(self) -> Sequence[float]:
+    def key_times_s(self) -> Sequence[float]:
         """The virtual times at which customers act: at the start of the disaster, during it, and after it."""
         ...
 
@@ -47,15 +47,15 @@ class Disaster(Protocol):
         """The online payments that need not match the accounts in the end, since the organizer was told."""
         ...
 
-    async def strike(self, workload: Business) -> list[str]:
+    async def strike(self, workload: DisasterWorkload) -> list[str]:
         """Run the disaster from start to end, and return the violations observed during it."""
         ...
 
-    async def follow_up(self, workload: Business) -> list[str]:
+    async def follow_up(self, workload: DisasterWorkload) -> list[str]:
         """Perform the users' actions after the cluster has caught up, and return the violations."""
         ...
 
-    def check(self, workload: Business) -> list[str]:
+    def check(self, workload: DisasterWorkload) -> list[str]:
         """Check the invariants specific to this disaster once all work is done, and return the violations."""
         ...
 
@@ -64,7 +64,7 @@ def draw_disaster_plan(
     seed: int, seconds: float, disaster: str, strikes: Sequence[Strike], sites: tuple[tuple[str, float], ...]
 ) -> Plan:
     """Plan a disaster run. Only a quarter of the short faults is kept, so that most purchases succeed."""
-    random = Chance(seed, "plan").stream("customers")
+    random = RandomStreams(seed, "plan").stream("customers")
     times_s = sorted(round(random.uniform(0, seconds), 6) for _ in range(CUSTOMERS))
     kept_strikes = [strike for strike in strikes[::4] if strike.fault != RollingUpgrade.name]
     visits = tuple(Visit(number, at_s) for number, at_s in enumerate(times_s))
@@ -88,23 +88,23 @@ async def run_disaster(
         if plan.disaster in RESTORES
         else Outage(plan.disaster, cluster, at_s)
     )
-    workload = Business(cluster, headers, offers, disaster.moments)
+    workload = DisasterWorkload(cluster, headers, offers, disaster.key_times_s)
 
     async def serve(visit: Visit) -> None:
         await asyncio.sleep(visit.at_s)
-        await workload.serve(cluster.chance.dice(f"customer {visit.number}"))
+        await workload.run_scenario(cluster.chance.dice(f"customer {visit.number}"))
 
     customers = asyncio.gather(*map(serve, plan.visits))
-    cluster.buggify.calm = False
+    cluster.buggify.is_disabled = False
     fault_task = asyncio.create_task(nemesis.inject_faults())
     await asyncio.sleep(plan.seconds)
     fault_task.cancel()
     await nemesis.heal()
-    nemesis.say(plan.disaster)
+    nemesis.log_event(plan.disaster)
     violations = await disaster.strike(workload)
-    nemesis.say("recovery")
+    nemesis.log_event("recovery")
     await customers
-    hasten_notices(cluster)
+    advance_mail_retries(cluster)
     violations += await await_convergence(cluster)
     violations += await _unfinished_work(cluster, workload)
     violations += await disaster.follow_up(workload)
@@ -134,18 +134,18 @@ async def _start(cluster: Cluster) -> dict[str, str]:
     return {"authorization": f"Bearer {key}"}
 
 
-async def _unfinished_work(cluster: Cluster, workload: Business) -> list[str]:
+async def _unfinished_work(cluster: Cluster, workload: DisasterWorkload) -> list[str]:
     """Report unfinished jobs, partly completed bookings and wrongly recorded bank transfers."""
     store = RecordStore(cluster.shop.stored_documents, cluster.signer, cluster.chance.of("checks"), KIND, Job)
     jobs = {record.id: record.value for record in await store.page("acme", _JOBS_MAX)}
     registrations = cluster.registrations
-    interrupted = workload.forgotten_cancellations
+    interrupted = workload.interrupted_cancellations
     exempt_bookings = {
         registration.booking for registration in registrations if registration.id in interrupted
     }
     return [
         *unfinished_jobs(jobs),
-        *half_bookings(
+        *partial_bookings(
             registration for registration in registrations if registration.booking not in exempt_bookings
         ),
         *misrecorded_transfers(workload.transfers, registrations),

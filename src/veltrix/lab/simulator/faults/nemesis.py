@@ -56,68 +56,68 @@ class Nemesis:
         self._cluster = cluster
         self._random = random
         self._context = FaultContext(cluster, mailbox)
-        self._only = only
-        self._streams = random.getrandbits(64)
+        self._selected_strikes = only
+        self._strike_seed = random.getrandbits(64)
         self.strikes: list[Strike] = []
-        self.broken: dict[str, str] = {}
-        self.shares = {
-            name: fault.share * (0.2 + random.expovariate(1.0))
+        self.broken_hosts: dict[str, str] = {}
+        self.weights = {
+            name: fault.weight * (0.2 + random.expovariate(1.0))
             for name, fault in FAULTS.items()
             if random.random() < ENABLED_SHARE
         } or {"crash": 1.0}
         self._running: set[asyncio.Task[None]] = set()
-        self._calm = False
+        self._has_ended = False
 
     @property
     def reached(self) -> Counter[str]:
         """The number of times that each fault, `buggify` site and `sometimes` mark was reached."""
         buggify = self._cluster.buggify
-        reached = Counter(self._context.reached)
-        reached.update({f"site {site}": count for site, count in buggify.reached.items()})
-        reached.update({f"mark {mark}": count for mark, count in buggify.marks.items()})
+        reached = Counter(self._context.fault_counts)
+        reached.update({f"site {site}": count for site, count in buggify.site_counts.items()})
+        reached.update({f"mark {mark}": count for mark, count in buggify.mark_counts.items()})
         return reached
 
     @property
-    def story(self) -> list[str]:
+    def fault_log(self) -> list[str]:
         """The log of the run's fault events, in order."""
-        return self._context.story
+        return self._context.fault_log
 
     async def inject_faults(self) -> None:
         """Inject one fault after another until `heal` is called."""
-        names, weights = list(self.shares), list(self.shares.values())
+        names, weights = list(self.weights), list(self.weights.values())
         while True:
             await asyncio.sleep(self._random.expovariate(1 / MEAN_PAUSE_S))
-            if self._calm:
+            if self._has_ended:
                 return
             (name,) = self._random.choices(names, weights)
             strike = Strike(len(self.strikes), self._cluster.loop.time(), name)
             self.strikes.append(strike)
-            if self._only is None or strike.number in self._only:
+            if self._selected_strikes is None or strike.number in self._selected_strikes:
                 self._begin(strike)
 
     def _begin(self, strike: Strike) -> None:
-        random = Random(f"{self._streams}/{strike.number}")  # noqa: S311 - must be reproducible
-        injection = FAULTS[strike.fault]().happen(self._context, random)
+        random = Random(f"{self._strike_seed}/{strike.number}")  # noqa: S311 - must be reproducible
+        injection = FAULTS[strike.fault]().inject(self._context, random)
         task = asyncio.create_task(injection, name=f"{strike.fault}/{strike.number}")
         self._running.add(task)
         task.add_done_callback(self._running.discard)
 
-    async def calm(self) -> None:
+    async def end_faults(self) -> None:
         """End all faults, then permanently break some redundant hosts.
 
         The cluster must recover without them.
         """
         await self.heal()
-        self.say("calm")
+        self.log_event("calm")
         self._leave_broken(self._random)
 
-    def say(self, event: str) -> None:
+    def log_event(self, event: str) -> None:
         """Append an event to the fault log."""
         self._context.record(event)
 
     async def heal(self) -> None:
         """End every fault, and restart every host."""
-        self._calm = self._cluster.buggify.calm = True
+        self._has_ended = self._cluster.buggify.is_disabled = True
         running = sorted(self._running, key=lambda task: task.get_name())
         for task in running:
             task.cancel()
@@ -153,5 +153,5 @@ class Nemesis:
                 others.append("documents")  # they share a database and its connections
             self._cluster.network.cut(host.name, others=others)
             failure = f"cut from {', '.join(others)}"
-        self.broken[host.name] = failure
+        self.broken_hosts[host.name] = failure
         self._context.record("stays_broken", f"{host.name} {failure}")

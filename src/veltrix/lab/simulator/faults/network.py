@@ -34,7 +34,7 @@ class Cut(Fault):
 
     name = "cut"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await cut(context, random, self.name, inward=True, outward=True)
 
 
@@ -43,7 +43,7 @@ class OneWayCut(Fault):
 
     name = "one_way_cut"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         inward = random.random() < 0.5
         await cut(context, random, self.name, inward=inward, outward=not inward)
 
@@ -53,7 +53,7 @@ class Clog(Fault):
 
     name = "clog"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         network, host = context.cluster.network, context.random_host(random)
         engines = [name for name in ENGINES if random.random() < 0.5] or [ENGINES[0]]
         pairs = [(host.name, other) for other in engines] + [(other, host.name) for other in engines]
@@ -84,7 +84,7 @@ class Loss(_NetworkDisturbance):
 
     name = "loss"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.disturb(context, random, lost=random.choice([0.01, 0.05, 0.2]))
 
 
@@ -93,7 +93,7 @@ class Delay(_NetworkDisturbance):
 
     name = "delay"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.disturb(context, random, latency_s=random.choice([0.01, 0.05, 0.2]))
 
 
@@ -102,7 +102,7 @@ class Reorder(_NetworkDisturbance):
 
     name = "reorder"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.disturb(context, random, delayed=0.1, delay_s=random.choice([0.05, 0.5, 2.0]))
 
 
@@ -111,7 +111,7 @@ class Duplicate(_NetworkDisturbance):
 
     name = "duplicate"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.disturb(context, random, duplicated=0.2)
 
 
@@ -120,7 +120,7 @@ class LostAnswers(_NetworkDisturbance):
 
     name = "lost_answers"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.disturb(context, random, answer_lost=0.1)
 
 
@@ -141,7 +141,7 @@ class LateWrites(Fault):
 
     name = "late_writes"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         host = context.random_host(random, "processing")
         if random.random() < 0.6:
             await _delay_next_write(context, self.name, "commit", [host])
@@ -153,9 +153,9 @@ class LateTakeOver(Fault):
     """An owner dies, and the takeover of its successor arrives only after another process has taken over."""
 
     name = "late_take_over"
-    share = 0.7
+    weight = 0.7
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         owner, hosts = context.random_host(random, "processing"), context.cluster.hosts.values()
         if owner.process is None:
             return
@@ -218,8 +218,8 @@ async def _delay_next_write(
         with suppress(TimeoutError):
             async with asyncio.timeout_at(ends_s):
                 while _owners(context) == initial_owners:
-                    ledger_engine.taken.clear()
-                    await ledger_engine.taken.wait()
+                    ledger_engine.takeover_event.clear()
+                    await ledger_engine.takeover_event.wait()
                 await asyncio.sleep(linger_s)
     finally:
         finished = True

@@ -13,13 +13,13 @@ from veltrix.encoding.wire import encode_command
 from veltrix.lab.simulator.cluster import NEW_RELEASE, Host
 from veltrix.lab.simulator.coordinator import LEASE_TTL_S
 from veltrix.lab.simulator.engines import SimLog
-from veltrix.lab.simulator.environment import NEWEST
+from veltrix.lab.simulator.environment import NEWEST_RULES_VERSION
 from veltrix.lab.simulator.faults.scene import Fault, FaultContext
 from veltrix.ports.errors import PortError
 from veltrix.ports.log import Record
 from veltrix.ports.system import Clock
 
-STEP_MS: Final = 4_000
+CLOCK_STEP_MAX_MS: Final = 4_000
 SLOW_STEP_S: Final = 0.002
 """The virtual time that each event-loop step of a slow process takes."""
 
@@ -39,7 +39,7 @@ class Crash(Fault):
 
     name = "crash"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await crash_once(context, self.name, context.random_host(random), random.expovariate(1 / 1.5))
 
 
@@ -47,9 +47,9 @@ class Restart(Fault):
     """A process is stopped gracefully and started again."""
 
     name = "restart"
-    share = 0.5
+    weight = 0.5
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         host = context.random_host(random)
         context.record(self.name, host.name)
         await context.cluster.restart(host)
@@ -59,9 +59,9 @@ class CrashLoop(Fault):
     """A process crashes again and again, soon after each start."""
 
     name = "crash_loop"
-    share = 0.5
+    weight = 0.5
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         host = context.random_host(random)
         for _ in range(random.randint(2, 5)):
             await crash_once(context, self.name, host, 0.2 * random.random())
@@ -73,9 +73,9 @@ class PowerLoss(Fault):
     them."""
 
     name = "power_loss"
-    share = 0.5
+    weight = 0.5
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         cluster = context.cluster
         server = cluster.engines.servers["log"]
         context.record(self.name, "log and others")
@@ -89,7 +89,7 @@ class PowerLoss(Fault):
         try:
             await context.sleep_randomly(random, 1.0)
         finally:
-            server.back()
+            server.recover()
             for host in crashed:
                 cluster.ensure_running(host)
 
@@ -99,7 +99,7 @@ class Pause(Fault):
 
     name = "pause"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await _pause(context, self.name, context.random_host(random), random.expovariate(1 / LEASE_TTL_S))
 
 
@@ -108,7 +108,7 @@ class PausePastLease(Fault):
 
     name = "pause_past_lease"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         host = context.random_host(random, "processing")
         await _pause(context, self.name, host, LEASE_TTL_S * (1.3 + 2 * random.random()))
 
@@ -130,7 +130,7 @@ class Slow(Fault):
 
     name = "slow"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         host = context.random_host(random)
         if host.process is not None:
             context.record(self.name, host.name)
@@ -142,9 +142,9 @@ class RollingUpgrade(Fault):
     """The hosts restart in turn with a new release. Then the cluster adopts that release's business rules."""
 
     name = "rolling_upgrade"
-    share = 0.5
+    weight = 0.5
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         cluster = context.cluster
         context.record(self.name)
         hosts = list(cluster.hosts.values())
@@ -164,8 +164,8 @@ class RollingUpgrade(Fault):
 
 def _adoption_command(partition: int, clock: Clock) -> Envelope:
     """Return the command by which a partition adopts the newest rules."""
-    identity = command_id(["", "adopt", "", "system", f"{partition}/{NEWEST}"])
-    return Envelope(identity, "", "", AdoptRules(NEWEST), Actor.SYSTEM, clock.now_ms(), "")
+    identity = command_id(["", "adopt", "", "system", f"{partition}/{NEWEST_RULES_VERSION}"])
+    return Envelope(identity, "", "", AdoptRules(NEWEST_RULES_VERSION), Actor.SYSTEM, clock.now_ms(), "")
 
 
 class ClockStep(Fault):
@@ -173,10 +173,10 @@ class ClockStep(Fault):
 
     name = "clock_step"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         host = context.random_host(random)
-        host.clock.wall_ms += random.randint(-STEP_MS, STEP_MS)
-        context.record(self.name, f"{host.name} {host.clock.wall_ms:+d} ms")
+        host.clock.skew_ms += random.randint(-CLOCK_STEP_MAX_MS, CLOCK_STEP_MAX_MS)
+        context.record(self.name, f"{host.name} {host.clock.skew_ms:+d} ms")
         if host.process is not None and random.random() < 0.7:
             context.cluster.crash(host)
             try:
@@ -189,16 +189,18 @@ class ClockOffset(Fault):
     """All clocks differ from now on, some by minutes, and half of the processes restart."""
 
     name = "clock_offset"
-    share = 0.3
+    weight = 0.3
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         context.record(self.name)
         for host in context.cluster.hosts.values():
-            host.clock.wall_ms = random.choice([0, 1, 5, 50]) * random.randint(-STEP_MS, STEP_MS)
+            host.clock.skew_ms = random.choice([0, 1, 5, 50]) * random.randint(
+                -CLOCK_STEP_MAX_MS, CLOCK_STEP_MAX_MS
+            )
             if host.process is not None and random.random() < 0.5:
                 context.cluster.crash(host)
                 context.cluster.ensure_running(host)
-        context.cluster.engines.log.clock.offset_ms = random.randint(-STEP_MS, STEP_MS)
+        context.cluster.engines.log.clock.offset_ms = random.randint(-CLOCK_STEP_MAX_MS, CLOCK_STEP_MAX_MS)
 
 
 PROCESS_FAULTS: Final = (

@@ -10,9 +10,9 @@ from random import Random
 from typing import Any, ClassVar, Final
 
 from veltrix.lab.simulator.cluster import Cluster, Host
-from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, SendOutcome
 
-LONG_S: Final = 3.5
+MEAN_FAULT_DURATION_S: Final = 3.5
 """The default mean duration of a fault. It exceeds a lease, so that a process loses its partitions."""
 
 
@@ -22,23 +22,23 @@ class FaultContext:
     def __init__(self, cluster: Cluster, mailbox: UnreliableMailbox) -> None:
         self.cluster = cluster
         self.mailbox = mailbox
-        self.reached: Counter[str] = Counter()
-        self.story: list[str] = []
+        self.fault_counts: Counter[str] = Counter()
+        self.fault_log: list[str] = []
         self._originals: dict[tuple[int, str], Any] = {}
-        self._levels: dict[tuple[int, str], list[Any]] = {}
+        self._active_overrides: dict[tuple[int, str], list[Any]] = {}
         self._targets: dict[int, Any] = {}  # keeps targets alive, so that their ids are not reused
 
     def record(self, fault: str, details: str = "") -> None:
         """Record that a fault happens now."""
-        self.reached[fault] += 1
-        self.story.append(f"{self.cluster.loop.time():9.3f}  {fault:<18} {details}".rstrip())
+        self.fault_counts[fault] += 1
+        self.fault_log.append(f"{self.cluster.loop.time():9.3f}  {fault:<18} {details}".rstrip())
 
     def random_host(self, random: Random, kind: str = "") -> Host:
         """Return a random host, of this kind if one is given."""
         hosts = [host for host in self.cluster.hosts.values() if not kind or host.kind == kind]
         return random.choice(hosts)
 
-    async def sleep_randomly(self, random: Random, mean_s: float = LONG_S) -> None:
+    async def sleep_randomly(self, random: Random, mean_s: float = MEAN_FAULT_DURATION_S) -> None:
         """Wait for a random time."""
         await asyncio.sleep(random.expovariate(1 / mean_s))
 
@@ -53,18 +53,18 @@ class FaultContext:
             key = id(target), name
             self._targets[id(target)] = target
             self._originals.setdefault(key, getattr(target, name))
-            self._levels.setdefault(key, []).append(value)
+            self._active_overrides.setdefault(key, []).append(value)
             setattr(target, name, self._worst(key))
         try:
             yield
         finally:
             for name, value in values.items():
                 key = id(target), name
-                self._levels[key].remove(value)
+                self._active_overrides[key].remove(value)
                 setattr(target, name, self._worst(key))
 
     def _worst(self, key: tuple[int, str]) -> Any:
-        values = self._levels[key]
+        values = self._active_overrides[key]
         if not values:
             return self._originals[key]
         return min(values) if isinstance(values[0], bool) else max(values)
@@ -74,9 +74,9 @@ class Fault:
     """One kind of fault. `weight` is its frequency relative to the others in runs that enable it."""
 
     name: ClassVar[str]
-    share: ClassVar[float] = 1.0
+    weight: ClassVar[float] = 1.0
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         """Inject the fault for a while; when cancelled, repair it at once."""
         raise NotImplementedError
 
@@ -97,9 +97,9 @@ class UnreliableMailbox:
         self.unknown = 0.0
         self.slow_s = 0.0
         self.arrived: Counter[str] = Counter()
-        self.needless: list[str] = []
+        self.sent_after_final_result: list[str] = []
         """The ids of mails that arrived although their delivery already had a final result."""
-        self.overdue: list[str] = []
+        self.sent_after_lease_expiry: list[str] = []
         """Messages that arrived after the sender's lease had expired, although the sender had not been
         paused."""
 
@@ -113,29 +113,29 @@ class UnreliableMailbox:
         random = self._random.random
         await asyncio.sleep((self.slow_s or 0.02) * random())
         if self.not_sent and random() < self.not_sent:
-            return Attempt(Sent.NOT_SENT, "452 try again")
+            return Attempt(SendOutcome.NOT_SENT, "452 try again")
         if self.throttled and random() < self.throttled:
-            return Attempt(Sent.NOT_SENT, "421 too many messages", retry_after_s=5 * random())
+            return Attempt(SendOutcome.NOT_SENT, "421 too many messages", retry_after_s=5 * random())
         if self.refused and random() < self.refused:
-            return Attempt(Sent.REFUSED, "550 no such mailbox")
+            return Attempt(SendOutcome.REFUSED, "550 no such mailbox")
         self.arrived[mail.notice] += 1
         if self._is_overdue(mail.notice):
-            self.overdue.append(mail.notice)
-        if mail.notice in self._cluster.over:
-            self.needless.append(mail.notice)
+            self.sent_after_lease_expiry.append(mail.notice)
+        if mail.notice in self._cluster.finished_notices:
+            self.sent_after_final_result.append(mail.notice)
         await self._cluster.mailbox.send(mail)
         if self.slow_s:
             await asyncio.sleep(self.slow_s * random())
         if self.unknown and random() < self.unknown:
-            return Attempt(Sent.UNKNOWN, "connection lost after DATA")
-        return Attempt(Sent.ACCEPTED)
+            return Attempt(SendOutcome.UNKNOWN, "connection lost after DATA")
+        return Attempt(SendOutcome.ACCEPTED)
 
     def _is_overdue(self, notice: str) -> bool:
         """Return whether the sender's lease has expired, although the sender is not slowed and was not
         paused.
         """
         loop = self._cluster.loop
-        process = loop.process()
+        process = loop.current_process()
         claimed_s, ends_s = self._cluster.engines.claims.get((process.host, notice), (0.0, loop.time()))
         return loop.time() > ends_s and not process.step_s and process.resumed_s <= claimed_s
 

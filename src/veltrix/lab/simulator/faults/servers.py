@@ -13,12 +13,12 @@ from typing import Any, ClassVar, Final
 from veltrix.lab.simulator.faults.scene import Fault, FaultContext
 
 
-class _Down(Fault):
+class _ServerDown(Fault):
     """An engine has no primary or no quorum for a while."""
 
     server: ClassVar[str]
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         server = context.cluster.engines.servers[self.server]
         if not server.up:
             return
@@ -27,22 +27,22 @@ class _Down(Fault):
         try:
             await context.sleep_randomly(random, 2.0)
         finally:
-            server.back()
+            server.recover()
 
 
-class LedgerFailover(_Down):
+class LedgerFailover(_ServerDown):
     """The ledger's primary fails. A standby with every commit takes over."""
 
     name = "ledger_failover"
     server = "ledger"
 
 
-class _LosesTail(Fault):
+class _LossyFailover(Fault):
     """Replication stops, so writes are readable but unacknowledged. A failover then loses these writes."""
 
     server: ClassVar[str]
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         engines = context.cluster.engines
         engine: Any = getattr(engines, self.server)
         server = engines.servers[self.server]
@@ -60,59 +60,59 @@ class _LosesTail(Fault):
             await context.sleep_randomly(random, 0.5)
         finally:
             if causes_failover:
-                server.back()
+                server.recover()
             server.replicate()
 
 
-class LedgerLosesTail(_LosesTail):
+class LedgerLosesTail(_LossyFailover):
     """The ledger loses writes that no standby had."""
 
     name = "ledger_loses_tail"
     server = "ledger"
 
 
-class NoticesLoseTail(_LosesTail):
+class NoticesLoseTail(_LossyFailover):
     """The store of notices loses writes that no standby had."""
 
     name = "notices_lose_tail"
     server = "notices"
-    share = 0.5
+    weight = 0.5
 
 
-class CoordinatorQuorumLoss(_Down):
+class CoordinatorQuorumLoss(_ServerDown):
     """The coordinator has no quorum: it grants nothing, and no lease expires."""
 
     name = "coordinator_quorum"
     server = "coordinator"
 
 
-class VaultDown(_Down):
+class VaultDown(_ServerDown):
     """The vault is down."""
 
     name = "vault_down"
     server = "vault"
 
 
-class NoticesDown(_Down):
+class NoticesDown(_ServerDown):
     """The store of notices is down."""
 
     name = "notices_down"
     server = "notices"
 
 
-class TopicsDown(_Down):
+class TopicsDown(_ServerDown):
     """Facts are not published and replies are not delivered."""
 
     name = "topics_down"
     server = "topics"
 
 
-class LogDown(_Down):
+class LogDown(_ServerDown):
     """The log is down."""
 
     name = "log_down"
     server = "log"
-    share = 0.5
+    weight = 0.5
 
 
 class LogNoQuorum(Fault):
@@ -120,7 +120,7 @@ class LogNoQuorum(Fault):
 
     name = "log_no_quorum"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         log = context.cluster.engines.log
         context.record(self.name)
         try:
@@ -135,7 +135,7 @@ class LogLeaderChange(Fault):
 
     name = "log_leader_change"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         context.record(self.name)
         context.cluster.engines.log.change_leader()
 
@@ -155,7 +155,7 @@ class LogAmbiguous(_ChangedBehaviour):
 
     name = "log_ambiguous"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.cluster.engines.log.behaviour, ambiguous=0.2)
 
 
@@ -164,7 +164,7 @@ class LogDuplicates(_ChangedBehaviour):
 
     name = "log_duplicates"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.cluster.engines.log.behaviour, duplicated=0.2)
 
 
@@ -173,7 +173,7 @@ class LogLag(_ChangedBehaviour):
 
     name = "log_lag"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         lag = random.randint(0, 5)
         await self.change(context, random, context.cluster.engines.log.behaviour, lag=lag, shown_late_s=0.2)
 
@@ -183,7 +183,7 @@ class LedgerResets(_ChangedBehaviour):
 
     name = "ledger_resets"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         behaviour = context.cluster.engines.ledger.behaviour
         await self.change(context, random, behaviour, reset_before=0.1, rolled_back=0.1, reset_after=0.1)
 
@@ -193,7 +193,7 @@ class LedgerConflicts(_ChangedBehaviour):
 
     name = "ledger_conflicts"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.cluster.engines.ledger.behaviour, serialization=0.3)
 
 
@@ -202,7 +202,7 @@ class LedgerExhausted(_ChangedBehaviour):
 
     name = "ledger_exhausted"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.cluster.engines.ledger.behaviour, exhausted=0.5)
 
 
@@ -211,7 +211,7 @@ class SlowCommits(_ChangedBehaviour):
 
     name = "slow_commits"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.cluster.engines.ledger.behaviour, slow=0.3)
 
 
@@ -220,17 +220,17 @@ class StaleReplica(_ChangedBehaviour):
 
     name = "stale_replica"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         behind_s = random.choice([0.1, 1.0, 5.0])
         await self.change(context, random, context.cluster.engines.ledger.behaviour, behind_s=behind_s)
 
 
-class LateNotice(_ChangedBehaviour):
+class LateCoordinatorNotification(_ChangedBehaviour):
     """The coordinator's notifications come late."""
 
     name = "late_notice"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.cluster.elections.behaviour, late_s=1.0)
 
 
@@ -239,7 +239,7 @@ class CompactedWatch(_ChangedBehaviour):
 
     name = "compacted_watch"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.cluster.elections.behaviour, compacted=0.7)
 
 
@@ -248,18 +248,18 @@ class HandOver(Fault):
 
     name = "hand_over"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         resource = f"partition/{random.randrange(context.cluster.partitions)}"
         if context.cluster.elections.hand_over(resource):
             context.record(self.name, resource)
 
 
-class RelayLater(_ChangedBehaviour):
+class RelayDefers(_ChangedBehaviour):
     """The mail server rejects messages temporarily (4xx)."""
 
     name = "relay_4xx"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.mailbox, not_sent=0.4)
 
 
@@ -268,7 +268,7 @@ class RelayRefuses(_ChangedBehaviour):
 
     name = "relay_5xx"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.mailbox, refused=0.3)
 
 
@@ -277,7 +277,7 @@ class RelaySilent(_ChangedBehaviour):
 
     name = "relay_silent"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.mailbox, unknown=0.3)
 
 
@@ -286,7 +286,7 @@ class RelaySlow(_ChangedBehaviour):
 
     name = "relay_slow"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.mailbox, slow_s=random.choice([1.0, 100.0]))
 
 
@@ -295,7 +295,7 @@ class RelayThrottles(_ChangedBehaviour):
 
     name = "relay_throttles"
 
-    async def happen(self, context: FaultContext, random: Random) -> None:
+    async def inject(self, context: FaultContext, random: Random) -> None:
         await self.change(context, random, context.mailbox, throttled=0.6)
 
 
@@ -318,10 +318,10 @@ SERVER_FAULTS: Final = (
     LedgerExhausted,
     SlowCommits,
     StaleReplica,
-    LateNotice,
+    LateCoordinatorNotification,
     CompactedWatch,
     HandOver,
-    RelayLater,
+    RelayDefers,
     RelayRefuses,
     RelaySilent,
     RelaySlow,

@@ -8,7 +8,7 @@ from __future__ import annotations
 from itertools import count
 from typing import Any, Final
 
-from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.exchanges import BUYER
 from veltrix.lab.simulator.series import OrganizerAsk
@@ -22,7 +22,7 @@ An appended "x" blocks seat 9 at the back.
 _ROWS: Final = {"front": "ABC", "back": "DEF"}
 
 
-def _random_seat(random: Dice, ticket_type: str) -> str:
+def _random_seat(random: LightRandom, ticket_type: str) -> str:
     return f"/{random.choice(_ROWS[ticket_type])}/{1 + random.randrange(9)}"
 
 
@@ -36,7 +36,7 @@ class Theatre:
         self._path = ""
         self._orders: list[Any] = []
 
-    async def publish(self, random: Dice, ask: OrganizerAsk) -> None:
+    async def publish(self, random: LightRandom, ask: OrganizerAsk) -> None:
         body = {
             "slug": "theatre",
             "title": "Theatre",
@@ -52,7 +52,7 @@ class Theatre:
         self._path = f"/v1/events/{(await ask('POST', '/v1/events', body, self._headers))['id']}"
         await ask("POST", f"{self._path}/open", None, self._headers)
 
-    async def visit(self, random: Dice) -> None:
+    async def visit(self, random: LightRandom) -> None:
         """Run one client: order tickets, block or unblock a seat in the plan, or change an existing order."""
         roll, ticket_type = random.random(), random.choice(list(_ROWS))
         contact = {"name": "Thea", "email": f"theatre{next(self._numbers)}@example.org"}
@@ -60,12 +60,12 @@ class Theatre:
             party = [{"category": ticket_type}] * random.choice([1, 2, 2, 3, 5])
             if random.random() < 0.5:
                 party = [ticket | {"spot": _random_seat(random, ticket_type)} for ticket in party]
-            if created := await self._ask(
+            if created := await self._request(
                 random, f"{self._path}/registrations", {"contact": contact, "seats": party}
             ):
                 self._orders.append(created)
         elif roll < 0.4:
-            await self._ask(random, self._path, {"hall": _HALL + random.choice(["", "x"])}, "PATCH")
+            await self._request(random, self._path, {"hall": _HALL + random.choice(["", "x"])}, "PATCH")
         else:
             order = random.choice(self._orders)
             tickets = order["registration"]["seats"]
@@ -81,9 +81,9 @@ class Theatre:
                 "cancel": random.choice([selection, {}]),
             }
             action = random.choice(list(actions))
-            await self._ask(random, f"/v1/registrations/{order['link']}/{action}", actions[action])
+            await self._request(random, f"/v1/registrations/{order['link']}/{action}", actions[action])
 
-    async def _ask(self, random: Dice, path: str, body: Any, method: str = "POST") -> Any:
+    async def _request(self, random: LightRandom, path: str, body: Any, method: str = "POST") -> Any:
         headers = {"idempotency-key": f"theatre-{next(self._numbers):024d}", "prefer": "wait=3"}
         if method == "PATCH":
             headers |= self._headers

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import count
 from typing import Any, Final
 
-from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.chance import LightRandom
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.exchanges import BUYER
 from veltrix.lab.simulator.series import OrganizerAsk
@@ -13,11 +13,11 @@ from veltrix.lab.simulator.workload import ask_until_answered
 
 _ROWS: Final = {"entry": ("19:00", "std"), "roof": ("19:00", "tour"), "cellar": ("19:10", "tour")}
 """The start time and ticket type of each row (a sequence of consecutive slots), by key."""
-_SLOTS_EACH: Final = 5
+_SLOTS_PER_ROW: Final = 5
 
 
-def _event(random: Dice) -> dict[str, Any]:
-    row = {"minutes": 20, "count": _SLOTS_EACH, "capacity": random.choice([2, 4, 12])}
+def _event(random: LightRandom) -> dict[str, Any]:
+    row = {"minutes": 20, "count": _SLOTS_PER_ROW, "capacity": random.choice([2, 4, 12])}
     return {
         "slug": "museum",
         "title": "Museum",
@@ -34,9 +34,9 @@ def _event(random: Dice) -> dict[str, Any]:
     }
 
 
-def _random_slot(random: Dice, ticket_type: str) -> dict[str, Any]:
+def _random_slot(random: LightRandom, ticket_type: str) -> dict[str, Any]:
     row = random.choice([key for key in _ROWS if _ROWS[key][1] == ticket_type])
-    return {"category": ticket_type, "slot": f"{row}/{1 + random.randrange(_SLOTS_EACH)}"}
+    return {"category": ticket_type, "slot": f"{row}/{1 + random.randrange(_SLOTS_PER_ROW)}"}
 
 
 class Museum:
@@ -49,12 +49,12 @@ class Museum:
         self._path = ""
         self._orders: list[Any] = []
 
-    async def publish(self, random: Dice, ask: OrganizerAsk) -> None:
+    async def publish(self, random: LightRandom, ask: OrganizerAsk) -> None:
         event = await ask("POST", "/v1/events", _event(random), self._headers)
         self._path = f"/v1/events/{event['id']}"
         await ask("POST", f"{self._path}/open", None, self._headers)
 
-    async def visit(self, random: Dice) -> None:
+    async def visit(self, random: LightRandom) -> None:
         """Run one client: order tickets, swap a slot, add a tour, or cancel a ticket or a whole slot."""
         roll = random.random()
         if roll < 0.3 or not self._orders:
@@ -70,29 +70,33 @@ class Museum:
             swap = {"seat": ticket["number"], "together": entry_ticket_numbers} | _random_slot(
                 random, ticket["category"]
             )
-            await self._ask(random, f"{path}/move", swap)
+            await self._request(random, f"{path}/move", swap)
         elif roll < 0.85:
-            await self._ask(
+            await self._request(
                 random, f"{path}/addons", {"seat": tickets[0]["number"]} | _random_slot(random, "tour")
             )
         elif roll < 0.98:
-            await self._ask(random, f"{path}/cancel", {"seat": ticket["number"]})
+            await self._request(random, f"{path}/cancel", {"seat": ticket["number"]})
         else:
-            await self._ask(random, f"{self._path}/slots/cancel", {"slots": [ticket["slot"]]}, self._headers)
+            await self._request(
+                random, f"{self._path}/slots/cancel", {"slots": [ticket["slot"]]}, self._headers
+            )
 
-    async def _order(self, random: Dice) -> None:
+    async def _order(self, random: LightRandom) -> None:
         entry = _random_slot(random, "std")
         tickets = [
             entry | {"timed_addons": [_random_slot(random, "tour") for _ in range(random.randrange(3))]}
             for _ in range(random.choice([1, 2, 3]))
         ]
         contact = {"name": "Vic", "email": f"visitor{next(self._numbers)}@example.org"}
-        if created := await self._ask(
+        if created := await self._request(
             random, f"{self._path}/registrations", {"contact": contact, "seats": tickets}
         ):
             self._orders.append(created)
 
-    async def _ask(self, random: Dice, path: str, body: Any, headers: dict[str, str] | None = None) -> Any:
+    async def _request(
+        self, random: LightRandom, path: str, body: Any, headers: dict[str, str] | None = None
+    ) -> Any:
         key = {"idempotency-key": f"museum-{next(self._numbers):024d}", "prefer": "wait=3"}
         return await ask_until_answered(
             self._cluster, random, BUYER, "POST", path, body, (headers or {}) | key

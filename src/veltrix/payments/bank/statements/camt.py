@@ -15,7 +15,7 @@ from xml.etree.ElementTree import (
     XMLParser,
 )
 
-from veltrix.payments.bank.statements.own_accounts import is_among, normalize_account
+from veltrix.payments.bank.statements.own_accounts import matches_own_account, normalize_account
 from veltrix.payments.bank.statements.transactions import (
     BankTransaction,
     IgnoredRow,
@@ -25,11 +25,11 @@ from veltrix.payments.bank.statements.transactions import (
 from veltrix.spreadsheets.csv_reader import decode
 from veltrix.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
 
-_UTF_16: Final = (BOM_UTF16_LE, BOM_UTF16_BE)
-_BOOKED: Final = ("", "BOOK")
-_PAYERS: Final = ("Dbtr", "UltmtDbtr", "InitgPty")
+_UTF_16_BOMS: Final = (BOM_UTF16_LE, BOM_UTF16_BE)
+_BOOKED_STATUSES: Final = ("", "BOOK")
+_PAYER_TAGS: Final = ("Dbtr", "UltmtDbtr", "InitgPty")
 """The elements that may name the payer, by priority: debtor, ultimate debtor, initiating party."""
-_TEXTS: Final = ("Ustrd", "Ref", "AddtlRmtInf")
+_MESSAGE_TAGS: Final = ("Ustrd", "Ref", "AddtlRmtInf")
 """The elements with the payer's message: free text, structured reference, additional information."""
 
 
@@ -42,8 +42,8 @@ class _EntryParser(TreeBuilder):
         self.rows: list[StatementRow] = []
         self.is_camt = False
         self._own_accounts: set[str] = set()
-        self._entry = 0
-        self._payments = 0
+        self._entry_number = 0
+        self._payment_count = 0
 
     def doctype(self, *_: object) -> NoReturn:
         """Reject a DOCTYPE: no bank sends one, and it could define entities."""
@@ -59,14 +59,14 @@ class _EntryParser(TreeBuilder):
         if element.tag == "Acct" and (account := _text(element, "Id/IBAN") or _text(element, "Id/Othr/Id")):
             self._own_accounts.add(normalize_account(account))
         elif element.tag == "Ntry":
-            self._entry += 1
-            rows = list(_rows(element, self._entry))
+            self._entry_number += 1
+            rows = list(_rows(element, self._entry_number))
             self.rows += rows
             for row in rows:
                 if isinstance(row, BankTransaction):
-                    self._payments += 1
-                    row.is_own_account = is_among(row.account, self._own_accounts)
-            if self._payments > self._rows_max:
+                    self._payment_count += 1
+                    row.is_own_account = matches_own_account(row.account, self._own_accounts)
+            if self._payment_count > self._rows_max:
                 raise UnreadableFile(ReaderFault("", "too_many", {"most": self._rows_max}))
             element.clear()
         return element
@@ -78,7 +78,7 @@ def read_camt(raw: bytes, rows_max: int) -> list[StatementRow]:
     parser = XMLParser(target=entries)  # noqa: S314 - `_EntryParser` rejects entity definitions
     try:
         # Expat would trust the outdated encoding declaration of a file that was re-saved as UTF-16.
-        parser.feed(decode(raw)[0] if raw.startswith(_UTF_16) else raw)
+        parser.feed(decode(raw)[0] if raw.startswith(_UTF_16_BOMS) else raw)
         parser.close()
     except (ParseError, ValueError, LookupError):
         raise UnreadableFile(ReaderFault("", "no_bank_file")) from None
@@ -97,10 +97,12 @@ def _rows(entry: Element, number: int) -> Iterator[StatementRow]:
 
 
 def _row(entry: Element, transaction: Element, number: int) -> StatementRow:
-    texts = [element.text.strip() for name in _TEXTS for element in transaction.iter(name) if element.text]
+    texts = [
+        element.text.strip() for name in _MESSAGE_TAGS for element in transaction.iter(name) if element.text
+    ]
     text, amount = " ".join(texts) or _text(entry, "AddtlNtryInf"), _amount(transaction)
     direction = _text(transaction, "CdtDbtInd") or _text(entry, "CdtDbtInd")
-    if (_text(entry, "Sts/Cd") or _text(entry, "Sts")) not in _BOOKED:
+    if (_text(entry, "Sts/Cd") or _text(entry, "Sts")) not in _BOOKED_STATUSES:
         return IgnoredRow(number, IgnoreReason.NOT_BOOKED, text)
     if direction == "DBIT":
         return IgnoredRow(number, IgnoreReason.OUTGOING, text, _day(entry, "BookgDt"))
@@ -115,10 +117,10 @@ def _row(entry: Element, transaction: Element, number: int) -> StatementRow:
         day=day,
         unreadable_day="" if day else _text(entry, "BookgDt/*") or _text(entry, "ValDt/*"),
         text=text,
-        payer=next((name for role in _PAYERS if (name := _name(transaction, role))), ""),
+        payer=next((name for role in _PAYER_TAGS if (name := _name(transaction, role))), ""),
         account=_text(transaction, ".//DbtrAcct/Id/IBAN") or _text(transaction, ".//DbtrAcct/Id/Othr/Id"),
         bank_id=_text(transaction, "Refs/AcctSvcrRef") or _text(entry, "AcctSvcrRef"),
-        other=" ".join(
+        other_text=" ".join(
             content for element in transaction.iter() if (content := (element.text or "").strip())
         ),
     )

@@ -47,8 +47,8 @@ _GENERIC_NAME_HEADINGS: Final = frozenset({"name", "naam", "payee"})
 """Headings that mean the payer, unless another column has a more specific heading."""
 _IBAN: Final = "iban"
 """The heading that means the payer's account, unless another column has a more specific one."""
-_OWN_ACCOUNT: Final = frozenset(_VOCABULARY["own_account"].split())
-_OTHER_MONEY: Final = re.compile(
+_OWN_ACCOUNT_HEADINGS: Final = frozenset(_VOCABULARY["own_account"].split())
+_OTHER_AMOUNT_WORDS: Final = re.compile(
     "fee|gebuhr|entgelt|tax|steuer|ust|vat|original|ursprung|ausland|fremd|foreign|local|exchange|limit|cashback"
 )
 """Words in the headings of amounts other than the payment, such as fees and foreign amounts."""
@@ -64,8 +64,8 @@ def _cell_values(name: str) -> frozenset[str]:
 
 _CREDIT_WORDS: Final = _cell_values("came_in")
 _DEBIT_WORDS: Final = _cell_values("went_out")
-_BOOKED: Final = _cell_values("booked")
-_NOT_ARRIVED: Final = _cell_values("not_arrived")
+_BOOKED_WORDS: Final = _cell_values("booked")
+_NOT_ARRIVED_WORDS: Final = _cell_values("not_arrived")
 _BALANCE_ROW: Final = re.compile(
     "(?:opening|closing|start|end|final|initial|previous|new) balance|balance (?:brought|carried)|turnover$"
     "|(?:anfangs|end|schluss)saldo|(?:alter|neuer) (?:saldo|kontostand)"
@@ -97,7 +97,7 @@ def read_heading(text: str, default_currency: str) -> StatementColumn:
     label = " ".join(label_words)
     name = _normalize(label)
     field = _FIELD_BY_HEADING.get(name) or _FIELD_BY_HEADING.get(_normalize(_BRACKETS.sub("", label)))
-    if field is None and not _OTHER_MONEY.search(name):
+    if field is None and not _OTHER_AMOUNT_WORDS.search(name):
         parts = set(_WORDS.findall(fold_name(label)))
         field = next((candidate for candidate, words in _KEYWORDS.items() if words & parts), None)
     return StatementColumn(field, next(filter(None, currencies), ""))
@@ -116,7 +116,7 @@ def _normalize(text: str) -> str:
 
 
 def is_own_account_heading(text: str) -> bool:
-    return _normalize(text) in _OWN_ACCOUNT
+    return _normalize(text) in _OWN_ACCOUNT_HEADINGS
 
 
 def names_counterparty(heading: str) -> bool:
@@ -177,7 +177,7 @@ def _field_for_cells(field: StatementField | None, heading: str, cells: set[str]
         field or not heading.strip() or any(len(word) > 1 for word in words)
     ):
         return StatementField.DIRECTION
-    if words <= _BOOKED | _NOT_ARRIVED:
+    if words <= _BOOKED_WORDS | _NOT_ARRIVED_WORDS:
         return StatementField.STATUS
     if field in (
         StatementField.AMOUNT,
@@ -221,7 +221,7 @@ def parse_direction(text: str) -> int | None:
 
 def has_not_arrived(text: str) -> bool:
     """Whether a status cell says that the payment has not arrived or is not final."""
-    return fold_name(text) in _NOT_ARRIVED
+    return fold_name(text) in _NOT_ARRIVED_WORDS
 
 
 def is_balance(text: str) -> bool:
@@ -236,15 +236,17 @@ def guess_columns(rows: Sequence[Sequence[str]]) -> list[StatementColumn]:
         cells = [row[index].strip() for row in rows if index < len(row) and row[index].strip()]
         if column.field is None and cells:
             columns[index] = StatementColumn(
-                next((field for field, fits in _SHAPES if all(map(fits, cells))), None)
+                next((field for field, fits in _CELL_FORMATS if all(map(fits, cells))), None)
             )
     amounts = [index for index, column in enumerate(columns) if column.field is StatementField.AMOUNT]
-    if len(amounts) == 2 and all(_is_one_way(*(_cell(row, index) for index in amounts)) for row in rows):
+    if len(amounts) == 2 and all(
+        _is_debit_credit_pair(*(_cell(row, index) for index in amounts)) for row in rows
+    ):
         columns[amounts[0]], columns[amounts[1]] = (
             StatementColumn(StatementField.DEBIT),
             StatementColumn(StatementField.CREDIT),
         )
-    elif len(amounts) > 1 or not _have_direction(rows, amounts, columns):
+    elif len(amounts) > 1 or not _is_direction_clear(rows, amounts, columns):
         for index in amounts:  # ambiguous: an amount column may be the balance
             columns[index] = StatementColumn(None)
     return columns
@@ -254,12 +256,12 @@ def _cell(row: Sequence[str], index: int) -> str:
     return row[index].strip() if index < len(row) else ""
 
 
-def _is_one_way(debit: str, credit: str) -> bool:
+def _is_debit_credit_pair(debit: str, credit: str) -> bool:
     """Whether two cells fit a debit and a credit column: no debit, or a negative debit and no credit."""
     return not debit or (debit[0] == "-" and not credit)
 
 
-def _have_direction(
+def _is_direction_clear(
     rows: Sequence[Sequence[str]], amounts: list[int], columns: list[StatementColumn]
 ) -> bool:
     """Whether the amounts' direction is clear.
@@ -270,14 +272,14 @@ def _have_direction(
         return True
     for index, column in enumerate(columns):
         cells = [cell for row in rows if (cell := _cell(row, index))]
-        is_short_text = column.field is StatementField.TEXT and max(map(len, cells)) <= _SHORT_CHARS
+        is_short_text = column.field is StatementField.TEXT and max(map(len, cells)) <= _DIRECTION_MAX_CHARS
         if is_short_text and len(set(cells)) == 2 and len(cells) > 2:
             return False
     return True
 
 
-_SHORT_CHARS: Final = 12
-_SHAPES: Final = (
+_DIRECTION_MAX_CHARS: Final = 12
+_CELL_FORMATS: Final = (
     (StatementField.DAY, re.compile(r"\d{1,4}[./-]\d{1,2}[./-]\d{1,4}(?:[ T].*)?").fullmatch),
     (StatementField.AMOUNT, re.compile(r"[+-]?\d[\d.,' ]*[.,]\d\d?").fullmatch),
     (StatementField.ACCOUNT, re.compile(r"[A-Z]{2}\d\d[A-Z0-9 ]{10,}").fullmatch),

@@ -9,7 +9,7 @@ from datetime import date
 from decimal import Decimal
 from typing import Final
 
-from veltrix.payments.bank.statements.own_accounts import accounts_in_title, is_among
+from veltrix.payments.bank.statements.own_accounts import accounts_in_title, matches_own_account
 from veltrix.payments.bank.statements.transactions import (
     BankTransaction,
     IgnoredRow,
@@ -20,7 +20,7 @@ from veltrix.payments.bank.statements.transactions import (
 _TAG: Final = re.compile(r"^:(\d\d[A-Z]?|NS):", re.MULTILINE)
 _STATEMENT: Final = re.compile(r"(?:\A|[\r\n]):(?:60[FM]:[CD]|61:)\d{6}")
 _BALANCE: Final = re.compile(r"[CD]?\d{6}([A-Z]{3})")
-_LINE: Final = re.compile(
+_TRANSACTION_LINE: Final = re.compile(
     r"(\d{6})\s*(\d{4})?\s*(RC|RD|EC|ED|C|D)([A-Z])?\s*(\d[\d.]*(?:,\d*)?)\s*([A-Z][A-Z0-9]{3})?([^\n]*)(.*)",
     re.DOTALL,
 )
@@ -28,13 +28,13 @@ _LINE: Final = re.compile(
 references, and the rest.
 """
 # A three-digit code is followed by the subfield separator: `166?00GUTSCHRIFT?20Thanks?32ADA`.
-_FIELDS: Final = re.compile(r"\d{3}([^\w\s/])(?=\d\d)")
-_SEPA: Final = re.compile(r"(EREF|KREF|MREF|CRED|DEBT|SVWZ|ABWA|ABWE|IBAN|BIC)\+")
-_SLASHED: Final = re.compile(
+_SUBFIELD_START: Final = re.compile(r"\d{3}([^\w\s/])(?=\d\d)")
+_SEPA_LABELS: Final = re.compile(r"(EREF|KREF|MREF|CRED|DEBT|SVWZ|ABWA|ABWE|IBAN|BIC)\+")
+_SLASH_LABELS: Final = re.compile(
     r"/(NAME|REMI|IBAN|EREF|CNTP|ORDP|BENM|TRTP|CSID|MARF|BIC|PREF|RTRN|PURP|ISDT|ULTB|ULTD)/"
 )
 # The numbers of the :86: subfields with the payer's message, account and name.
-_TEXT: Final = (*range(20, 30), *range(60, 64))
+_MESSAGE_SUBFIELDS: Final = (*range(20, 30), *range(60, 64))
 _ACCOUNT, _NAME = 31, (32, 33)
 _IGNORED_MARKS: Final = {
     "D": IgnoreReason.OUTGOING,
@@ -68,9 +68,9 @@ def read_mt940(text: str) -> list[StatementRow]:
         elif tag == "61":
             transactions.append(_transaction(line, value, currency))
             last_transaction = transactions[-1][0]
-        elif tag == "86" and last_transaction is not None and not last_transaction.other:
+        elif tag == "86" and last_transaction is not None and not last_transaction.other_text:
             _add_details(last_transaction, value)
-            last_transaction.is_own_account = is_among(last_transaction.account, own_accounts)
+            last_transaction.is_own_account = matches_own_account(last_transaction.account, own_accounts)
         elif tag.startswith("62"):
             last_transaction = None  # what follows is about the whole statement
     return [
@@ -98,7 +98,7 @@ def _tags(text: str) -> Iterator[tuple[int, str, str]]:
 
 def _transaction(line: int, value: str, currency: str) -> tuple[BankTransaction, IgnoreReason | None]:
     """Parse a :61: line. Also returns the reason to ignore it, or None for an incoming payment."""
-    match = _LINE.match(value)
+    match = _TRANSACTION_LINE.match(value)
     if match is None:
         return BankTransaction(line, Decimal(0), currency, text=value), IgnoreReason.UNREADABLE
     value_day, entry_day, mark, amount_text, references = match.group(1, 2, 3, 5, 7)
@@ -131,16 +131,16 @@ def _day(value_day: str, entry_day: str | None) -> str:
 def _add_details(transaction: BankTransaction, value: str) -> None:
     """Fill in text, payer and account from a :86: field, which is structured or free text."""
     joined = value.replace("\n", "")
-    transaction.other = joined
-    if match := _FIELDS.match(joined):
+    transaction.other_text = joined
+    if match := _SUBFIELD_START.match(joined):
         fields = re.split(rf"{re.escape(match[1])}(\d\d)", joined[match.start(1) :])
         parts = [(int(code), text) for code, text in zip(fields[1::2], fields[2::2], strict=True)]
-        text = "".join(text for code, text in parts if code in _TEXT)
-        transaction.text = _split_by_labels(_SEPA, text).get("SVWZ", text).strip()
+        text = "".join(text for code, text in parts if code in _MESSAGE_SUBFIELDS)
+        transaction.text = _split_by_labels(_SEPA_LABELS, text).get("SVWZ", text).strip()
         transaction.payer = "".join(text for code, text in parts if code in _NAME).strip()
         transaction.account = "".join(text for code, text in parts if code == _ACCOUNT).strip()
         return
-    labelled = _split_by_labels(_SLASHED, joined)
+    labelled = _split_by_labels(_SLASH_LABELS, joined)
     transaction.text = (labelled.get("REMI") or value.replace("\n", " ")).strip()
     transaction.payer, transaction.account = (
         labelled.get("NAME", "").strip(),

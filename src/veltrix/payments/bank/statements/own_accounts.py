@@ -32,7 +32,7 @@ def normalize_account(account: str) -> str:
     return "".join(filter(str.isalnum, account)).upper()
 
 
-def is_among(account: str, own: Container[str]) -> bool:
+def matches_own_account(account: str, own: Container[str]) -> bool:
     """Whether the account is in `own`, which contains IBANs or their national parts."""
     number = normalize_account(account)
     # The national part follows the country code and two check digits.

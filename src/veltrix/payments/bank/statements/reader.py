@@ -25,7 +25,7 @@ from veltrix.formatting.name_matching import fold_name, fold_with_umlauts, name_
 from veltrix.payments.bank.statements import columns as bank_columns
 from veltrix.payments.bank.statements.camt import read_camt
 from veltrix.payments.bank.statements.mt940 import is_mt940, read_mt940
-from veltrix.payments.bank.statements.own_accounts import is_among
+from veltrix.payments.bank.statements.own_accounts import matches_own_account
 from veltrix.payments.bank.statements.table import StatementTable, detect_table, read_table
 from veltrix.payments.bank.statements.transactions import (
     BankTransaction,
@@ -46,10 +46,10 @@ from veltrix.spreadsheets.workbook_reader import is_workbook, read_workbook
 
 _SHOWN_CHARS: Final = 300
 _SAMPLED_ROWS: Final = 20
-_SAMPLES: Final = 3
+_SAMPLES_PER_COLUMN: Final = 3
 _SAMPLE_CHARS: Final = 80
-_ZIP: Final = (b"PK\x03\x04", b"PK\x05\x06")  # the second signature is an empty archive's
-_XML: Final = re.compile(rb"(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)?[\0\s]*<")
+_ZIP_SIGNATURES: Final = (b"PK\x03\x04", b"PK\x05\x06")  # the second signature is an empty archive's
+_XML_START: Final = re.compile(rb"(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)?[\0\s]*<")
 _WORKBOOK_MEMBERS: Final = frozenset({"[Content_Types].xml", "content.xml"})
 
 
@@ -126,7 +126,7 @@ def read_bank_file_columns(source: BinaryIO, output: BinaryIO, folder: str) -> N
         for index, column in enumerate(table.columns):
             heading = table.heading[index].strip() if index < len(table.heading) else ""
             cells = [row[index].strip() for row in rows[:_SAMPLED_ROWS] if index < len(row)]
-            samples = [cell[:_SAMPLE_CHARS] for cell in cells if cell][:_SAMPLES]
+            samples = [cell[:_SAMPLE_CHARS] for cell in cells if cell][:_SAMPLES_PER_COLUMN]
             if heading or samples:
                 overview.columns.append(SeenColumn(column_letters(index), heading, samples, column.field))
     except UnreadableFile as error:
@@ -168,7 +168,7 @@ class _ReferenceFinder:
     def find(self, transaction: BankTransaction) -> dict[str, list[int]]:
         """Return the referenced ticket numbers by event id, preferring the payer's message to other cells."""
         references: dict[str, list[int]] = {}
-        for text in (transaction.text, transaction.other):
+        for text in (transaction.text, transaction.other_text):
             # Each event that is found is masked in the first map, so that the next search finds another.
             not_found_yet = ChainMap({}, self._one_event_by_key)
             while matched_event := named_event(text, not_found_yet):
@@ -181,7 +181,7 @@ class _ReferenceFinder:
 
 def _files(raw: bytes) -> Iterator[bytes]:
     """Yield the files in a ZIP archive, or the upload itself if it is a single file or a workbook."""
-    if not raw.startswith(_ZIP):
+    if not raw.startswith(_ZIP_SIGNATURES):
         yield raw
         return
     try:
@@ -210,7 +210,7 @@ def _files(raw: bytes) -> Iterator[bytes]:
 
 def _estimate_rows(raw: bytes) -> int:
     """Estimate the number of transactions without parsing: CAMT or MT940 entries, or else lines."""
-    return raw.count(b"Ntry>") // 2 if _XML.match(raw) else raw.count(b"\n:61:") or raw.count(b"\n")
+    return raw.count(b"Ntry>") // 2 if _XML_START.match(raw) else raw.count(b"\n:61:") or raw.count(b"\n")
 
 
 def _is_visible_file(name: str) -> bool:
@@ -219,7 +219,7 @@ def _is_visible_file(name: str) -> bool:
 
 def _rows(raw: bytes, params: StatementParseParams) -> Iterable[StatementRow]:
     if not is_workbook(raw):
-        if _XML.match(raw):
+        if _XML_START.match(raw):
             return read_camt(raw, params.rows_max)
         text = decode(raw, params.charset)[0]
         if is_mt940(text):
@@ -258,7 +258,7 @@ def _payment(
     plain_texts = [_alphanumeric(fold_with_umlauts(text)) for text in texts]
     content = repr((transaction.day, amount_minor, currency, plain_texts, tickets))
     content_counts[content] += 1
-    is_own_account = transaction.is_own_account or is_among(transaction.account, params.own_ibans)
+    is_own_account = transaction.is_own_account or matches_own_account(transaction.account, params.own_ibans)
     return StatementPayment(
         row=transaction.row,
         amount_minor=amount_minor,
@@ -266,7 +266,7 @@ def _payment(
         key=blake2b(f"{content}{content_counts[content]}".encode(), digest_size=16).hexdigest(),
         old_keys=list(transaction.old_keys),
         day=transaction.day,
-        text=(transaction.text or transaction.other)[:_SHOWN_CHARS],
+        text=(transaction.text or transaction.other_text)[:_SHOWN_CHARS],
         payer=transaction.payer[:_SHOWN_CHARS],
         account="" if is_own_account else transaction.account[:_SHOWN_CHARS],
         references=references,

@@ -16,7 +16,7 @@ from veltrix.formatting.date_parsing import DateColumn, DayMonth
 from veltrix.formatting.number_parsing import detect_decimal_separator, parse_number
 from veltrix.payments.bank.statements import columns as bank_columns
 from veltrix.payments.bank.statements.columns import StatementColumn, StatementField
-from veltrix.payments.bank.statements.own_accounts import is_among, own_accounts
+from veltrix.payments.bank.statements.own_accounts import matches_own_account, own_accounts
 from veltrix.payments.bank.statements.transactions import (
     BankTransaction,
     IgnoredRow,
@@ -89,7 +89,7 @@ def read_table(table: StatementTable, currency: str, decimal: str) -> Iterator[S
     parser = _RowParser(table, currency, decimal)
     yield from _earlier_tables(table)
     for number, row in enumerate(table.rows[table.start :], start=table.start + 1):
-        if _joined(row, range(len(row))):
+        if _join_cells(row, range(len(row))):
             yield parser.parse(number, row)
 
 
@@ -97,7 +97,7 @@ def _earlier_tables(table: StatementTable) -> Iterator[IgnoredRow]:
     """Yield the rows of any tables above the main one as unreadable, because their columns differ."""
     is_in_table = False
     for number, row in enumerate(table.rows[: max(table.start - 1, 0)], start=1):
-        text = _joined(row, range(len(row)))
+        text = _join_cells(row, range(len(row)))
         if not text or bank_columns.heading_score(row):
             is_in_table = bool(text) and not any(map(str.isdigit, text))
         elif is_in_table:
@@ -111,13 +111,16 @@ class _RowParser:
 
     def __init__(self, table: StatementTable, currency: str, decimal: str) -> None:
         rows = table.rows[table.start :]
-        self._indexes = indexes = {
+        self._columns_by_field = indexes = {
             field: [index for index, column in enumerate(table.columns) if column.field is field]
             for field in StatementField
         }
-        self._money = amount_columns = _money_columns(indexes, rows)
+        self._amount_columns = amount_columns = _incoming_amount_columns(indexes, rows)
         if not amount_columns or (
-            rows and not any(_first(row, [*amount_columns, *indexes[StatementField.DEBIT]]) for row in rows)
+            rows
+            and not any(
+                _first_nonblank(row, [*amount_columns, *indexes[StatementField.DEBIT]]) for row in rows
+            )
         ):
             raise UnreadableFile(ReaderFault("/amount", "no_amounts"))
         self._likely_currency = currency
@@ -125,7 +128,7 @@ class _RowParser:
             filter(None, (table.columns[index].currency for index in amount_columns)), ""
         )
         row_currencies = {
-            _first(row, indexes[StatementField.CURRENCY]).upper() for row in rows
+            _first_nonblank(row, indexes[StatementField.CURRENCY]).upper() for row in rows
         } & MINOR_DIGITS.keys()
         default_currency = (
             row_currencies.pop() if len(row_currencies) == 1 else self._heading_currency or currency
@@ -133,61 +136,76 @@ class _RowParser:
         self._decimal = decimal or _decimal_separator(
             rows, [index for field in _AMOUNT_FIELDS for index in indexes[field]], default_currency
         )
-        self._days = _DayParser(rows, indexes[StatementField.DAY])
+        self._day_parser = _DayParser(rows, indexes[StatementField.DAY])
         self._own_accounts = own_accounts(table.rows, table.start, table.columns)
-        self._signed = any((amount := self._amount(row)) and amount.value < 0 for row in rows)
-        self._recognized = {index for columns in indexes.values() for index in columns}
-        self._not_other = {*indexes[StatementField.TEXT], *indexes[StatementField.BALANCE]}
-        self._old_key_columns = [index for index, cell in enumerate(table.heading) if not _was_balance(cell)]
+        self._has_signed_amounts = any((amount := self._amount(row)) and amount.value < 0 for row in rows)
+        self._recognized_columns = {index for columns in indexes.values() for index in columns}
+        self._text_and_balance_columns = {*indexes[StatementField.TEXT], *indexes[StatementField.BALANCE]}
+        self._old_key_columns = [
+            index for index, cell in enumerate(table.heading) if not _is_legacy_balance_heading(cell)
+        ]
         self._old_key_counts: Counter[str] = Counter()
 
     def parse(self, number: int, row: Row) -> StatementRow:
-        indexes, amount, columns = self._indexes, self._amount(row), range(len(row))
-        text, payer = _joined(row, indexes[StatementField.TEXT]), _first(row, indexes[StatementField.PAYER])
+        indexes, amount, columns = self._columns_by_field, self._amount(row), range(len(row))
+        text, payer = (
+            _join_cells(row, indexes[StatementField.TEXT]),
+            _first_nonblank(row, indexes[StatementField.PAYER]),
+        )
         is_balance = not payer and bank_columns.is_balance(text)
         if amount is None:
             reason = IgnoreReason.NO_PAYMENT if is_balance else self._reason_for_missing_amount(row)
         elif _not_arrived(row, indexes):
             reason = IgnoreReason.NOT_BOOKED
-        elif is_balance or not (amount.value or _first(row, indexes[StatementField.DEBIT])):
+        elif is_balance or not (amount.value or _first_nonblank(row, indexes[StatementField.DEBIT])):
             reason = IgnoreReason.NO_PAYMENT
-        elif amount.value <= 0 or _is_outgoing(row, indexes[StatementField.DIRECTION], signed=self._signed):
-            return IgnoredRow(number, IgnoreReason.OUTGOING, _joined(row, columns), self._days.read(row))
+        elif amount.value <= 0 or _is_outgoing(
+            row, indexes[StatementField.DIRECTION], signed=self._has_signed_amounts
+        ):
+            return IgnoredRow(
+                number, IgnoreReason.OUTGOING, _join_cells(row, columns), self._day_parser.read(row)
+            )
         elif indexes[StatementField.TEXT] and not text and not payer:  # a balance without a label
             reason = IgnoreReason.NO_PAYMENT
         else:
             accounts = [cell for index in indexes[StatementField.ACCOUNT] if (cell := _cell(row, index))]
-            payer_accounts = [account for account in accounts if not is_among(account, self._own_accounts)]
-            day = self._days.read(row)
+            payer_accounts = [
+                account for account in accounts if not matches_own_account(account, self._own_accounts)
+            ]
+            day = self._day_parser.read(row)
             return BankTransaction(
                 row=number,
                 amount=amount.value,
-                currency=_first(row, indexes[StatementField.CURRENCY]).upper()
+                currency=_first_nonblank(row, indexes[StatementField.CURRENCY]).upper()
                 or amount.currency
                 or self._heading_currency,
                 day=day,
-                unreadable_day="" if day else _first(row, indexes[StatementField.DAY][:1]),
+                unreadable_day="" if day else _first_nonblank(row, indexes[StatementField.DAY][:1]),
                 text=text,
                 payer=payer,
                 account=next(iter(payer_accounts or accounts), ""),
                 is_own_account=not payer_accounts and bool(accounts),
-                bank_id=_first(row, indexes[StatementField.BANK_ID]),
-                other=_joined(row, (index for index in columns if index not in self._not_other)),
-                unrecognized=_joined(row, (index for index in columns if index not in self._recognized)),
+                bank_id=_first_nonblank(row, indexes[StatementField.BANK_ID]),
+                other_text=_join_cells(
+                    row, (index for index in columns if index not in self._text_and_balance_columns)
+                ),
+                unrecognized=_join_cells(
+                    row, (index for index in columns if index not in self._recognized_columns)
+                ),
                 old_keys=tuple(_old_keys(row, self._old_key_columns, self._old_key_counts)),
             )
-        return IgnoredRow(number, reason, _joined(row, columns))
+        return IgnoredRow(number, reason, _join_cells(row, columns))
 
     def _amount(self, row: Row) -> _Amount | None:
-        return _amount(_first(row, self._money), self._decimal, self._likely_currency)
+        return _parse_amount(_first_nonblank(row, self._amount_columns), self._decimal, self._likely_currency)
 
     def _reason_for_missing_amount(self, row: Row) -> IgnoreReason:
         """Classify a row without a valid amount. With a day or a payer, it is an unreadable transaction."""
-        if _first(row, self._money):
+        if _first_nonblank(row, self._amount_columns):
             return IgnoreReason.UNREADABLE
-        if _first(row, self._indexes[StatementField.DEBIT]):
+        if _first_nonblank(row, self._columns_by_field[StatementField.DEBIT]):
             return IgnoreReason.OUTGOING
-        if self._days.read(row) or _first(row, self._indexes[StatementField.PAYER]):
+        if self._day_parser.read(row) or _first_nonblank(row, self._columns_by_field[StatementField.PAYER]):
             return IgnoreReason.UNREADABLE
         return IgnoreReason.NO_PAYMENT
 
@@ -197,13 +215,13 @@ def _may_be_heading(row: Row) -> bool:
     return sum(bool(cell.strip()) for cell in row) > 1 and not any(map(str.isdigit, "".join(row)))
 
 
-def _money_columns(indexes: Mapping[StatementField, list[int]], rows: Sequence[Row]) -> list[int]:
+def _incoming_amount_columns(indexes: Mapping[StatementField, list[int]], rows: Sequence[Row]) -> list[int]:
     """Return the columns with incoming amounts, preferring a credit column to a signed one."""
     credit = indexes[StatementField.CREDIT]
     if credit and (
         not indexes[StatementField.AMOUNT]
         or indexes[StatementField.DEBIT]
-        or any(_first(row, credit) for row in rows)
+        or any(_first_nonblank(row, credit) for row in rows)
     ):
         return credit
     filled = [index for index in indexes[StatementField.AMOUNT] if any(_cell(row, index) for row in rows)]
@@ -217,14 +235,15 @@ def _decimal_separator(rows: Iterable[Row], amount_columns: list[int], currency:
     separator = detect_decimal_separator(text_cells, MINOR_DIGITS.get(currency, 2))
     if separator is None:
         ambiguous = next(
-            (cell for cell in text_cells if (number := parse_number(cell)) and not number.sure), None
+            (cell for cell in text_cells if (number := parse_number(cell)) and not number.is_unambiguous),
+            None,
         )
         if ambiguous is not None:
             raise UnreadableFile(ReaderFault("/decimal", "two_readings", {"given": ambiguous}))
     return separator or "."
 
 
-def _amount(cell: str, separator: str, default_currency: str) -> _Amount | None:
+def _parse_amount(cell: str, separator: str, default_currency: str) -> _Amount | None:
     """Parse a cell as a signed amount with its currency, or return None if it is not an amount."""
     if isinstance(cell, NumberCell):
         return _Amount(Decimal(cell), currency="")
@@ -263,13 +282,13 @@ class _DayParser:
 
     def __init__(self, rows: Sequence[Row], columns: list[int]) -> None:
         self._columns = columns[:1]
-        cells = [_first(row, self._columns) for row in rows]
+        cells = [_first_nonblank(row, self._columns) for row in rows]
         order = DateColumn(cells, "").order or DayMonth.DAY_FIRST
         self._dates = DateColumn(cells, "", order)
 
     def read(self, row: Row) -> str:
         """Return the row's booking date in ISO 8601, or an empty string if it has none."""
-        day = self._dates.read(_first(row, self._columns))
+        day = self._dates.read(_first_nonblank(row, self._columns))
         return "" if day is None else day.isoformat()
 
 
@@ -278,15 +297,17 @@ def _cell(row: Row, index: int) -> str:
     return cell if isinstance(cell, NumberCell) else cell.strip()
 
 
-def _joined(row: Row, columns: Iterable[int]) -> str:
+def _join_cells(row: Row, columns: Iterable[int]) -> str:
     return " ".join(filter(None, (_cell(row, index) for index in columns)))
 
 
-def _first(row: Row, columns: Iterable[int]) -> str:
+def _first_nonblank(row: Row, columns: Iterable[int]) -> str:
     return next((cell for index in columns if (cell := _cell(row, index))), "")
 
 
-_OLD_BALANCES: Final = frozenset({"saldo", "kontostand", "balance", "saldonachbuchung", "runningbalance"})
+_LEGACY_BALANCE_HEADINGS: Final = frozenset(
+    {"saldo", "kontostand", "balance", "saldonachbuchung", "runningbalance"}
+)
 _PENDING_BY_BOOKED_STATUS: Final = {
     "Umsatz gebucht": "Umsatz vorgemerkt",
     "Gebucht": "Vorgemerkt",
@@ -294,9 +315,9 @@ _PENDING_BY_BOOKED_STATUS: Final = {
 }
 
 
-def _was_balance(heading: str) -> bool:
+def _is_legacy_balance_heading(heading: str) -> bool:
     """Whether releases before 0.2 treated a column with this heading as the balance."""
-    return "".join(filter(str.isalnum, heading.casefold())) in _OLD_BALANCES
+    return "".join(filter(str.isalnum, heading.casefold())) in _LEGACY_BALANCE_HEADINGS
 
 
 def _old_keys(row: Row, key_columns: list[int], seen: Counter[str]) -> Iterator[str]:

@@ -25,7 +25,7 @@ class BankTransaction:
     account: str = ""
     bank_id: str = ""
     """The bank's transaction id."""
-    other: str = ""
+    other_text: str = ""
     """The rest of the row's text."""
     unrecognized: str = ""
     """The part of `other_text` that is in unknown columns."""

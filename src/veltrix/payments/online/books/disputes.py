@@ -1,7 +1,7 @@
 """Records the dispute (chargeback) of an online payment in the registrations, and queues webhooks.
 
-A `Holding` is one registration's share of the payment. The amount that the provider has withdrawn is "offset"
-against these shares, so that it is not refunded as well.
+A `PaymentShare` is one registration's share of the payment. The amount that the provider has withdrawn is
+"offset" against these shares, so that it is not refunded as well.
 
 The commands carry totals rather than differences, and each recorded change triggers another check. So the
 registrations converge on the provider's state, even if commands are repeated or delayed.
@@ -17,7 +17,7 @@ from msgspec import UNSET
 
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.accounts.account import Dispute, MoneySource, Pot, RefundStatus
-from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.amounts import take_in_order
 from veltrix.domain.commands import RecordDispute
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.day_refunds import is_cancelled_midway
@@ -26,7 +26,7 @@ from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import payable_minor, statement_of
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicDispute
 from veltrix.messaging.record_webhooks import RecordWebhooks
-from veltrix.payments.online.holdings import Holding
+from veltrix.payments.online.holdings import PaymentShare
 from veltrix.payments.online.records import PaymentRecord, Submit
 from veltrix.ports.errors import Unavailable
 from veltrix.records.store import Record
@@ -38,24 +38,26 @@ class Disputes:
         self._submit = submit
         self._webhooks = webhooks
 
-    async def follow(self, record: Record[PaymentRecord], holdings: Mapping[str, Holding]) -> PaymentRecord:
+    async def process(
+        self, record: Record[PaymentRecord], holdings: Mapping[str, PaymentShare]
+    ) -> PaymentRecord:
         """Process the dispute, and return the payment to store. If it changed, `holdings` may be outdated."""
         if record.value.dispute_status is None and record.value.dispute == record.value.announced_dispute:
             return record.value
         draft = Record(deepcopy(record.value), record.document)
-        await self._announce(draft)
+        await self._queue_webhook(draft)
         payment = draft.value
         is_lost = payment.withdrawn_minor > 0 and not payment.has_open_dispute
         # Chargebacks can be recorded only if every affected partition's rules version supports them.
         partitions = {partition_of(holding.event.id) for holding in holdings.values()}
         if all([await self._gateway.has_rules(partition, Since.DISPUTES) for partition in partitions]):
-            await self._record(draft, holdings, is_lost=is_lost)
+            await self._record_chargeback(draft, holdings, is_lost=is_lost)
             payment.has_unpaid_tickets = is_lost and any(map(_has_unpaid_tickets, holdings.values()))
         else:
             payment.is_old_dispute, payment.has_unpaid_tickets = True, is_lost
         return payment
 
-    async def _announce(self, draft: Record[PaymentRecord]) -> None:
+    async def _queue_webhook(self, draft: Record[PaymentRecord]) -> None:
         """Queue a webhook if the dispute has changed since the last webhook."""
         payment, document, status = draft.value, draft.document, draft.value.dispute_status
         if payment.dispute != payment.announced_dispute or payment.announced_status not in (None, status):
@@ -70,8 +72,8 @@ class Disputes:
             payment.dispute_changes += 1
         payment.announced_dispute, payment.announced_status = payment.dispute, payment.reported_status
 
-    async def _record(
-        self, draft: Record[PaymentRecord], holdings: Mapping[str, Holding], *, is_lost: bool
+    async def _record_chargeback(
+        self, draft: Record[PaymentRecord], holdings: Mapping[str, PaymentShare], *, is_lost: bool
     ) -> None:
         """Submit the withdrawn and offset totals to each registration in which they differ.
 
@@ -100,7 +102,7 @@ class Disputes:
                 payment.note_decision(decided)
 
 
-def _offsets(withdrawn_minor: int, holdings: Mapping[str, Holding], *, is_lost: bool) -> Counter[str]:
+def _offsets(withdrawn_minor: int, holdings: Mapping[str, PaymentShare], *, is_lost: bool) -> Counter[str]:
     """Allocate a chargeback to registrations: first to existing offsets, then to refundable money, and, if
     the dispute is lost, to the money that pays for tickets.
     """
@@ -111,20 +113,20 @@ def _offsets(withdrawn_minor: int, holdings: Mapping[str, Holding], *, is_lost: 
         refundable.append((registration_id, refundable_minor))
         paid_for_tickets.append((registration_id, holding.unsent_minor - refundable_minor if is_lost else 0))
     offsets = Counter[str]()
-    for registration_id, part_minor in in_turn(
+    for registration_id, part_minor in take_in_order(
         withdrawn_minor, [*existing_offsets, *refundable, *paid_for_tickets]
     ):
         offsets[registration_id] += part_minor
     return offsets
 
 
-def _dispute_of(holding: Holding) -> Dispute:
+def _dispute_of(holding: PaymentShare) -> Dispute:
     account, payment = holding.registration.account, holding.line.payment.id
     disputes = () if account is UNSET else account.disputes
     return next((dispute for dispute in disputes if dispute.payment == payment), Dispute(payment))
 
 
-def _refunded_by_hand_minor(holding: Holding) -> int:
+def _refunded_by_hand_minor(holding: PaymentShare) -> int:
     return sum(
         part.amount_minor
         for refund in holding.refunds.values()
@@ -134,7 +136,7 @@ def _refunded_by_hand_minor(holding: Holding) -> int:
     )
 
 
-def _has_unpaid_tickets(holding: Holding) -> bool:
+def _has_unpaid_tickets(holding: PaymentShare) -> bool:
     """Whether a chargeback left tickets unpaid, including past days of a cancelled course."""
     registration, parts = holding.registration, _dispute_of(holding).parts
     if parts and is_cancelled_midway(holding.event) and registration.status in SEATED:

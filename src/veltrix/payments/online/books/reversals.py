@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from veltrix.domain.commands import SettleAccount
 from veltrix.payments.online.books.statements import ProviderStatements
-from veltrix.payments.online.holdings import Holding
+from veltrix.payments.online.holdings import PaymentShare
 from veltrix.payments.online.purchases import Purchases
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.ports.errors import Unavailable
@@ -15,7 +15,7 @@ from veltrix.records.store import Record
 
 async def reverse_test_payment(
     record: Record[PaymentRecord],
-    holdings: Mapping[str, Holding],
+    holdings: Mapping[str, PaymentShare],
     purchases: Purchases,
     statements: ProviderStatements,
 ) -> bool:

@@ -32,7 +32,7 @@ from veltrix.ports.payment_setup import Send
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, RecordStore
 
-_REVERSED: Final = "-reversed"
+_REVERSAL_SUFFIX: Final = "-reversed"
 """The id suffix of a row that reverses another row."""
 
 
@@ -104,7 +104,7 @@ class ProviderStatements:
             )
             rows.append(await self._row(account_id, movement, record.document.event))
         await self.rows.append(organizer, rows)
-        await self._load(organizer, account_id)
+        await self._load_or_create_progress(organizer, account_id)
         if status.dispute_status is DisputeStatus.UNKNOWN:
             await self._accounts.check_permissions(organizer)
 
@@ -113,10 +113,10 @@ class ProviderStatements:
         organizer, now_ms, reversals = payment.document.organizer, self._clock.now_ms(), []
         async for record in self.rows.records.scan(organizer):
             row, movement = record.value, record.value.movement
-            if movement.payment == payment.id and not movement.id.endswith(_REVERSED):
+            if movement.payment == payment.id and not movement.id.endswith(_REVERSAL_SUFFIX):
                 opposite = replace(
                     movement,
-                    id=movement.id + _REVERSED,
+                    id=movement.id + _REVERSAL_SUFFIX,
                     amount_minor=-movement.amount_minor,
                     fee_minor=-movement.fee_minor,
                     at_ms=now_ms,
@@ -135,22 +135,24 @@ class ProviderStatements:
 
         An outage raises `PortError` only if `required`.
         """
-        stored, now_ms = await self._accounts.of(organizer), self._clock.now_ms()
+        stored, now_ms = await self._accounts.current_account(organizer), self._clock.now_ms()
         live_ids = (
             sorted(account.id for account in stored.by_id.values() if not account.test) if stored else []
         )
         for account_id in live_ids:
-            record = await self._load(organizer, account_id)
+            record = await self._load_or_create_progress(organizer, account_id)
             with nullcontext() if required else suppress(PortError):
                 while record.value.previous.at_ms < until_ms and record.value.refused_ms < now_ms:
-                    record = await self._step(record) or await self._load(organizer, account_id)
+                    record = await self._step(record) or await self._load_or_create_progress(
+                        organizer, account_id
+                    )
         return {
             record.id: is_read
             async for record in self._progress.scan(organizer)
             if (is_read := record.value.previous.at_ms >= until_ms) or record.id in live_ids
         }
 
-    async def _load(self, organizer: str, account_id: str) -> Record[_Progress]:
+    async def _load_or_create_progress(self, organizer: str, account_id: str) -> Record[_Progress]:
         now_ms = self._clock.now_ms()
         while (record := await self._progress.get(organizer, account_id)) is None:
             await self._progress.put(
@@ -160,7 +162,7 @@ class ProviderStatements:
 
     async def _poll_suspected_tests(self, organizer: str) -> None:
         """Schedule a poll of the paid payments that have no stored mode (live or test) and may be tests."""
-        account, now_ms = await self._accounts.of(organizer), self._clock.now_ms()
+        account, now_ms = await self._accounts.current_account(organizer), self._clock.now_ms()
         async for record in self._payments.scan(organizer):
             payment = record.value
             is_suspect = payment.has_test_id or (account and account.resolve(payment.account_id).test)
@@ -195,7 +197,7 @@ class ProviderStatements:
         )
 
     async def _read_page(self, organizer: str, account_id: str, progress: _Progress) -> None:
-        current_account = await self._accounts.of(organizer)
+        current_account = await self._accounts.current_account(organizer)
         if current_account is None or (stored_account := current_account.by_id.get(account_id)) is None:
             raise Rejected("the account was removed")
 
@@ -232,11 +234,11 @@ class ProviderStatements:
         progress.after = page.after if len(rows) == len(page.items) else ""
         await self.rows.append(organizer, rows)
         if not progress.after:
-            await self._adjust(organizer, account_id, progress)
+            await self._add_adjustments(organizer, account_id, progress)
             progress.previous = progress.current
             progress.since_ms = progress.current.at_ms - limits.STATEMENT_OVERLAP_MS
 
-    async def _adjust(self, organizer: str, account_id: str, progress: _Progress) -> None:
+    async def _add_adjustments(self, organizer: str, account_id: str, progress: _Progress) -> None:
         """Add an adjustment row for any difference between the stored rows and the provider's balances.
 
         Until both agree, each reading sums all stored rows.

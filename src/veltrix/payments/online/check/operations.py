@@ -12,7 +12,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
-from veltrix.payments.online.check.steps import CHECK_PAYMENT, Check, CheckRun, CheckState, Step
+from veltrix.payments.online.check.steps import CHECK_PAYMENT_PREFIX, Check, CheckRun, CheckState, Step
 from veltrix.payments.online.check.transcript import ProviderExchange
 from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.ports.access import Scope
@@ -26,7 +26,7 @@ from veltrix.web.operations import ORGANIZER, Operation
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
-_ID: Final = "check"
+_RECORD_ID: Final = "check"
 _STRIPE_PERMISSIONS: Final = {
     step: permissions
     for steps, permissions in {
@@ -121,15 +121,15 @@ class AccountChecks:
     async def start(self, request: HttpRequest, organizer: str) -> AccountCheckOut:
         account, now_ms = await self._account(organizer), self._ports.clock.now_ms()
         check = Check(
-            CHECK_PAYMENT + self._ports.entropy.token(8).hex(),
+            CHECK_PAYMENT_PREFIX + self._ports.entropy.token(8).hex(),
             account.checked_ms,
             now_ms,
-            await self._currency(organizer),
+            await self._newest_event_currency(organizer),
             self._links.provider_webhook(account.provider, organizer),
             f"{self._links.base_url}/console/payment-account/check",
         )
         await CheckRun(self._accounts.providers[account.provider], account, check, now_ms).start()
-        await self._checks.update(organizer, _ID, lambda _: check, now_ms)
+        await self._checks.update(organizer, _RECORD_ID, lambda _: check, now_ms)
         if check.steps["key"].state is CheckState.PASSED:
             await self._accounts.check_permissions(organizer)
         return await self.read(request, organizer)
@@ -153,30 +153,30 @@ class AccountChecks:
         def with_new_webhooks(stored: Check | None) -> Check | None:
             return replace(check, webhooks=stored.webhooks) if stored and stored.id == check.id else None
 
-        await self._checks.update(organizer, _ID, with_new_webhooks, now_ms)
+        await self._checks.update(organizer, _RECORD_ID, with_new_webhooks, now_ms)
         return await self.read(request, organizer)
 
-    async def note_webhook(self, organizer: str, payment: str) -> None:
+    async def record_webhook(self, organizer: str, payment: str) -> None:
         def with_webhook(check: Check | None) -> Check | None:
             if check is None or not payment.startswith(check.id):
                 return None
             return replace(check, webhooks=check.webhooks | {payment})
 
-        await self._checks.update(organizer, _ID, with_webhook, self._ports.clock.now_ms())
+        await self._checks.update(organizer, _RECORD_ID, with_webhook, self._ports.clock.now_ms())
 
     async def _account(self, organizer: str) -> StoredProviderAccount:
-        account = await self._accounts.of(organizer)
+        account = await self._accounts.current_account(organizer)
         if account is None or account.provider == TEST_MODE_PROVIDER:
             raise Problem("no_payment_account")
         return account
 
     async def _load(self, organizer: str) -> tuple[StoredProviderAccount, Check]:
-        account, record = await self._account(organizer), await self._checks.get(organizer, _ID)
+        account, record = await self._account(organizer), await self._checks.get(organizer, _RECORD_ID)
         if record is None or record.value.account_ms != account.checked_ms:
             raise Problem("not_found")
         return account, record.value
 
-    async def _currency(self, organizer: str) -> str:
+    async def _newest_event_currency(self, organizer: str) -> str:
         prices = [
             (view.event.created_ms, ticket_type.currency)
             async for view in all_events(self._ports.queries, organizer)

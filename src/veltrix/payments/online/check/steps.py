@@ -20,10 +20,10 @@ from veltrix.payments.online.accounts import SecretCheck, StoredProviderAccount
 from veltrix.payments.online.check.transcript import ProviderExchange, record_exchange
 from veltrix.payments.online.provider_limits import trial_price_minor
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
-from veltrix.ports.payment_books import BookedProvider
+from veltrix.ports.payment_books import FullPaymentProvider
 from veltrix.ports.payment_provider import (
+    CheckoutRequest,
     NotPermitted,
-    Opening,
     ProviderPayment,
     ProviderPaymentState,
     RefundOrder,
@@ -32,7 +32,7 @@ from veltrix.ports.payment_provider import (
 from veltrix.ports.payment_setup import ONLY_CURRENCY, Permission
 
 _Action = Callable[[], Awaitable[object]]
-CHECK_PAYMENT: Final = "chk_"
+CHECK_PAYMENT_PREFIX: Final = "chk_"
 """The id prefix of a check's payments. Accounting and reconciliation treat them as not made by Veltrix."""
 
 
@@ -92,14 +92,14 @@ class CheckRun:
     """Runs steps now, and writes their results and the transcript into the `Check`."""
 
     def __init__(
-        self, provider: BookedProvider, account: StoredProviderAccount, check: Check, now_ms: int
+        self, provider: FullPaymentProvider, account: StoredProviderAccount, check: Check, now_ms: int
     ) -> None:
         self._provider = provider.intercepted(partial(record_exchange, check.transcript))
-        self._account, self._key = account, account.credentials
+        self._account, self._credentials = account, account.credentials
         self._check = check
         self._now_ms = now_ms
         self._is_mollie = account.provider == "mollie"
-        self._cards = "creditcard" if self._is_mollie else "card"
+        self._card_method = "creditcard" if self._is_mollie else "card"
 
     async def start(self) -> None:
         steps: list[tuple[str, _Action]] = [
@@ -108,7 +108,7 @@ class CheckRun:
         steps += [("webhook", self._check_webhook)]
         steps += [
             (f"method/{name}", partial(self._check_method, name))
-            for name in self._key.methods or [self._cards]
+            for name in self._credentials.methods or [self._card_method]
         ]
         for name, action in steps:
             step = await self._run(name, action)
@@ -140,11 +140,11 @@ class CheckRun:
         except _NotPassed as stop:
             step = Step(name, *stop.outcome)
         except (Rejected, Unavailable, OutcomeUnknown) as error:
-            step = Step(name, CheckState.FAILED, self._reason(name, error), str(error))
+            step = Step(name, CheckState.FAILED, self._failure_reason(name, error), str(error))
         self._check.steps[name] = step
         return step
 
-    def _reason(self, step: str, error: Exception) -> str:
+    def _failure_reason(self, step: str, error: Exception) -> str:
         if not isinstance(error, Rejected):
             return "unreachable" if isinstance(error, Unavailable) else "unexpected"
         if self._is_mollie and step in ("balance", "payouts", "test_balance"):
@@ -157,7 +157,7 @@ class CheckRun:
 
     async def _check_permission(self, permission: Permission) -> None:
         """Probe a permission, and check that the responses of the endpoints that need it can be parsed."""
-        provider, credentials, check = self._provider, self._key, self._check
+        provider, credentials, check = self._provider, self._credentials, self._check
         await provider.probe(credentials, permission)
         if permission is Permission.CHECKOUTS:
             await provider.payments(credentials, self._now_ms - limits.DAY_MS, self._now_ms)
@@ -177,7 +177,7 @@ class CheckRun:
         if account.notice_secret_check is SecretCheck.REFUSED:
             raise _NotPassed("signing_secret")
         try:
-            endpoint = await self._provider.endpoint(self._key, self._check.notice_url)
+            endpoint = await self._provider.endpoint(self._credentials, self._check.notice_url)
         except NotPermitted:
             raise _NotPassed("permission", CheckState.UNTESTED) from None
         if endpoint is None:
@@ -187,9 +187,9 @@ class CheckRun:
         if endpoint.missing_events:
             raise _NotPassed("webhook_events", detail=", ".join(endpoint.missing_events))
 
-    async def _open(self, name: str, method: str) -> ProviderPayment:
+    async def _open_checkout(self, name: str, method: str) -> ProviderPayment:
         check, currency = self._check, ONLY_CURRENCY.get(method, self._check.currency)
-        opening = Opening(
+        opening = CheckoutRequest(
             id=f"{check.id}-{name}",
             attempt=1,
             amount_minor=trial_price_minor(currency),
@@ -203,19 +203,19 @@ class CheckRun:
             closes_ms=self._now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000,
             only_method=method,
         )
-        return await self._provider.open(self._key, opening)
+        return await self._provider.open(self._credentials, opening)
 
     async def _check_method(self, method: str) -> None:
-        checkout = await self._open(method, method)
-        await self._provider.close(self._key, checkout.id)
-        await self._provider.look(self._key, checkout.id)
+        checkout = await self._open_checkout(method, method)
+        await self._provider.close(self._credentials, checkout.id)
+        await self._provider.look(self._credentials, checkout.id)
 
     async def _require_paid(self, name: str, instruction: str = "") -> ProviderPayment:
         """Return the named test payment, opening it if needed. Raises `_NotPassed` until it is paid."""
         checkouts = self._check.checkouts
-        payment = await self._provider.look(self._key, checkouts[name]) if name in checkouts else None
+        payment = await self._provider.look(self._credentials, checkouts[name]) if name in checkouts else None
         if payment is None or payment.state is ProviderPaymentState.CLOSED:
-            payment = await self._open(name, self._cards)
+            payment = await self._open_checkout(name, self._card_method)
             checkouts[name] = payment.id
         if payment.state is not ProviderPaymentState.PAID:
             raise _NotPassed(
@@ -240,8 +240,8 @@ class CheckRun:
             amount_minor=price_minor,
             currency=check.currency,
         )
-        await self._provider.refund(self._key, order)
-        refunds = await self._provider.refunds(self._key, payment.reference, check.currency)
+        await self._provider.refund(self._credentials, order)
+        refunds = await self._provider.refunds(self._credentials, payment.reference, check.currency)
         sent = [
             (refund.order, refund.amount_minor)
             for refund in refunds
@@ -264,10 +264,12 @@ class CheckRun:
     async def _check_balance(self) -> None:
         """Check that the new transactions include the test payment and add up to the new balance."""
         check, cursor, payments = self._check, "", set[str]()
-        unexplained = Counter(await self._provider.balances(self._key))
+        unexplained = Counter(await self._provider.balances(self._credentials))
         unexplained.subtract(check.balances)
         for _ in range(limits.PAYOUT_PAGES_MAX):
-            page = await self._provider.transactions(self._key, check.started_ms - limits.DAY_MS, cursor)
+            page = await self._provider.transactions(
+                self._credentials, check.started_ms - limits.DAY_MS, cursor
+            )
             new_movements = list(takewhile(lambda movement: movement.id != check.newest, page.items))
             for movement in new_movements:
                 unexplained[movement.currency] -= movement.net_minor

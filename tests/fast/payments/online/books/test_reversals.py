@@ -44,7 +44,7 @@ async def cash_minor(shop):
 
 async def store_without_mode(shop, buyer, provider_id):
     """Store the payment as release 0.9.0 did, without its live or test mode."""
-    payments = shop.platform.service.base.stores.payments
+    payments = shop.platform.service.foundation.stores.payments
     await payments.update(
         "acme", buyer.payment, lambda value: replace(value, account="", provider_id=provider_id), now_ms=0
     )
@@ -117,7 +117,7 @@ async def test_legacy_payment_with_a_stripe_test_id_is_reversed_in_the_open_mont
         await shop.skip_days(30)
         march = await shop.books(MARCH)
         await store_without_mode(shop, test_buyer, "cs_test_1")
-        shop.double.moved.clear()
+        shop.double.balance_transactions.clear()
         progress = shop.platform.service.features.online_payments.statements._progress
         await progress.update("acme", "stripe", lambda value: replace(value, is_searched=False), now_ms=0)
         await shop.skip_days(1)

@@ -30,7 +30,7 @@ async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees
     async with restorable_shop(provider) as shop:
         double = shop.double
         double.record_transaction("charge", double.units(10_000))
-        double.moved[0].at_s, double.listed = 1, 2
+        double.moved[0].at_s, double.page_size = 1, 2
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         await shop.cancel(ada)
         double.dispute(bo.page)

@@ -2,8 +2,8 @@
 server.
 
 That version can leave truncated files on the server. Litestream uploads transactions at level 0, compacts
-them into levels 1 and 2, and stores full copies at level `SNAPSHOT`. A session is one run of Litestream, with
-its own folder. A trial restore is the replicator's periodic check of the replica.
+them into levels 1 and 2, and stores full copies at level `SNAPSHOT_LEVEL`. A session is one run of
+Litestream, with its own folder. A trial restore is the replicator's periodic check of the replica.
 """
 
 import asyncio
@@ -22,11 +22,11 @@ from tests.support.replica.replicating import newest_session, replicating, wait_
 from tests.support.replica.storage import path_with_old_litestream, running_s3_server
 from veltrix.adapters.sqlite.litestream.legacy import GuardedCheckpoints, is_complete
 from veltrix.adapters.sqlite.litestream.manifest import LOG, Manifest, write_manifest
-from veltrix.adapters.sqlite.litestream.program import SNAPSHOT, Litestream, ReplicatedFile
+from veltrix.adapters.sqlite.litestream.program import SNAPSHOT_LEVEL, Litestream, ReplicatedFile
 from veltrix.adapters.sqlite.litestream.replica import Replica
 from veltrix.adapters.sqlite.litestream.state import Session
 from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage, SftpStorage
-from veltrix.adapters.sqlite.litestream.trial import restore_on_trial
+from veltrix.adapters.sqlite.litestream.trial import run_trial_restore
 from veltrix.domain import limits
 from veltrix.ops.restoring.download import download_latest
 from veltrix.ports.errors import Unavailable
@@ -120,7 +120,7 @@ class ReplicatedLog:
         """Replicate until there is a snapshot and a file at each of `levels`."""
         with self.replicating() as replicator:
             await self.replicate_a_write(replicator)
-            await until(lambda: all(map(self.has_complete, (SNAPSHOT, *levels))), "the files")
+            await until(lambda: all(map(self.has_complete, (SNAPSHOT_LEVEL, *levels))), "the files")
             await self.replicate_a_write(replicator)
 
     def check_restore(self, at=None):
@@ -208,8 +208,8 @@ async def test_a_wal_restart_breaks_a_running_snapshot(replica, monkeypatch):
             daemon.capture(replica.log, 60)
             await until(has_failed, "the failure")
     assert pending == [True, True]
-    assert replica.uploads(SNAPSHOT)
-    assert not replica.has_complete(SNAPSHOT)
+    assert replica.uploads(SNAPSHOT_LEVEL)
+    assert not replica.has_complete(SNAPSHOT_LEVEL)
     write_manifest(replica.log, Manifest(at_ms=0, transactions={}))
     await replica.run()
     replica.check_restore()
@@ -219,7 +219,7 @@ async def test_a_lost_connection_leaves_no_gap(replica):
     """Left running, Litestream would continue after the incomplete file."""
     with replica.replicating() as replicator:
         await replica.replicate_a_write(replicator)
-        await until(lambda: replica.has_complete(SNAPSHOT), "the snapshot")
+        await until(lambda: replica.has_complete(SNAPSHOT_LEVEL), "the snapshot")
         replica.network.fault = disconnect
         replica.write(LARGE_WRITE_BYTES)
         await replica.replicate_a_write(replicator)
@@ -231,9 +231,9 @@ async def test_a_lost_connection_leaves_no_gap(replica):
 async def test_a_restore_skips_incomplete_files(replica):
     """A kill has interrupted an upload at every level. The restore changes nothing on the server."""
     await replica.run()
-    last, content = replica.uploads(0)[-1], replica.read(replica.uploads(SNAPSHOT)[0])
+    last, content = replica.uploads(0)[-1], replica.read(replica.uploads(SNAPSHOT_LEVEL)[0])
     replica.remove(replica.uploads(1, 2))
-    for level, size in {1: 0, 2: 100, SNAPSHOT: len(content) - 1}.items():
+    for level, size in {1: 0, 2: 100, SNAPSHOT_LEVEL: len(content) - 1}.items():
         replica.put(last._replace(level=level, first=1), content[:size])
     replica.check_restore(at=datetime.now(UTC) + timedelta(seconds=1))
     replica.put(last._replace(first=last.last + 1, last=last.last + 1), content[:200])
@@ -246,7 +246,7 @@ async def test_a_restore_skips_incomplete_files(replica):
 
 async def test_file_truncated_at_any_length_is_incomplete(replica, tmp_path):
     await replica.run()
-    for upload in replica.uploads(0, SNAPSHOT):
+    for upload in replica.uploads(0, SNAPSHOT_LEVEL):
         content = replica.read(upload)
         copy = replace(replica.litestream.files[LOG], storage=DirectoryStorage(str(tmp_path)))
         path = tmp_path / copy.path_of(upload)
@@ -261,7 +261,9 @@ async def test_a_trial_restore_reports_a_gap_until_it_is_closed(replica, monkeyp
         monkeypatch.setattr(limits, f"REPLICA_{name}_S", 0.2)
     with replica.replicating() as replicator:
         await wait_until_caught_up(replicator)
-        await until(lambda: replica.has_complete(SNAPSHOT) and replicator.status.restored_ms, "a first trial")
+        await until(
+            lambda: replica.has_complete(SNAPSHOT_LEVEL) and replicator.status.restored_ms, "a first trial"
+        )
         await replica.replicate_a_write(replicator)
         needed = replica.uploads(0)[-1]
         await replica.replicate_a_write(replicator)
@@ -276,7 +278,7 @@ async def test_trial_restore_finds_a_damaged_page_and_deletes_its_copy(replica):
     add_spare_page(replica.log)
     damage_spare_page(replica.log)
     await replica.run()
-    error = restore_on_trial(replica.litestream, {LOG: replica.litestream.transactions(LOG)[0]})
+    error = run_trial_restore(replica.litestream, {LOG: replica.litestream.transactions(LOG)[0]})
     assert error == "log.db: its copy is damaged"
     assert list(replica.log.parent.rglob(LOG)) == [replica.log]
 

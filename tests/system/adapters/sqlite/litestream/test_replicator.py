@@ -235,7 +235,7 @@ async def test_of_two_restored_copies_the_later_one_owns_the_replica(replica, tm
         await wait_until_caught_up(replicator)
     for outdated in (replica, earlier):
         with replicating(outdated) as replicator:
-            replicator.has_tried.wait(60)
+            replicator.first_round_done.wait(60)
         assert replicator.superseded.until_ms == 7
     assert replica.sessions()[-1] == Claim.load(later.directory).session
 

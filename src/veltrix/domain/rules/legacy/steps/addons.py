@@ -8,12 +8,12 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import ChosenAddOn, Register
 from veltrix.domain.orders.registration import AddOn, AddOnStatus, Registration, Ticket
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.legacy import limits
 from veltrix.domain.rules.legacy.seating import could_ever_fit, has_room, must_queue_where_short
 from veltrix.domain.rules.legacy.steps.admission import on_sale
-from veltrix.domain.waitlist import Need
+from veltrix.domain.waitlist import PoolDemand
 
 
 def addons_of(body: Register) -> tuple[ChosenAddOn, ...]:
@@ -21,7 +21,7 @@ def addons_of(body: Register) -> tuple[ChosenAddOn, ...]:
     return () if body.addons is UNSET else body.addons
 
 
-def choice_refused(context: Context, body: Register) -> Decided | None:
+def choice_refused(context: Context, body: Register) -> StepResult | None:
     """Why these tickets and add-ons cannot be registered together, even if all places are free."""
     if body.addons is UNSET and context.event_state.always_offers(body.categories):
         return None
@@ -133,7 +133,7 @@ def chosen_addons(
         yield seat
 
 
-def addon_status(context: Context, need: Need, free: dict[str, int] | None) -> AddOnStatus:
+def addon_status(context: Context, need: PoolDemand, free: dict[str, int] | None) -> AddOnStatus:
     """Whether an add-on gets a place, waits for one, or neither; `free` None: its ticket has no seat yet.
 
     Each kind of add-on has a waitlist of its own, as long as that of the event.

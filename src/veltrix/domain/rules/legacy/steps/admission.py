@@ -7,12 +7,12 @@ from msgspec import UNSET
 from veltrix.domain.commands import Register
 from veltrix.domain.events.event import AccessCode, EventStatus, TicketType
 from veltrix.domain.orders.registration import Ticket
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.legacy.codes import find_code, times_used
 
 
-def closed_to(context: Context) -> Decided | None:
+def closed_to(context: Context) -> StepResult | None:
     """Why the event accepts no registrations now. Windows do not apply to organizers."""
     event = context.event
     status = event.status
@@ -32,7 +32,7 @@ def closed_to(context: Context) -> Decided | None:
     return refused(Refusal.WINDOW_OVER, "registration is over")
 
 
-def access_refused(context: Context, body: Register) -> Decided | None:
+def access_refused(context: Context, body: Register) -> StepResult | None:
     """Why the access code is refused. Organizers need none."""
     spec = context.event.spec
     if not spec.access_codes or not context.by_registrant:
@@ -42,14 +42,14 @@ def access_refused(context: Context, body: Register) -> Decided | None:
     code = spec.access_code(body.access_code)
     if code is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
-    if not code.opens(body.categories):
+    if not code.applies_to(body.categories):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
     if code.uses is not None and context.event_state.code_uses.get(code.hash, 0) >= code.uses:
         return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code was used {code.uses} times")
     return None
 
 
-def code_refused(context: Context, body: Register) -> Decided | None:
+def code_refused(context: Context, body: Register) -> StepResult | None:
     """Why the access code is refused, or is missing, where codes lock only their categories.
 
     A ticket with its add-ons is one use.
@@ -76,7 +76,7 @@ def code_refused(context: Context, body: Register) -> Decided | None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
     if not all(code.unlocks(wanted) for wanted in needing):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
-    if code.uses is None or not any(code.opens((key,)) for wanted in tickets for key in wanted):
+    if code.uses is None or not any(code.applies_to((key,)) for wanted in tickets for key in wanted):
         return None
     left = max(0, code.uses - times_used(event.code_uses, code.hash))
     if left < max(1, len(needing)):
@@ -92,7 +92,7 @@ def ticket_code(context: Context, ticket: Ticket) -> AccessCode | None:
     return code
 
 
-def offer_refused(context: Context, key: str, code: AccessCode | None) -> Decided | None:
+def offer_refused(context: Context, key: str, code: AccessCode | None) -> StepResult | None:
     """Why a seat of this category cannot be had by somebody who is registered already, with this code."""
     category = context.event.spec.ticket_type(key)
     if category is None:
@@ -108,7 +108,7 @@ def offer_refused(context: Context, key: str, code: AccessCode | None) -> Decide
     return None
 
 
-def form_refused(context: Context, version: int) -> Decided | None:
+def form_refused(context: Context, version: int) -> StepResult | None:
     """Why answers to this form version are not accepted."""
     form = context.event.spec.form
     if not form.min_version <= version <= form.version:
@@ -119,7 +119,7 @@ def form_refused(context: Context, version: int) -> Decided | None:
     return None
 
 
-def party_refused(context: Context, body: Register) -> Decided | None:
+def party_refused(context: Context, body: Register) -> StepResult | None:
     """Why these seats cannot be registered together, even if all are free."""
     spec = context.event.spec
     off_sale: str | None = None
@@ -139,10 +139,10 @@ def party_refused(context: Context, body: Register) -> Decided | None:
     return None
 
 
-def person_refused(context: Context, person: str, seats: int) -> Decided | None:
+def person_refused(context: Context, person: str, seats: int) -> StepResult | None:
     """Why this person cannot get so many more seats."""
     spec = context.event.spec
-    if not spec.limits_people:
+    if not spec.has_per_person_limit:
         return None
     has = context.event_state.person(person)
     if spec.one_per_email and has.registrations:

@@ -8,7 +8,7 @@ from typing import Final
 from veltrix.domain.commands import ChangeEvent, DeleteEvent
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy.steps import events
 
@@ -17,7 +17,7 @@ _OVER: Final = frozenset({EventStatus.ENDED, EventStatus.CANCELLED})
 _ARCHIVED: Final = "archived"
 
 
-def change_event(context: Context, body: ChangeEvent) -> Decided:
+def change_event(context: Context, body: ChangeEvent) -> StepResult:
     """Change an event as before. One that is over can only be put into the archive, or taken out.
 
     That leaves its time of change, which says when a cancelled event was called off. A new offer of full
@@ -37,7 +37,7 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
     return accepted(fact)
 
 
-def delete_event(context: Context, body: DeleteEvent) -> Decided:
+def delete_event(context: Context, body: DeleteEvent) -> StepResult:
     """Delete a draft, or a cancelled event, that nobody registered for.
 
     Its slug is replaced by one that nobody can choose, so that another event can have it.

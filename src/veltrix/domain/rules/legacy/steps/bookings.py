@@ -13,7 +13,7 @@ from msgspec import UNSET
 from veltrix.domain.commands import Cancel, ConfirmHold, Register
 from veltrix.domain.facts import DATE_CHANGED, FactKind
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.seating import hold_end_ms
@@ -27,7 +27,7 @@ COURSE_BY_TRANSFER: Final = 9
 money is there: a part of it, or money that comes late, would get somebody a part of the course."""
 
 
-def register(context: Context, body: Register) -> Decided:
+def register(context: Context, body: Register) -> StepResult:
     """Register as before. A date that is booked with others is always held at first. Neither it nor one that
     a card pays for waits for a place."""
     decided = since_4.register(context, body)
@@ -63,7 +63,7 @@ def _by_transfer(made: Registration | None) -> bool:
     return made.payment.method is PaymentMethod.TRANSFER and methods.total_minor(made) > 0
 
 
-def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
+def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
     """Confirm as before. Nobody confirms one date of several by its link."""
     found = context.event_state.registrations.get(body.registration)
     if context.by_registrant and found is not None and is_incomplete(found):
@@ -72,7 +72,7 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
     return payments.confirm_hold(context, body)
 
 
-def cancel(context: Context, body: Cancel) -> Decided:
+def cancel(context: Context, body: Cancel) -> StepResult:
     """Cancel as before. Whoever took another date instead learns only about that."""
     decided = passing_on.cancel(context, body)
     if body.moved:

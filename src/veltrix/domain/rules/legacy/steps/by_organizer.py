@@ -10,7 +10,7 @@ from msgspec import UNSET
 from veltrix.domain.commands import AddTicket, RemoveAttendee, Transfer
 from veltrix.domain.facts import ADDRESS_CORRECTED, ERASURE, TICKET_ADDED, FactKind
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, Ticket
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits
 from veltrix.domain.rules.legacy.codes import price_with
@@ -21,7 +21,7 @@ from veltrix.domain.rules.legacy.steps.common import after_change, find_registra
 from veltrix.domain.rules.legacy.steps.invoices import pass_on_invoice
 
 
-def transfer(context: Context, body: Transfer) -> Decided:
+def transfer(context: Context, body: Transfer) -> StepResult:
     """Pass on as before, or correct the contact's address: the same person goes on under another one.
 
     The link and the tickets that were mailed to the wrong address stop working. Tickets that were used stay
@@ -32,7 +32,7 @@ def transfer(context: Context, body: Transfer) -> Decided:
         pass_on_invoice(decided)
         return decided
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
@@ -45,7 +45,7 @@ def transfer(context: Context, body: Transfer) -> Decided:
     return with_address(context, body, found)
 
 
-def with_address(context: Context, body: Transfer, found: Registration) -> Decided:
+def with_address(context: Context, body: Transfer, found: Registration) -> StepResult:
     """Give a registration the corrected address, and the contact a new link and new tickets."""
     after = after_change(context, found, person=body.person, box=body.box, holder=found.holder + 1)
     friends = body.friends or ()
@@ -60,7 +60,7 @@ def with_address(context: Context, body: Transfer, found: Registration) -> Decid
     return accepted(fact)
 
 
-def _with_givers_money(decided: Decided, person: str) -> Decided:
+def _with_givers_money(decided: StepResult, person: str) -> StepResult:
     """A transfer whose money is known to be that of the former holder."""
     for fact in decided.facts:
         after, before = fact.registration, fact.previous
@@ -76,12 +76,12 @@ def _with_givers_money(decided: Decided, person: str) -> Decided:
     return decided
 
 
-def remove_data(context: Context, body: RemoveAttendee) -> Decided:
+def remove_data(context: Context, body: RemoveAttendee) -> StepResult:
     """Encrypt a registration's data with another key as before, or that of one seat's own holder."""
     if body.seat is UNSET:
         return until_3.remove_attendee(context, body)
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     seats = tuple(replace(seat, box=body.box) if seat.number == body.seat else seat for seat in found.seats)
     fact = context.fact(
@@ -91,11 +91,11 @@ def remove_data(context: Context, body: RemoveAttendee) -> Decided:
     return accepted(fact)
 
 
-def add_ticket(context: Context, body: AddTicket) -> Decided:
+def add_ticket(context: Context, body: AddTicket) -> StepResult:
     """Add a ticket to a registration, at its price. It needs a free place that nobody waits for, unless the
     whole registration waits."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")

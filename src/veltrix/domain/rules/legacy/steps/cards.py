@@ -12,7 +12,7 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel, CorrectPass, Move, ReturnVisit, UsePass, Withdraw
-from veltrix.domain.facts import CARD_CORRECTED, CARD_USED, WITHDRAWN, Fact, FactKind
+from veltrix.domain.facts import VISIT_USED, VISITS_CORRECTED, WITHDRAWN, Fact, FactKind
 from veltrix.domain.orders.registration import (
     ACTIVE,
     Pass,
@@ -21,7 +21,7 @@ from veltrix.domain.orders.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.passes import (
@@ -42,12 +42,12 @@ CARDS: Final = 7
 """The rules version from which on there are cards."""
 
 
-def use_card(context: Context, body: UsePass) -> Decided:
+def use_card(context: Context, body: UsePass) -> StepResult:
     """Take a visit from a card, if one is left and it is still valid at that date."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit is used by booking a date")
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     spec, state = context.event.spec, state_of(found)
     if any(each.id == body.visit for each in state.uses):
@@ -69,12 +69,12 @@ def use_card(context: Context, body: UsePass) -> Decided:
     return _with_card(context, found, replace(state, uses=(*state.uses, use)))
 
 
-def return_visit(context: Context, body: ReturnVisit) -> Decided:
+def return_visit(context: Context, body: ReturnVisit) -> StepResult:
     """Give a visit back. If somebody has withdrawn from the card meanwhile, its price comes back, too."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit comes back with the ticket of its date")
     found = find_any_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     state = state_of(found)
     left = tuple(each for each in state.uses if each.id != body.visit)
@@ -83,10 +83,10 @@ def return_visit(context: Context, body: ReturnVisit) -> Decided:
     return _with_card(context, found, replace(state, uses=left))
 
 
-def correct_card(context: Context, body: CorrectPass) -> Decided:
+def correct_card(context: Context, body: CorrectPass) -> StepResult:
     """Add visits to a card or take some away, or let it be valid for another time."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
@@ -97,14 +97,14 @@ def correct_card(context: Context, body: CorrectPass) -> Decided:
     until_ms = UNSET if body.until_ms is None else body.until_ms
     state = state_of(found)
     after = Pass(state.uses, body.more, until_ms)
-    return accepted() if after == state else _with_card(context, found, after, CARD_CORRECTED)
+    return accepted() if after == state else _with_card(context, found, after, VISITS_CORRECTED)
 
 
-def withdraw(context: Context, body: Withdraw) -> Decided:
+def withdraw(context: Context, body: Withdraw) -> StepResult:
     """Cancel what somebody withdraws from in time. What was paid comes back, but for visits to dates that
     have begun. The others are given up, too."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status is RegistrationStatus.CANCELLED:
         return accepted()
@@ -120,7 +120,7 @@ def withdraw(context: Context, body: Withdraw) -> Decided:
     return accepted(fact)
 
 
-def cancel(context: Context, body: Cancel) -> Decided:
+def cancel(context: Context, body: Cancel) -> StepResult:
     """Cancel as before. Nobody gives a card back but by withdrawing, because its visits count. Whoever gives
     back a date too late has used a visit for it."""
     found = context.event_state.registrations.get(body.registration)
@@ -138,7 +138,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
     return decided
 
 
-def cancel_8(context: Context, body: Cancel) -> Decided:
+def cancel_8(context: Context, body: Cancel) -> StepResult:
     """Cancel as before. If the organizer does, what was promised goes back. Nothing was for a card."""
     found, spec = context.event_state.registrations.get(body.registration), context.event.spec
     decided = cancel(context, body)
@@ -152,7 +152,7 @@ def cancel_8(context: Context, body: Cancel) -> Decided:
     return decided
 
 
-def move(context: Context, body: Move) -> Decided:
+def move(context: Context, body: Move) -> StepResult:
     """Move as before. A card pays for the ticket that it is for."""
     found = context.event_state.registrations.get(body.registration)
     decided = since_4.move(context, body)
@@ -163,7 +163,7 @@ def move(context: Context, body: Move) -> Decided:
     return decided
 
 
-def _with_card(context: Context, found: Registration, card: Pass, reason: str = CARD_USED) -> Decided:
+def _with_card(context: Context, found: Registration, card: Pass, reason: str = VISIT_USED) -> StepResult:
     """Change what became of a registration's cards."""
     after = after_change(context, found, card=card)
     if found.status is RegistrationStatus.CANCELLED and any(seat.kept_minor for seat in found.seats):

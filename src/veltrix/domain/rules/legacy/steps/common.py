@@ -5,19 +5,19 @@ from __future__ import annotations
 from veltrix.domain.commands import Actor, CheckIn
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.legacy import methods
 
 
-def find_registration(context: Context, registration: str) -> Registration | Decided:
+def find_registration(context: Context, registration: str) -> Registration | StepResult:
     """The registration, or the reason why it cannot be changed at all. Registrants need a valid link."""
     if context.envelope.actor is not Actor.SYSTEM and context.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
     return find_any_registration(context, registration)
 
 
-def find_any_registration(context: Context, registration: str) -> Registration | Decided:
+def find_any_registration(context: Context, registration: str) -> Registration | StepResult:
     """The same, also of an event that is cancelled."""
     found = context.event_state.registrations.get(registration)
     deleted = found is not None and found.status is RegistrationStatus.DELETED
@@ -40,7 +40,7 @@ def active_seat(registration: Registration, number: int) -> Ticket | None:
     return next((seat for seat in registration.seats if seat.active and seat.number == number), None)
 
 
-def scanned_seat(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | Decided:
+def scanned_seat(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | StepResult:
     """The confirmed seat that a scan is about, with its registration; or why it cannot be checked in."""
     event = context.event_state
     if event.event.status is EventStatus.CANCELLED:

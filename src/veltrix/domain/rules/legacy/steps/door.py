@@ -14,7 +14,7 @@ from msgspec import UNSET
 from veltrix.domain.commands import CheckIn, Command
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import Registration, Ticket, Visits
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy.steps.common import after_change, scanned_seat
 from veltrix.domain.rules.legacy.steps.since_4 import STEPS_4, ticket_refused
@@ -23,10 +23,10 @@ CHECK_IN_LISTS: Final = 5
 """The rules version from which on events can have check-in lists."""
 
 
-def check_in(context: Context, body: CheckIn) -> Decided:
+def check_in(context: Context, body: CheckIn) -> StepResult:
     """Check in a ticket on a list as often as that allows, or take back one check-in."""
     scanned = ticket_refused(context, body) or scanned_seat(context, body)
-    if isinstance(scanned, Decided):
+    if isinstance(scanned, StepResult):
         return scanned
     found, seat = scanned
     times, key = 1, ""
@@ -72,7 +72,7 @@ def _others(seat: Ticket, key: str) -> tuple[Visits, ...]:
     return tuple(each for each in seat.visits or () if each.list_key != key)
 
 
-def _changed(context: Context, found: Registration, seat: Ticket, body: CheckIn) -> Decided:
+def _changed(context: Context, found: Registration, seat: Ticket, body: CheckIn) -> StepResult:
     seats = tuple(seat if each.number == seat.number else each for each in found.seats)
     kind = FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN
     fact = context.fact(kind, after_change(context, found, seats=seats), seat=seat.number)
@@ -80,7 +80,7 @@ def _changed(context: Context, found: Registration, seat: Ticket, body: CheckIn)
     return accepted(fact)
 
 
-STEPS_5: dict[type[Command], Callable[[Context, Command], Decided]] = {
+STEPS_5: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     **STEPS_4,
     CheckIn: check_in,  # type: ignore[dict-item] # each step takes the command it is filed under
 }

@@ -20,14 +20,14 @@ from veltrix.domain.commands import (
 from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import EVENT, entity_id
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import methods
 from veltrix.domain.rules.legacy.event_validation import check_change, check_spec
 from veltrix.domain.rules.legacy.recorded_faults import recorded
 
 
-def create_event(context: Context, body: CreateEvent) -> Decided:
+def create_event(context: Context, body: CreateEvent) -> StepResult:
     """Create a draft, unless the organizer already has an event with that slug."""
     taken = context.state.slugs.get((context.envelope.organizer, body.spec.slug))
     if taken is not None:
@@ -46,7 +46,7 @@ def create_event(context: Context, body: CreateEvent) -> Decided:
     return accepted(context.event_fact(FactKind.EVENT_CREATED, event))
 
 
-def change_event(context: Context, body: ChangeEvent) -> Decided:
+def change_event(context: Context, body: ChangeEvent) -> StepResult:
     """Replace the specification, if it did not change meanwhile and nobody loses a seat or category."""
     event = context.event
     if event.version != body.if_version:
@@ -67,19 +67,19 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
     return accepted(fact)
 
 
-def open_event(context: Context, body: OpenEvent) -> Decided:
+def open_event(context: Context, body: OpenEvent) -> StepResult:
     """Open the event; does nothing if it is open."""
     return _to(context, EventStatus.OPEN, FactKind.EVENT_OPENED)
 
 
-def close_event(context: Context, body: CloseEvent) -> Decided:
+def close_event(context: Context, body: CloseEvent) -> StepResult:
     """Close an open event."""
     if context.event.status is EventStatus.DRAFT:
         return refused(Refusal.NOT_OPEN, "a draft cannot be closed; open it first")
     return _to(context, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
 
 
-def cancel_event(context: Context, body: CancelEvent) -> Decided:
+def cancel_event(context: Context, body: CancelEvent) -> StepResult:
     """Cancel the event with a single fact. The notices to all its people follow from it."""
     event = context.event
     if event.status is EventStatus.CANCELLED:
@@ -87,7 +87,7 @@ def cancel_event(context: Context, body: CancelEvent) -> Decided:
     return _to(context, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
 
 
-def end_event(context: Context, body: EndEvent) -> Decided:
+def end_event(context: Context, body: EndEvent) -> StepResult:
     """Mark the event as ended, once log time has passed its end."""
     event = context.event
     if event.status is EventStatus.ENDED:
@@ -104,7 +104,7 @@ def end_event(context: Context, body: EndEvent) -> Decided:
     return _to(context, EventStatus.ENDED, FactKind.EVENT_ENDED)
 
 
-def remind(context: Context, body: Remind) -> Decided:
+def remind(context: Context, body: Remind) -> StepResult:
     """Send all reminders that are due as one; none once the event has begun."""
     event = context.event
     due_ms = methods.remind_ms(event)
@@ -113,13 +113,13 @@ def remind(context: Context, body: Remind) -> Decided:
     return accepted(context.event_fact(FactKind.EVENT_REMINDED, _after(context, reminded_ms=context.now_ms)))
 
 
-def erase_person(context: Context, body: ErasePerson) -> Decided:
+def erase_person(context: Context, body: ErasePerson) -> StepResult:
     """Record the erasure. The relay then destroys the keys in the vault."""
     event = context.event
     return accepted(Fact(FactKind.PERSON_ERASED, event.id, event.organizer, person=body.person))
 
 
-def continue_promotions(context: Context, body: ContinuePromotions) -> Decided:
+def continue_promotions(context: Context, body: ContinuePromotions) -> StepResult:
     """Does nothing itself: due promotions are made before every command."""
     return accepted()
 
@@ -136,7 +136,7 @@ def changed_fields(before: EventSpec, after: EventSpec) -> str:
     )
 
 
-def _over(event: Event) -> Decided | None:
+def _over(event: Event) -> StepResult | None:
     if event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
     if event.status is EventStatus.ENDED:
@@ -144,7 +144,7 @@ def _over(event: Event) -> Decided | None:
     return None
 
 
-def _to(context: Context, status: EventStatus, kind: FactKind) -> Decided:
+def _to(context: Context, status: EventStatus, kind: FactKind) -> StepResult:
     event = context.event
     over = _over(event)
     if over is not None:
@@ -159,7 +159,7 @@ def _after(context: Context, **changes: object) -> Event:
     return replace(event, version=event.version + 1, changed_ms=context.now_ms, **changes)  # type: ignore[arg-type] # the fields' names are checked by the dataclass
 
 
-STEPS: dict[type[Command], Callable[[Context, Command], Decided]] = {
+STEPS: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     CreateEvent: create_event,  # type: ignore[dict-item] # each step takes the command it is filed under
     ChangeEvent: change_event,  # type: ignore[dict-item]
     OpenEvent: open_event,  # type: ignore[dict-item]
@@ -171,7 +171,7 @@ STEPS: dict[type[Command], Callable[[Context, Command], Decided]] = {
 }
 """Rules version 1."""
 
-STEPS_2: dict[type[Command], Callable[[Context, Command], Decided]] = {
+STEPS_2: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     **STEPS,
     Remind: remind,  # type: ignore[dict-item] # each step takes the command it is filed under
 }

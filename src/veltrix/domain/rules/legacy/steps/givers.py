@@ -11,13 +11,13 @@ from msgspec import UNSET
 from veltrix.domain.commands import RecordPayment, Transfer
 from veltrix.domain.facts import DATE_CHANGED, REFUND, FactKind
 from veltrix.domain.orders.registration import Payment, Registration
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.refunds import bought_ms
 from veltrix.domain.rules.legacy.steps import by_organizer, guests, online
 
 
-def transfer(context: Context, body: Transfer) -> Decided:
+def transfer(context: Context, body: Transfer) -> StepResult:
     """Pass on as before. The ticket keeps the time when it was bought, and an open payment its payer.
     With a corrected address, friends get new codes."""
     decided = by_organizer.transfer(context, body)
@@ -56,7 +56,7 @@ def _is_givers(payment: Payment, body: RecordPayment) -> bool:
     return opened is not UNSET and opened.of_giver is True and opened.id == body.reference
 
 
-def record_payment(context: Context, body: RecordPayment) -> Decided:
+def record_payment(context: Context, body: RecordPayment) -> StepResult:
     """Record money as before, whose it is, and on which day it moved. Nobody gets a second mail about a
     refund."""
     found = context.event_state.registrations.get(body.registration)

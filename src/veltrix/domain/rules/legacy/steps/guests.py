@@ -9,12 +9,12 @@ from msgspec import UNSET
 from veltrix.domain.commands import ChangeAnswers
 from veltrix.domain.facts import TICKET_CLAIMED
 from veltrix.domain.orders.registration import Registration, Ticket
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.steps import since_4
 
 
-def change_answers(context: Context, body: ChangeAnswers) -> Decided:
+def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     """As before. Whoever enters their data by the link of a ticket that has none is its attendee from then
     on, as if they had been registered with their address."""
     decided = since_4.change_answers(context, body)
@@ -30,7 +30,7 @@ def change_answers(context: Context, body: ChangeAnswers) -> Decided:
     return decided
 
 
-def change_answers_8(context: Context, body: ChangeAnswers) -> Decided:
+def change_answers_8(context: Context, body: ChangeAnswers) -> StepResult:
     """As before. If the person has another address, they get a new link and code there: a stranger may
     have the first mail. Whoever claims a ticket was not given it by somebody else, whatever its holder
     version is."""

@@ -17,9 +17,9 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain.commands import Actor, IssueInvoice
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.facts import INVOICE_ISSUED, MISTAKEN, Fact, FactKind
+from veltrix.domain.facts import INVOICE_ISSUED, PAYMENT_REVERSED, Fact, FactKind
 from veltrix.domain.orders.registration import (
-    OTHER_DATES_BEFORE_9,
+    LEGACY_INVOICE_DATE_OFFSET,
     EncryptedPayload,
     Invoice,
     InvoiceLine,
@@ -28,7 +28,7 @@ from veltrix.domain.orders.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.invoicing import (
@@ -77,10 +77,10 @@ class _Others:
 _NO_OTHERS: Final = _Others()
 
 
-def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
+def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
     """Write an invoice, also after the event was cancelled. One that holds is cancelled before."""
     found = find_any_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not show what others pay")
@@ -131,7 +131,7 @@ def correct_invoice(event: EventState, fact: Fact, now_ms: int, rules_version: i
 def _copied(last: Invoice) -> _Others:
     """What a correction took over from the invoice before, until rules version 8. That was wrong from an
     event's thousandth ticket on, which was charged once more with every change. Old logs replay so."""
-    lines = tuple(line for line in last.lines if line.seats[0] >= OTHER_DATES_BEFORE_9)
+    lines = tuple(line for line in last.lines if line.seats[0] >= LEGACY_INVOICE_DATE_OFFSET)
     return _Others(lines, last.others_paid_minor or 0)
 
 
@@ -140,7 +140,7 @@ def _thanks_for_nothing(fact: Fact, after: Registration, last: Invoice) -> bool:
     paid_minor = 0 if after.payment is UNSET else after.payment.paid_minor
     said = not last.cancels and last.paid_minor >= methods.invoice_total_minor(last)
     return (
-        fact.reason == MISTAKEN
+        fact.reason == PAYMENT_REVERSED
         and said
         and paid_minor + (last.others_paid_minor or 0) < methods.invoice_total_minor(last)
     )
@@ -169,7 +169,7 @@ def _write_wished(event: EventState, after: Registration, now_ms: int, rules_ver
             _write(event, after, now_ms, head, rules_version)
 
 
-def pass_on_invoice(decided: Decided) -> None:
+def pass_on_invoice(decided: StepResult) -> None:
     """Give the invoice of a ticket that was passed on to the ticket's new registration, so that it is
     corrected if the new holder gets the money back, and nobody gets another one for the same ticket."""
     given = next((fact for fact in decided.facts if fact.kind is FactKind.REGISTRATION_TRANSFERRED), None)

@@ -21,19 +21,19 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import (
-    CALLED_OFF,
     DATE_CHANGED,
-    MISTAKEN,
     MONEY_KEPT,
-    MONEY_RETURNS,
+    PAID_AFTER_EVENT_CANCELLED,
     PAYMENT_OPENED,
+    PAYMENT_REVERSED,
     REFUND,
+    REFUND_DECIDED,
     REFUND_FAILED,
     REFUND_OWED,
     FactKind,
 )
 from veltrix.domain.orders.registration import OpenedPayment, Registration, RegistrationStatus
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.payers import is_owed_by_organizer
@@ -58,13 +58,13 @@ OWED_TOLD: Final = 8
 _ENDED = frozenset({FactKind.REGISTRATION_EXPIRED, FactKind.ADDON_EXPIRED})
 
 
-def open_payment(context: Context, body: OpenPayment) -> Decided:
+def open_payment(context: Context, body: OpenPayment) -> StepResult:
     """Begin a payment of what the places cost and is not paid. There is one at a time.
 
     Veltrix repeats the command if people had to wait until the provider took the payment: then they have some
     time to make it, also if their hold has ended meanwhile."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     terms = context.event.spec.payment
     if is_incomplete(found) and body.booking != found.booking:
@@ -95,7 +95,7 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
     return accepted(fact)
 
 
-def open_payment_8(context: Context, body: OpenPayment) -> Decided:
+def open_payment_8(context: Context, body: OpenPayment) -> StepResult:
     """As before. A payment that was closed meanwhile does not begin again for those who need more time:
     nobody would close it any more."""
     found = context.event_state.registrations.get(body.registration)
@@ -106,7 +106,7 @@ def open_payment_8(context: Context, body: OpenPayment) -> Decided:
     return open_payment(context, body)
 
 
-def _held_longer(context: Context, found: Registration) -> Decided:
+def _held_longer(context: Context, found: Registration) -> StepResult:
     """Hold the places long enough to pay now."""
     until_ms = context.now_ms + limits.PAYMENT_LEAST_S * 1000
     until_ms = hold_end_ms(context.event_state, until_ms, context.state.rules_version)
@@ -122,7 +122,7 @@ def _held_longer(context: Context, found: Registration) -> Decided:
     return accepted(fact)
 
 
-def close_payment(context: Context, body: ClosePayment) -> Decided:
+def close_payment(context: Context, body: ClosePayment) -> StepResult:
     """Forget a payment that was not made. If its hold is only waiting for that, it ends now."""
     found = context.event_state.registrations.get(body.registration)  # also of a cancelled event
     if found is None or found.event != context.event.id:
@@ -140,7 +140,7 @@ def close_payment(context: Context, body: ClosePayment) -> Decided:
     return accepted(fact)
 
 
-def record_payment(context: Context, body: RecordPayment) -> Decided:
+def record_payment(context: Context, body: RecordPayment) -> StepResult:
     """Record money as before, and say what goes back. The online payment that it answers is over."""
     found = context.event_state.registrations.get(body.registration)
     if found is not None and found.status is RegistrationStatus.DELETED:
@@ -163,17 +163,17 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
         ) and found is not None:  # nothing went back, so nobody reads that it did
             after.payment = replace(after.payment, returned=settling.payment_of(found).returned)
             if fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED:
-                fact.reason = DATE_CHANGED if body.moved else MISTAKEN
+                fact.reason = DATE_CHANGED if body.moved else PAYMENT_REVERSED
         if fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED and fact.reason is None:
             fact.reason = REFUND if body.amount_minor < 0 else REFUND_FAILED if body.refund_failed else None
         if fact.kind is FactKind.REGISTRATION_CONFIRMED and context.event.status is EventStatus.CANCELLED:
-            fact.reason = CALLED_OFF
+            fact.reason = PAID_AFTER_EVENT_CANCELLED
         if after.payment.opened is not UNSET and after.payment.opened.id == body.question:
             after.payment = replace(after.payment, opened=UNSET)
     return practised(decided) if practice else made_real(decided, body.registration) if real else decided
 
 
-def return_money(context: Context, body: ReturnMoney) -> Decided:
+def return_money(context: Context, body: ReturnMoney) -> StepResult:
     """Keep nothing of places that were lost or given back, unless it was decided before how much is kept. Of
     a cancelled event, nothing is kept. Or take a part off the price of places that stay valid. What was paid
     online then goes back by itself."""
@@ -200,11 +200,11 @@ def return_money(context: Context, body: ReturnMoney) -> Decided:
     after = after_change(context, found, seats=seats)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
     tells = context.state.rules_version >= OWED_TOLD and is_owed_by_organizer(after)
-    fact.reason = MONEY_KEPT if body.keep else REFUND_OWED if tells else MONEY_RETURNS
+    fact.reason = MONEY_KEPT if body.keep else REFUND_OWED if tells else REFUND_DECIDED
     return accepted(fact)
 
 
-def expire_hold(context: Context, body: ExpireHold) -> Decided:
+def expire_hold(context: Context, body: ExpireHold) -> StepResult:
     """End a hold once its time is over and no online payment for it can be completed any more. If nobody says
     so, such as after its record was lost, the hold ends a day later."""
     decided = settling.expire_hold(context, body)
@@ -229,7 +229,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
     return accepted(fact)
 
 
-def _forget_opened(decided: Decided) -> None:
+def _forget_opened(decided: StepResult) -> None:
     """Let people begin another payment."""
     for fact in decided.facts:
         after = fact.registration

@@ -14,7 +14,7 @@ from msgspec import UNSET
 from veltrix.domain.commands import Cancel, Transfer
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import SEATED, Registration
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy.refunds import set_kept
 from veltrix.domain.rules.legacy.steps import since_4
@@ -22,12 +22,12 @@ from veltrix.domain.rules.legacy.steps.common import after_change
 from veltrix.domain.rules.legacy.steps.payments import after_repricing
 
 
-def transfer(context: Context, body: Transfer) -> Decided:
+def transfer(context: Context, body: Transfer) -> StepResult:
     """Give a registration or one ticket to another person. A party stays together only while it waits."""
     return since_4.transfer(context, body, splits_while=SEATED)
 
 
-def cancel(context: Context, body: Cancel) -> Decided:
+def cancel(context: Context, body: Cancel) -> StepResult:
     """Cancel as before, but a contact cannot return tickets that were passed on and stayed in the party."""
     decided = since_4.cancel(context, body)
     found = context.event_state.registrations.get(body.registration)

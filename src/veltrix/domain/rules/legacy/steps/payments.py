@@ -23,7 +23,7 @@ from veltrix.domain.commands import (
     ReleaseHold,
 )
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.facts import CLOCK, LATE_PAYMENT, Fact, FactKind
+from veltrix.domain.facts import CLOCK_CORRECTED, LATE_PAYMENT, Fact, FactKind
 from veltrix.domain.orders.registration import (
     AddOnStatus,
     Payment,
@@ -32,7 +32,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.codes import find_code, ordered_minor, times_used
@@ -47,7 +47,7 @@ LATE_MONEY: Final = 8
 """The rules version from which on organizers decide about money that came after the time to pay."""
 
 
-def payment_refused(context: Context, body: Register) -> Decided | None:
+def payment_refused(context: Context, body: Register) -> StepResult | None:
     """Why the registration cannot be paid as asked."""
     spec = context.event.spec
     if body.payment is UNSET and body.visit is UNSET:
@@ -90,11 +90,11 @@ def payment_of(context: Context, body: Register) -> Payment | UnsetType:
     return UNSET if method is UNSET else Payment(method, promised=promised, lead_ms=body.lead_ms)
 
 
-def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
+def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
     """Confirm a hold, or the held add-ons of a confirmed registration. What is paid by bank transfer is
     confirmed by the organizer."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.hold_deadline_ms is None:
         if found.status is RegistrationStatus.CONFIRMED and found.hold_number:
@@ -112,7 +112,7 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
 
 
-def release_hold(context: Context, body: ReleaseHold) -> Decided:
+def release_hold(context: Context, body: ReleaseHold) -> StepResult:
     """Release a hold before it expires. A ticket's link does not give access to the other tickets."""
     decided = before.release_hold(context, body)
     if decided.refusal is None and context.envelope.seat is not None:
@@ -129,11 +129,11 @@ def _organizer_confirms(context: Context, found: Registration) -> bool:
     )
 
 
-def extend_hold(context: Context, body: ExtendHold) -> Decided:
+def extend_hold(context: Context, body: ExtendHold) -> StepResult:
     """Extend an active hold: of the registration, and of its add-ons. No deadline becomes earlier, unless the
     event ends before it."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.hold_deadline_ms is None:
         return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
@@ -146,7 +146,7 @@ def extend_hold(context: Context, body: ExtendHold) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after))
 
 
-def correct_hold(context: Context, body: CorrectHold) -> Decided:
+def correct_hold(context: Context, body: CorrectHold) -> StepResult:
     """Move the deadlines of a hold that was made in what is the future again, also those of its add-ons."""
     found = context.event_state.registrations.get(body.registration)
     if (
@@ -160,7 +160,7 @@ def correct_hold(context: Context, body: CorrectHold) -> Decided:
         context, found, lambda until_ms: before.corrected_end_ms(context, found, until_ms, body.ahead_ms)
     )
     fact = context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after)
-    fact.reason = CLOCK
+    fact.reason = CLOCK_CORRECTED
     return accepted(fact)
 
 
@@ -178,7 +178,7 @@ def _with_ends(context: Context, found: Registration, new_end_ms: Callable[[int]
     return after
 
 
-def expire_hold(context: Context, body: ExpireHold) -> Decided:
+def expire_hold(context: Context, body: ExpireHold) -> StepResult:
     """End a hold once its time is over: of the registration, or only of its add-ons if it is confirmed."""
     found = context.event_state.registrations.get(body.registration)
     if (
@@ -205,7 +205,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
     return accepted(context.fact(FactKind.ADDON_EXPIRED, after))
 
 
-def record_payment(context: Context, body: RecordPayment) -> Decided:
+def record_payment(context: Context, body: RecordPayment) -> StepResult:
     """Record money. It confirms what it pays for: first the tickets, then held add-ons in their order.
 
     If it arrives after the hold has ended, people get the places that are still free and that nobody waits
@@ -252,7 +252,7 @@ def after_payment(context: Context, after: Registration, amount_minor: int, pers
     return fact
 
 
-def after_repricing(context: Context, fact: Fact) -> Decided:
+def after_repricing(context: Context, fact: Fact) -> StepResult:
     """This fact about other seats or prices. What the money is enough for now is no longer held: add-ons at
     once, a whole registration by a second fact."""
     after = fact.registration

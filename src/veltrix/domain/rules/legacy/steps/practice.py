@@ -15,7 +15,7 @@ from msgspec import UNSET
 from veltrix.domain.commands import EndTestMode, RecordPayment
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import methods
 from veltrix.domain.rules.legacy.steps.common import after_change, find_registration
@@ -25,12 +25,12 @@ _REAL_MONEY: Final = 8
 """The rules version from which on real money for a practice ticket is recorded."""
 
 
-def end_practice(context: Context, body: EndTestMode) -> Decided:
+def end_practice(context: Context, body: EndTestMode) -> StepResult:
     """Delete a practice registration, so that its places are free again. Nobody gets a notice."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer ends practice")
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if not methods.is_practice(found):
         return accepted()
@@ -38,7 +38,7 @@ def end_practice(context: Context, body: EndTestMode) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_DELETED, after))
 
 
-def mixture_refused(found: Registration, *, practice: bool) -> Decided | None:
+def mixture_refused(found: Registration, *, practice: bool) -> StepResult | None:
     """Why a payment cannot be for this registration: one of both is for practice, and the other is not."""
     if practice == methods.is_practice(found):
         return None
@@ -56,7 +56,7 @@ def becomes_real(context: Context, found: Registration, body: RecordPayment) -> 
     return counts and body.amount_minor > 0 and body.practice is not True
 
 
-def made_real(decided: Decided, registration: str) -> Decided:
+def made_real(decided: StepResult, registration: str) -> StepResult:
     """Let a ticket that somebody paid for in earnest be a real one, without its practice money."""
     for fact in decided.facts:
         after = fact.registration
@@ -75,7 +75,7 @@ def made_real(decided: Decided, registration: str) -> Decided:
     return decided
 
 
-def practised(decided: Decided) -> Decided:
+def practised(decided: StepResult) -> StepResult:
     """Mark the tickets that practice money pays for, also those that were passed on."""
     for fact in decided.facts:
         after = fact.registration
@@ -86,5 +86,5 @@ def practised(decided: Decided) -> Decided:
     return decided
 
 
-def _marked(then: Callable[[], Decided]) -> Callable[[], Decided]:
+def _marked(then: Callable[[], StepResult]) -> Callable[[], StepResult]:
     return lambda: practised(then())

@@ -9,7 +9,7 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import Register
 from veltrix.domain.orders.registration import Ticket
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.legacy import limits
 
@@ -17,7 +17,7 @@ CHOSEN_PRICES: Final = 7
 """The rules version from which on people can choose what they pay."""
 
 
-def price_refused(context: Context, body: Register) -> Decided | None:
+def price_refused(context: Context, body: Register) -> StepResult | None:
     """Why a price that somebody chose is not accepted. Organizers are not bound by the minimum."""
     for key, price_minor in zip(body.categories, _chosen(context, body), strict=False):
         category = context.event.spec.ticket_type(key)

@@ -15,7 +15,7 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import ExpireHold, QuestionPayment, RecordPayment
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.facts import NEARLY_PAID, PASSED_ON, PAYMENT_QUESTION, Fact, FactKind
+from veltrix.domain.facts import NEARLY_PAID, PAID_AFTER_TRANSFER, PAYMENT_QUESTION, Fact, FactKind
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.orders.registration import (
     SEATED,
@@ -27,7 +27,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.payers import PAYERS_KNOWN, follows_seats, going_back, sum_minor, with_payer
@@ -46,7 +46,7 @@ ONLY_AS_ASKED: Final = 8
 """The rules version from which on an online payment pays only for tickets that its amount was made for."""
 
 
-def record_payment(context: Context, body: RecordPayment) -> Decided:
+def record_payment(context: Context, body: RecordPayment) -> StepResult:
     """Record money, with its source. It confirms what it pays for, as before.
 
     What arrives beyond what the registration owes pays for tickets that were passed on from it. With
@@ -91,7 +91,7 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
         fact = after_payment(context, after, own_minor, body.person)
     else:
         fact = context.fact(FactKind.REGISTRATION_PAYMENT_RECORDED, after)
-        fact.reason = PASSED_ON
+        fact.reason = PAID_AFTER_TRANSFER
     _reconsider_hold(context, after)
     decided = accepted(fact)
     if others_minor:
@@ -243,7 +243,7 @@ def _for_passed_on(context: Context, giver: Registration, amount_minor: int, not
 
 def _pay_for_passed_on(
     context: Context, body: RecordPayment, left_minor: int, not_for: Container[int]
-) -> Decided:
+) -> StepResult:
     """Use money for the first ticket that was passed on and is not paid. One decision does this until all of
     it is used. What nobody can use any more stays with its sender."""
     giver = context.event_state.registrations[body.registration]
@@ -264,7 +264,7 @@ def _pay_for_passed_on(
     return accepted(context.fact(FactKind.REGISTRATION_PAYMENT_RECORDED, after))
 
 
-def question_payment(context: Context, body: QuestionPayment) -> Decided:
+def question_payment(context: Context, body: QuestionPayment) -> StepResult:
     """Note a payment that may be for this registration, or that it is decided. Does nothing if that is known,
     or if nothing is held."""
     found = context.event_state.registrations.get(body.registration)
@@ -327,7 +327,7 @@ def _held_until(seat: Ticket, until_ms: int) -> Ticket:
     return replace(seat, addon=replace(seat.addon, until_ms=until_ms))
 
 
-def expire_hold(context: Context, body: ExpireHold) -> Decided:
+def expire_hold(context: Context, body: ExpireHold) -> StepResult:
     """End a hold once its time is over, unless something speaks for it: then it goes on."""
     decided = before.expire_hold(context, body)
     found = context.event_state.registrations.get(body.registration)
@@ -378,7 +378,7 @@ def _nearly_paid_addons(found: Registration) -> dict[int, bool]:
     return nearly
 
 
-def _expire_addons(context: Context, found: Registration, expired: Fact) -> Decided:
+def _expire_addons(context: Context, found: Registration, expired: Fact) -> StepResult:
     """The same for single add-ons: each that is almost paid stays, and all while a payment is in question."""
     assert expired.registration is not None, "it is about this one"
     asked, nearly, spec = payment_of(found).questions, _nearly_paid_addons(found), context.event.spec

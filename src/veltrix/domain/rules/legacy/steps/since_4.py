@@ -40,7 +40,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import methods
 from veltrix.domain.rules.legacy.codes import find_code, price_with, times_used
@@ -96,7 +96,7 @@ _UNPAID_LAST: Final = 7
 """The rules version from which on held add-ons keep no money when a ticket is passed on."""
 
 
-def register(context: Context, body: Register) -> Decided:
+def register(context: Context, body: Register) -> StepResult:
     """Give seats at once, or a place on the waitlist; otherwise refuse with the first reason.
 
     Tickets are all or nothing. Add-ons are then decided one by one, and never delay a ticket.
@@ -126,12 +126,12 @@ def register(context: Context, body: Register) -> Decided:
     return newcomer_refused(context, body, refusal)
 
 
-def newcomer_refused(context: Context, body: Register, refusal: Decided) -> Decided:
+def newcomer_refused(context: Context, body: Register, refusal: StepResult) -> StepResult:
     """This refusal, with the registration that was refused."""
     newcomer = before.new_registration(context, body, RegistrationStatus.REFUSED)
     fact = context.fact(FactKind.REGISTRATION_REFUSED, newcomer)
     fact.reason = refusal.refusal
-    return Decided([fact], refusal.refusal, refusal.detail)
+    return StepResult([fact], refusal.refusal, refusal.detail)
 
 
 def _seat_newcomer(context: Context, body: Register) -> Fact:
@@ -178,7 +178,7 @@ def _newcomer(context: Context, body: Register, status: RegistrationStatus) -> R
 def _use_code(context: Context, code: AccessCode, made: Registration) -> None:
     """Use a code for as many tickets as it has uses left. Those that need it come first."""
     attendees = [[ticket, *addon_seats(made, ticket.number)] for ticket in made.tickets()]
-    covered = [seats for seats in attendees if any(code.opens((seat.category,)) for seat in seats)]
+    covered = [seats for seats in attendees if any(code.applies_to((seat.category,)) for seat in seats)]
     if code.uses is not None:
         locked = context.event_state.locked
         covered.sort(key=lambda seats: all(seat.category not in locked for seat in seats))
@@ -186,17 +186,17 @@ def _use_code(context: Context, code: AccessCode, made: Registration) -> None:
     for seats in covered:
         seats[0].code = code.hash
         for seat in seats:
-            if code.opens((seat.category,)):
+            if code.applies_to((seat.category,)):
                 seat.code = code.hash
                 if code.discount is not None:
                     seat.price_minor = methods.applied(code.discount, seat.price_minor)
 
 
-def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
+def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
     """Add an add-on to a ticket: with a place, or in line for one."""
     closed = closed_to(context) if context.by_registrant else None
     found = closed or find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
@@ -242,16 +242,16 @@ def _new_addon(
     ]
     number = numbers[0] if numbers else context.event_state.next_seat
     seat = Ticket(number, key, price_with(code, category), category.currency)
-    if code is not None and code.opens((key,)):
+    if code is not None and code.applies_to((key,)):
         seat.code = code.hash
     return seat
 
 
-def cancel(context: Context, body: Cancel) -> Decided:
+def cancel(context: Context, body: Cancel) -> StepResult:
     """Cancel the registration, a ticket with its add-ons, or one add-on. Cancelling the last ticket cancels
     the registration. Attendees get back what was promised."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status is RegistrationStatus.CANCELLED and body.seat is None:
         return accepted()
@@ -293,11 +293,11 @@ def _are_theirs(found: Registration, seats: list[Ticket]) -> bool:
     )
 
 
-def move(context: Context, body: Move) -> Decided:
+def move(context: Context, body: Move) -> StepResult:
     """Move a ticket or an add-on to another category, at its price, if that has a free seat that nobody waits
     for. A ticket keeps its add-ons, so they must fit the new category."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
@@ -320,7 +320,7 @@ def move(context: Context, body: Move) -> Decided:
     if conflict is not None:
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
     moved = _moved(context, found, seat, body.category, code)
-    if isinstance(moved, Decided):
+    if isinstance(moved, StepResult):
         return moved
     after = after_change(context, found)
     after.seats = tuple(moved if each is seat else each for each in found.seats)
@@ -329,7 +329,7 @@ def move(context: Context, body: Move) -> Decided:
 
 def _moved(
     context: Context, found: Registration, seat: Ticket, key: str, code: AccessCode | None
-) -> Ticket | Decided:
+) -> Ticket | StepResult:
     """The seat in its new category, or why it cannot have a place there."""
     event, spec = context.event_state, context.event.spec
     source, target = spec.ticket_type(seat.category), spec.ticket_type(key)
@@ -337,7 +337,7 @@ def _moved(
     assert target is not None
     moved = replace(seat, category=key, price_minor=price_with(code, target), currency=target.currency)
     if seat.addon is not UNSET:
-        moved.code = code.hash if code is not None and code.opens((key,)) else UNSET
+        moved.code = code.hash if code is not None and code.applies_to((key,)) else UNSET
     if not seat.has_place or found.status not in SEATED:
         if seat.addon is not UNSET:  # it waits for another thing from now on
             moved.addon = replace(seat.addon, arrival=context.arrival)
@@ -364,14 +364,14 @@ def _moved(
 
 def transfer(
     context: Context, body: Transfer, splits_while: Container[RegistrationStatus] = CONFIRMED_ONLY
-) -> Decided:
+) -> StepResult:
     """Give a registration or one ticket to another person.
 
     A single ticket becomes a registration of its own, with its add-ons. The giver can no longer read or
     change it. In other states than `splits_while`, the party stays together and only the attendee changes.
     """
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
@@ -416,7 +416,7 @@ def _as_received(seat: Ticket, number: int, ticket: int) -> Ticket:
     return replace(seat, number=number, holder=1, renewed=UNSET, box=None, person=UNSET, addon=addon)
 
 
-def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket) -> Decided:
+def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket) -> StepResult:
     """Make a registration of its own from a ticket and its add-ons. What was paid for them goes along."""
     going = [ticket, *addon_seats(found, ticket.number)]
     numbers = {seat.number: number for number, seat in enumerate(going, context.event_state.next_seat)}
@@ -463,13 +463,13 @@ def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket
     return accepted(given, received, *after_repricing(context, given).facts[1:])  # the rest may be paid now
 
 
-def change_answers(context: Context, body: ChangeAnswers) -> Decided:
+def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     """Replace answers or names; the person stays the same. A ticket's link changes only its attendee."""
     number = context.envelope.seat
     if number is None:
         return before.change_answers(context, body)
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
@@ -481,12 +481,12 @@ def change_answers(context: Context, body: ChangeAnswers) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=number))
 
 
-def check_in(context: Context, body: CheckIn) -> Decided:
+def check_in(context: Context, body: CheckIn) -> StepResult:
     """Check in a ticket once, or undo it. An add-on has no code of its own."""
     return ticket_refused(context, body) or before.check_in(context, body)
 
 
-def ticket_refused(context: Context, body: CheckIn) -> Decided | None:
+def ticket_refused(context: Context, body: CheckIn) -> StepResult | None:
     """Why the scanned seat is no ticket, if so: it was passed on, or is an add-on."""
     event = context.event_state
     owner = event.seat_owners.get(body.seat)
@@ -513,7 +513,7 @@ def _may_change(context: Context, seat: Ticket) -> bool:
     return only is None or seat.number == only or is_addon_to(seat, only)
 
 
-STEPS_4: dict[type[Command], Callable[[Context, Command], Decided]] = {
+STEPS_4: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     **before.STEPS_3,
     Register: register,  # type: ignore[dict-item] # each step takes the command it is filed under
     ChooseAddOn: choose_addon,  # type: ignore[dict-item]

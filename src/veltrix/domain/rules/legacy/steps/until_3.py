@@ -25,10 +25,10 @@ from veltrix.domain.commands import (
     Transfer,
 )
 from veltrix.domain.events.event import TicketType
-from veltrix.domain.facts import CLOCK, ERASURE, Fact, FactKind
+from veltrix.domain.facts import CLOCK_CORRECTED, ERASURE, Fact, FactKind
 from veltrix.domain.identifiers import REGISTRATION, entity_id
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus, Ticket
-from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.outcomes import Refusal, StepResult
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits
 from veltrix.domain.rules.legacy.seating import could_ever_fit, fits, hold_end_ms, hold_s, must_queue
@@ -48,7 +48,7 @@ from veltrix.domain.rules.legacy.steps.common import (
 )
 
 
-def register(context: Context, body: Register) -> Decided:
+def register(context: Context, body: Register) -> StepResult:
     """Give seats at once, or a place on the waitlist; otherwise refuse with the first reason."""
     refusal = (
         closed_to(context)
@@ -73,13 +73,13 @@ def register(context: Context, body: Register) -> Decided:
     newcomer = new_registration(context, body, RegistrationStatus.REFUSED)
     fact = context.fact(FactKind.REGISTRATION_REFUSED, newcomer)
     fact.reason = refusal.refusal
-    return Decided([fact], refusal.refusal, refusal.detail)
+    return StepResult([fact], refusal.refusal, refusal.detail)
 
 
-def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
+def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
     """Confirm a hold; does nothing if it is confirmed."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status is RegistrationStatus.CONFIRMED and found.hold_number:
         return accepted()
@@ -98,10 +98,10 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
 
 
-def extend_hold(context: Context, body: ExtendHold) -> Decided:
+def extend_hold(context: Context, body: ExtendHold) -> StepResult:
     """Extend an active hold. Its deadline never becomes earlier, unless the event ends before it."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status is not RegistrationStatus.HELD or found.hold_deadline_ms is None:
         return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
@@ -111,10 +111,10 @@ def extend_hold(context: Context, body: ExtendHold) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after))
 
 
-def release_hold(context: Context, body: ReleaseHold) -> Decided:
+def release_hold(context: Context, body: ReleaseHold) -> StepResult:
     """Release a hold before it expires."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status is not RegistrationStatus.HELD:
         return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
@@ -122,7 +122,7 @@ def release_hold(context: Context, body: ReleaseHold) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_RELEASED, after))
 
 
-def expire_hold(context: Context, body: ExpireHold) -> Decided:
+def expire_hold(context: Context, body: ExpireHold) -> StepResult:
     """End this hold once its time is over. Does nothing if it is no longer active.
 
     The event's end, which also ends holds, may have moved since the hold was made.
@@ -142,7 +142,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_EXPIRED, after))
 
 
-def correct_hold(context: Context, body: CorrectHold) -> Decided:
+def correct_hold(context: Context, body: CorrectHold) -> StepResult:
     """Move the deadline of a hold that was made in what is the future again. Does nothing to other holds.
 
     A hold that the event's end had shortened gets the event's usual length.
@@ -158,7 +158,7 @@ def correct_hold(context: Context, body: CorrectHold) -> Decided:
     deadline_ms = corrected_end_ms(context, found, found.hold_deadline_ms, body.ahead_ms)
     after = after_change(context, found, hold_deadline_ms=deadline_ms, hold_number=found.hold_number + 1)
     fact = context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after)
-    fact.reason = CLOCK
+    fact.reason = CLOCK_CORRECTED
     return accepted(fact)
 
 
@@ -172,10 +172,10 @@ def corrected_end_ms(context: Context, found: Registration, until_ms: int, ahead
     return hold_end_ms(context.event_state, until_ms, context.state.rules_version)
 
 
-def cancel(context: Context, body: Cancel) -> Decided:
+def cancel(context: Context, body: Cancel) -> StepResult:
     """Cancel the registration, or one seat. Cancelling the last seat cancels the registration."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status is RegistrationStatus.CANCELLED and body.seat is None:
         return accepted()
@@ -194,10 +194,10 @@ def cancel(context: Context, body: Cancel) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_SEAT_CANCELLED, after, seat=body.seat))
 
 
-def move(context: Context, body: Move) -> Decided:
+def move(context: Context, body: Move) -> StepResult:
     """Move a seat to another category, at its price, if that has a free seat that nobody waits for."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
@@ -220,11 +220,11 @@ def move(context: Context, body: Move) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat))
 
 
-def transfer(context: Context, body: Transfer) -> Decided:
+def transfer(context: Context, body: Transfer) -> StepResult:
     """Change the holder. The holder version rises, which invalidates all links and codes of the old
     holder."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
@@ -258,10 +258,10 @@ def transfer(context: Context, body: Transfer) -> Decided:
     return accepted(fact)
 
 
-def change_answers(context: Context, body: ChangeAnswers) -> Decided:
+def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
     """Replace answers or names; the person stays the same."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
@@ -271,17 +271,17 @@ def change_answers(context: Context, body: ChangeAnswers) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after_change(context, found, box=body.box)))
 
 
-def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
+def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
     """Encrypt the registration with another key, whatever its status. Refused if it changed meanwhile."""
     found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
+    if isinstance(found, StepResult):
         return found
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after_change(context, found, box=body.box))
     fact.reason = ERASURE
     return accepted(fact)
 
 
-def attribute_key(context: Context, body: AttributeKey) -> Decided:
+def attribute_key(context: Context, body: AttributeKey) -> StepResult:
     """Only records the key's owner. Refused while a registration uses the key, which protects others too."""
     found = context.event_state.registrations.get(body.registration)
     if found is not None and not body.whole:
@@ -291,10 +291,10 @@ def attribute_key(context: Context, body: AttributeKey) -> Decided:
     return accepted()
 
 
-def check_in(context: Context, body: CheckIn) -> Decided:
+def check_in(context: Context, body: CheckIn) -> StepResult:
     """Check in a confirmed seat once, or undo it."""
     scanned = scanned_seat(context, body)
-    if isinstance(scanned, Decided):
+    if isinstance(scanned, StepResult):
         return scanned
     found, seat = scanned
     if body.undo:
@@ -363,7 +363,7 @@ def _seat_newcomer(context: Context, body: Register) -> Fact:
     return context.fact(FactKind.REGISTRATION_HELD, newcomer)
 
 
-STEPS: dict[type[Command], Callable[[Context, Command], Decided]] = {
+STEPS: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     Register: register,  # type: ignore[dict-item] # each step takes the command it is filed under
     ConfirmHold: confirm_hold,  # type: ignore[dict-item]
     ExtendHold: extend_hold,  # type: ignore[dict-item]
@@ -377,7 +377,7 @@ STEPS: dict[type[Command], Callable[[Context, Command], Decided]] = {
 }
 """Rules versions 1 and 2."""
 
-STEPS_3: dict[type[Command], Callable[[Context, Command], Decided]] = {
+STEPS_3: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     **STEPS,
     RemoveAttendee: remove_attendee,  # type: ignore[dict-item] # each step takes the command it is filed under
     AttributeKey: attribute_key,  # type: ignore[dict-item]

@@ -13,9 +13,9 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel, Command, RecordPayment, ReturnMoney
-from veltrix.domain.facts import KEPT_TOGETHER, MONEY_RETURNS
+from veltrix.domain.facts import MONEY_KEPT_FOR_SEVERAL_DATES, REFUND_DECIDED
 from veltrix.domain.orders.registration import MoneySource, RegistrationStatus
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.course_fees import with_fee, with_fee_open
 from veltrix.domain.rules.legacy.steps import cards, givers, version_9
@@ -23,7 +23,7 @@ from veltrix.domain.rules.legacy.steps import cards, givers, version_9
 VERSION_10: Final = 10
 
 
-def cancel(context: Context, body: Cancel) -> Decided:
+def cancel(context: Context, body: Cancel) -> StepResult:
     """Cancel as before. A date of a course bears the part of the fee that the command names."""
     found, decided = context.event_state.registrations.get(body.registration), cards.cancel_8(context, body)
     if found is None or body.fee_minor is UNSET or body.seat is not None:
@@ -35,7 +35,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
     return decided
 
 
-def record_payment(context: Context, body: RecordPayment) -> Decided:
+def record_payment(context: Context, body: RecordPayment) -> StepResult:
     """Record money as before. If it is for a date that was given back without its fee, the organizer decides
     about that: the bank may have had it in time. What is paid online too late goes back by itself."""
     decided = givers.record_payment(context, body)
@@ -47,15 +47,15 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     return decided
 
 
-def return_money(context: Context, body: ReturnMoney) -> Decided:
+def return_money(context: Context, body: ReturnMoney) -> StepResult:
     """As before. If one mail is about several dates, none tells of its own money."""
     decided = version_9.return_money(context, body)
     for fact in decided.facts if body.told else ():
-        fact.reason = KEPT_TOGETHER if body.keep else MONEY_RETURNS
+        fact.reason = MONEY_KEPT_FOR_SEVERAL_DATES if body.keep else REFUND_DECIDED
     return decided
 
 
-STEPS_10: dict[type[Command], Callable[[Context, Command], Decided]] = {
+STEPS_10: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     **version_9.STEPS_9,
     Cancel: cancel,  # type: ignore[dict-item] # each step takes the command it is filed under
     RecordPayment: record_payment,  # type: ignore[dict-item]

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Final
 
 from veltrix.domain.commands import Cancel, Command, ExpireHold, QuestionPayment, RecordPayment, Transfer
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.steps import passing_on, settling
 from veltrix.domain.rules.legacy.steps.door import STEPS_5
@@ -15,7 +15,7 @@ from veltrix.domain.rules.legacy.steps.door import STEPS_5
 MONEY_SOURCES: Final = 6
 """The rules version from which on money has a source, and payments can be in question."""
 
-STEPS_6: dict[type[Command], Callable[[Context, Command], Decided]] = {
+STEPS_6: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     **STEPS_5,
     Transfer: passing_on.transfer,  # type: ignore[dict-item] # each step takes the command it is filed under
     Cancel: passing_on.cancel,  # type: ignore[dict-item]

@@ -33,7 +33,7 @@ from veltrix.domain.commands import (
     UsePass,
     Withdraw,
 )
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.steps import (
     archiving,
@@ -49,7 +49,7 @@ from veltrix.domain.rules.legacy.steps.version_6 import STEPS_6
 
 VERSION_7: Final = 7
 
-STEPS_7: dict[type[Command], Callable[[Context, Command], Decided]] = {
+STEPS_7: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     **STEPS_6,
     OpenPayment: online.open_payment,  # type: ignore[dict-item] # each step takes the command it is filed under
     Register: bookings.register,  # type: ignore[dict-item]

@@ -11,14 +11,14 @@ from collections.abc import Callable
 from typing import Final
 
 from veltrix.domain.commands import Cancel, ChangeAnswers, Command, OpenPayment, RecordPayment, Transfer
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.steps import cards, givers, guests, online
 from veltrix.domain.rules.legacy.steps.version_7 import STEPS_7
 
 VERSION_8: Final = 8
 
-STEPS_8: dict[type[Command], Callable[[Context, Command], Decided]] = {
+STEPS_8: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     **STEPS_7,
     ChangeAnswers: guests.change_answers_8,  # type: ignore[dict-item] # each step takes the command it is filed under
     OpenPayment: online.open_payment_8,  # type: ignore[dict-item]

@@ -13,8 +13,8 @@ from typing import Final
 
 from veltrix.domain.commands import Command, ReturnMoney, Transfer
 from veltrix.domain.events.event import Event, EventStatus, SeriesAnnouncement
-from veltrix.domain.facts import MONEY_RETURNS, REFUND_OWED, FactKind
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.facts import REFUND_DECIDED, REFUND_OWED, FactKind
+from veltrix.domain.outcomes import StepResult
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.steps import by_organizer, givers, guests, online
 from veltrix.domain.rules.legacy.steps.common import find_any_registration
@@ -23,7 +23,7 @@ from veltrix.domain.rules.legacy.steps.version_8 import STEPS_8
 VERSION_9: Final = 9
 
 
-def transfer(context: Context, body: Transfer) -> Decided:
+def transfer(context: Context, body: Transfer) -> StepResult:
     """Pass on as before. After a corrected address, the registration knows that the same person has it, and a
     payment that they have begun stays theirs."""
     if not body.corrects:
@@ -39,7 +39,7 @@ def transfer(context: Context, body: Transfer) -> Decided:
     return decided
 
 
-def _passed_on(context: Context, body: Transfer) -> Decided:
+def _passed_on(context: Context, body: Transfer) -> StepResult:
     """A ticket knows the booking whose invoice it stays on."""
     decided = givers.transfer(context, body)
     giver = context.event_state.registrations.get(body.registration)
@@ -58,14 +58,14 @@ def has_passed(event: Event, now_ms: int) -> bool:
     return event.status is EventStatus.CANCELLED or event.spec.ends_ms() <= now_ms
 
 
-def _following(context: Context, body: Transfer) -> Decided:
+def _following(context: Context, body: Transfer) -> StepResult:
     """Correct the address whatever became of the registration and its event, and however many tickets the
     right address has: no link that went to the wrong one may stay."""
     found = find_any_registration(context, body.registration)
-    return found if isinstance(found, Decided) else by_organizer.with_address(context, body, found)
+    return found if isinstance(found, StepResult) else by_organizer.with_address(context, body, found)
 
 
-def return_money(context: Context, body: ReturnMoney) -> Decided:
+def return_money(context: Context, body: ReturnMoney) -> StepResult:
     """As before. If a series has told of the money of all cancelled dates, no date tells of its own."""
     decided, event = online.return_money(context, body), context.event
     series = event.spec.series
@@ -75,11 +75,11 @@ def return_money(context: Context, body: ReturnMoney) -> Decided:
         and series.told is SeriesAnnouncement.REFUNDS
     ):
         for fact in decided.facts:
-            fact.reason = MONEY_RETURNS if fact.reason == REFUND_OWED else fact.reason
+            fact.reason = REFUND_DECIDED if fact.reason == REFUND_OWED else fact.reason
     return decided
 
 
-STEPS_9: dict[type[Command], Callable[[Context, Command], Decided]] = {
+STEPS_9: dict[type[Command], Callable[[Context, Command], StepResult]] = {
     **STEPS_8,
     Transfer: transfer,  # type: ignore[dict-item] # each step takes the command it is filed under
     ReturnMoney: return_money,  # type: ignore[dict-item]

@@ -31,15 +31,15 @@ from veltrix.records.statement_times import StatementTimeStore
 from veltrix.records.store import RecordStore
 from veltrix.registrations.bounced_mail import BounceAwarePeopleSearch
 from veltrix.registrations.event_totals import HOUR_MS
-from veltrix.tasks.indexes import Indexes
+from veltrix.tasks.indexes import SearchIndexes
 from veltrix.tasks.kinds import Task, TaskKind
-from veltrix.tasks.organization_causes import UPCOMING, costs_money
+from veltrix.tasks.organization_tasks import UPCOMING, costs_money
 
 
 @dataclass(frozen=True)
-class EventCauses:
+class EventTaskFinder:
     ports: Ports
-    indexes: Indexes
+    indexes: SearchIndexes
     bounces: BounceAwarePeopleSearch
     payments: RecordStore[PaymentRecord]
     restores: RestoreOperations
@@ -48,7 +48,7 @@ class EventCauses:
     deliveries: Deliveries
     accounts: AccountStore
 
-    async def count(self, event: Event) -> tuple[list[Task], int, int, list[int]] | None:
+    async def compute(self, event: Event) -> tuple[list[Task], int, int, list[int]] | None:
         """Compute the event's cacheable tasks and totals, or return None while the search index is loading.
 
         The result holds the tasks, the amount paid outside test mode (`practice`), the number of test
@@ -64,15 +64,21 @@ class EventCauses:
                 PeopleQuery(Filter(event.id), pending=Pending.REFUND_ELSEWHERE)
             )
             if not event.spec.archived:
-                tasks.append(Task.of(TaskKind.REFUNDS_ELSEWHERE, event.id, external_refunds.registrations))
+                tasks.append(
+                    Task.from_cases(TaskKind.REFUNDS_ELSEWHERE, event.id, external_refunds.registrations)
+                )
             if event.status in UPCOMING and event.spec.slot_rows:
                 order_ids = (
                     await index.find(PeopleQuery(Filter(event.id), pending=Pending.SLOT))
                 ).registrations
-                tasks.append(Task.of(TaskKind.MISSING_SLOTS, event.id, order_ids, event.spec.starts_ms()))
+                tasks.append(
+                    Task.from_cases(TaskKind.MISSING_SLOTS, event.id, order_ids, event.spec.starts_ms())
+                )
             if not event.spec.archived and any(day.cancelled for day in event.spec.days):
                 unusable = await index.find(PeopleQuery(Filter(event.id), pending=Pending.CANCELLED_DAY))
-                tasks.append(Task.of(TaskKind.CANCELLED_DAY_TICKETS, event.id, unusable.registrations))
+                tasks.append(
+                    Task.from_cases(TaskKind.CANCELLED_DAY_TICKETS, event.id, unusable.registrations)
+                )
             expiries_ms = []
             if event.status in UPCOMING:
                 hours_ms = sorted(int(hour) * HOUR_MS for hour in totals.counted["transfer_hours"])
@@ -84,9 +90,13 @@ class EventCauses:
                 )
                 underpaid = await index.find(PeopleQuery(Filter(event.id), pending=Pending.SHORTFALL))
                 tasks += [
-                    Task.of(TaskKind.APPLICATIONS, event.id, applied.registrations, event.spec.starts_ms()),
+                    Task.from_cases(
+                        TaskKind.APPLICATIONS, event.id, applied.registrations, event.spec.starts_ms()
+                    ),
                     await self._overdue_transfers(event, index),
-                    Task.of(TaskKind.SHORTFALLS, event.id, underpaid.registrations, event.spec.starts_ms()),
+                    Task.from_cases(
+                        TaskKind.SHORTFALLS, event.id, underpaid.registrations, event.spec.starts_ms()
+                    ),
                     Task(TaskKind.SUSPICIOUS, event.id, sum(group.seats for group in totals.suspicious)),
                 ]
         if event.status in UPCOMING and event.spec.form.file_keys:
@@ -99,13 +109,13 @@ class EventCauses:
 
     async def _missing_files(self, event: Event) -> Task:
         orders = {order: None async for order, file in active_files(self.ports, event, SEATED) if file.is_due}
-        return Task.of(TaskKind.MISSING_FILES, event.id, [*reversed(orders)], event.spec.starts_ms())
+        return Task.from_cases(TaskKind.MISSING_FILES, event.id, [*reversed(orders)], event.spec.starts_ms())
 
     async def _overdue_transfers(self, event: Event, index: PeopleSearch) -> Task:
         """Return the task for overdue bank transfers, with the oldest order's deadline."""
         order_ids = (await index.find(PeopleQuery(Filter(event.id), pending=Pending.TRANSFER))).registrations
         oldest = await self.ports.queries.registration(order_ids[-1]) if order_ids else None
-        return Task.of(
+        return Task.from_cases(
             TaskKind.TRANSFERS_OVERDUE, event.id, order_ids, (oldest.hold_deadline_ms or 0) if oldest else 0
         )
 
@@ -121,7 +131,7 @@ class EventCauses:
             for position, registration in enumerate(owed.registrations)
             if position >= limits.TASK_CASES_MAX or await self._needs_organizer(event, registration)
         ]
-        return Task.of(TaskKind.REFUNDS, event.id, order_ids)
+        return Task.from_cases(TaskKind.REFUNDS, event.id, order_ids)
 
     async def _needs_organizer(self, event: Event, registration_id: str) -> bool:
         registration = await self.ports.queries.registration(registration_id)
@@ -136,7 +146,7 @@ class EventCauses:
         spec = event.spec
         if spec.ends_ms() > self.ports.clock.now_ms():
             bounced = sorted(await self.bounces.bounced_registrations(event.id))
-            yield Task.of(TaskKind.RETURNED_MAILS, event.id, bounced, spec.starts_ms())
+            yield Task.from_cases(TaskKind.RETURNED_MAILS, event.id, bounced, spec.starts_ms())
             if expiries_ms and await self._needs_statement(event, expiries_ms):
                 yield Task(TaskKind.TRANSFERS_DUE, event.id)
         if event.status is EventStatus.OPEN and spec.payment and spec.payment.online:
@@ -147,13 +157,13 @@ class EventCauses:
                 (record for record in recent_payments if record.value.stage is not Stage.WAITING), None
             )
             if last_attempt and last_attempt.value.problem:
-                account = await self.accounts.of(event.organizer)
+                account = await self.accounts.current_account(event.organizer)
                 # Report that a payment could not be opened, unless the account was checked afterwards.
                 if account is None or account.checked_ms <= last_attempt.document.created_ms:
                     yield Task(TaskKind.NOT_OPENED, event.id)
         if event.status is EventStatus.OPEN:
             invitations = await self._undeliverable_invitations(event)
-            yield Task.of(TaskKind.RETURNED_INVITATIONS, event.id, invitations, spec.starts_ms())
+            yield Task.from_cases(TaskKind.RETURNED_INVITATIONS, event.id, invitations, spec.starts_ms())
         if spec.payment or costs_money(event):
             restore = await self.restores.read_tasks(event)
             backup_time_and_zone = restore.backup_at or "", spec.time_zone

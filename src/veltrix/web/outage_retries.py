@@ -15,7 +15,7 @@ WAITING_HEADER: Final = (b"veltrix-waiting", b"1")
 OUTAGE_CODES: Final = ("unavailable", "outcome_unknown", "overloaded")
 
 
-class Patience:
+class RetryPolicy:
     """A request's retry policy during an outage. This base class, which the API uses, never retries."""
 
     async def pause(self) -> bool:
@@ -44,7 +44,7 @@ class Patience:
                     return result
 
 
-NO_PATIENCE: Final = Patience()
+NO_RETRIES: Final = RetryPolicy()
 
 
 def is_brief_outage(error: Exception) -> bool:

@@ -21,7 +21,7 @@ from veltrix.messaging.bounce_inboxes import BounceInboxes
 from veltrix.messaging.mail_backlog import MailBacklog
 from veltrix.messaging.mail_state import MailStates
 from veltrix.messaging.unsent_mails import UnsentMails
-from veltrix.payments.bank.unmatched_payments import Reason, UnmatchedPaymentStore, one_for_each_payment
+from veltrix.payments.bank.unmatched_payments import Reason, UnmatchedPaymentStore, deduplicate_by_payment
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.provider_limits import refused_price
 from veltrix.payments.online.records import DISPUTE, LOST_DISPUTE
@@ -51,7 +51,7 @@ _STALLED_PAGES: Final = {
 
 
 @dataclass(frozen=True)
-class OrganizationCauses:
+class OrganizationTaskFinder:
     ports: Ports
     notification: NotificationPorts
     settings: LiveSettings
@@ -72,21 +72,21 @@ class OrganizationCauses:
         upcoming = [view for view in views if view.event.status in UPCOMING]
         paid_events = [view.event for view in upcoming if costs_money(view.event)]
         finders = (
-            self._mail(organizer),
-            self._restore(organizer, views),
+            self._mail_tasks(organizer),
+            self._restore_tasks(organizer, views),
             self._stalled_work(organizer),
-            self._webhooks(organizer),
-            self._uploads(organizer, upcoming),
-            self._payments(organizer, upcoming),
+            self._webhook_tasks(organizer),
+            self._upload_tasks(organizer, upcoming),
+            self._payment_tasks(organizer, upcoming),
             self._waiting_refunds(organizer),
-            self._provider(organizer),
-            self._payment_account(organizer, paid_events),
-            self._vat(organizer, paid_events),
+            self._provider_tasks(organizer),
+            self._payment_account_tasks(organizer, paid_events),
+            self._vat_tasks(organizer, paid_events),
         )
         tasks = [task for finder in finders async for task in finder]
-        return tasks + [task for view in upcoming for task in self._sale(view)]
+        return tasks + [task for view in upcoming for task in self._sale_tasks(view)]
 
-    async def _mail(self, organizer: str) -> AsyncIterator[Task]:
+    async def _mail_tasks(self, organizer: str) -> AsyncIterator[Task]:
         if await self.inboxes.fault(organizer):
             yield Task(TaskKind.INBOX_FAILING)
         state = await self.mail_states.of(organizer)
@@ -98,7 +98,7 @@ class OrganizationCauses:
         else:
             yield Task(TaskKind.MAIL_FAILING if state is MailState.FAILING else TaskKind.MAIL_NOT_SET_UP)
 
-    async def _restore(self, organizer: str, views: Sequence[EventView]) -> AsyncIterator[Task]:
+    async def _restore_tasks(self, organizer: str, views: Sequence[EventView]) -> AsyncIterator[Task]:
         """Yield the tasks that follow a restore from backup."""
         if (restore := await self.restores.last()) is None:
             return
@@ -127,27 +127,27 @@ class OrganizationCauses:
         for (event, group, name), pages in paths.items():
             yield Task(TaskKind.STALLED, event, len(pages), values=(group, name), path=pages[0])
 
-    async def _webhooks(self, organizer: str) -> AsyncIterator[Task]:
+    async def _webhook_tasks(self, organizer: str) -> AsyncIterator[Task]:
         endpoints = await self.notification.notification_settings.endpoints(organizer)
         if enabled := [endpoint.id for endpoint in endpoints if endpoint.enabled]:
             targets = await self.notification.deliveries.targets(enabled)
             disabled = [target.name for target in targets if target.state is TargetState.DISABLED]
-            yield Task.of(TaskKind.WEBHOOKS_DISABLED, "", disabled)
+            yield Task.from_cases(TaskKind.WEBHOOKS_DISABLED, "", disabled)
 
-    async def _uploads(self, organizer: str, upcoming: Sequence[EventView]) -> AsyncIterator[Task]:
+    async def _upload_tasks(self, organizer: str, upcoming: Sequence[EventView]) -> AsyncIterator[Task]:
         events = [view.event for view in upcoming if view.event.spec.form.file_keys]
         if events and await self.files.is_full(organizer, self.settings.current.answer_files_max_bytes):
             for event in events:
                 yield Task(TaskKind.UPLOADS_FULL, event.id)
 
-    async def _payments(self, organizer: str, upcoming: Sequence[EventView]) -> AsyncIterator[Task]:
+    async def _payment_tasks(self, organizer: str, upcoming: Sequence[EventView]) -> AsyncIterator[Task]:
         """Yield the tasks for payment problems, each with its next deadline.
 
         An unmatched transfer is due when its event starts.
         """
         deadlines = defaultdict[tuple[TaskKind, str], dict[str, int]](dict)
         refund_orders = defaultdict[tuple[TaskKind, str], set[str]](set)
-        for payment in await self.payments.problems.indexed(organizer):
+        for payment in await self.payments.problems.list_indexed(organizer):
             event = payment.document.event
             for problem in await self.payments.problems.open_problems(payment):
                 if problem == DISPUTE:
@@ -160,7 +160,7 @@ class OrganizationCauses:
                         refund.registration for refund in payment.value.refunds if refund.id == problem
                     )
         specs = {view.event.id: view.event.spec for view in upcoming}
-        for unmatched_payment in one_for_each_payment(await self.unmatched.list_open(organizer)):
+        for unmatched_payment in deduplicate_by_payment(await self.unmatched.list_open(organizer)):
             event, lacks_reference = (
                 unmatched_payment.document.event,
                 unmatched_payment.value.reason is Reason.NO_REFERENCE,
@@ -172,7 +172,7 @@ class OrganizationCauses:
         now_ms = self.ports.clock.now_ms()
         for (kind, event), deadline_by_case in deadlines.items():
             next_ms = min((due_ms for due_ms in deadline_by_case.values() if due_ms > now_ms), default=0)
-            task = Task.of(kind, event, list(deadline_by_case), next_ms)
+            task = Task.from_cases(kind, event, list(deadline_by_case), next_ms)
             yield msgspec.structs.replace(task, refunds_of=frozenset(refund_orders[kind, event]))
 
     async def _waiting_refunds(self, organizer: str) -> AsyncIterator[Task]:
@@ -194,22 +194,26 @@ class OrganizationCauses:
                 path = f"/console/events/{payment.document.event}{kind.spec.path}"
             yield Task(kind, values=(provider, currency), amount_minor=sum(by_payment.values()), path=path)
 
-    async def _provider(self, organizer: str) -> AsyncIterator[Task]:
+    async def _provider_tasks(self, organizer: str) -> AsyncIterator[Task]:
         affected_organizers = await organizers_with_refused_webhooks(
             self.ports.documents, self.ports.clock.now_ms()
         )
         if organizer in affected_organizers:
             yield Task(TaskKind.REFUSED_WEBHOOKS)
-        if (account := await self.payments.accounts.of(organizer)) and not account.reads_disputes:
+        if (
+            account := await self.payments.accounts.current_account(organizer)
+        ) and not account.reads_disputes:
             yield Task(TaskKind.DISPUTES_UNREADABLE)
         if account and account.is_balance_refused:
             yield Task(TaskKind.BALANCE_UNREADABLE)
 
-    async def _payment_account(self, organizer: str, paid_events: Sequence[Event]) -> AsyncIterator[Task]:
+    async def _payment_account_tasks(
+        self, organizer: str, paid_events: Sequence[Event]
+    ) -> AsyncIterator[Task]:
         online = [event for event in paid_events if event.spec.payment and event.spec.payment.online]
         if not online:
             return
-        account = await self.payments.accounts.of(organizer)
+        account = await self.payments.accounts.current_account(organizer)
         if account is None:
             yield Task(TaskKind.NO_ACCOUNT)
             return
@@ -220,7 +224,7 @@ class OrganizationCauses:
                 values = account.provider, refusal.why, refusal.currency, str(refusal.limit_minor)
                 yield Task(TaskKind.REFUSED_PRICE, event.id, values=values, amount_minor=refusal.price_minor)
 
-    async def _vat(self, organizer: str, paid_events: Sequence[Event]) -> AsyncIterator[Task]:
+    async def _vat_tasks(self, organizer: str, paid_events: Sequence[Event]) -> AsyncIterator[Task]:
         if not await self.invoice_details.exist(organizer):
             return
         details = await self.invoice_details.load(organizer)
@@ -228,7 +232,7 @@ class OrganizationCauses:
             if event.status is EventStatus.OPEN and not _has_vat(event):
                 yield Task(TaskKind.NO_VAT, event.id)
 
-    def _sale(self, view: EventView) -> Iterator[Task]:
+    def _sale_tasks(self, view: EventView) -> Iterator[Task]:
         """Yield the tasks for problems with an event's ticket sale or draw.
 
         An unsupported pair is two features that do not work together. The beacon is the public source of

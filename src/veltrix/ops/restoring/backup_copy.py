@@ -42,12 +42,14 @@ class _Backup:
     """The directories of a backup and of its keys."""
 
     directory: Path
-    keys: Path
+    keys_directory: Path
 
     @property
-    def state(self) -> Restoring:
+    def marker(self) -> Restoring:
         """The marker that identifies this backup in the data directory."""
-        return Restoring(str(self.directory), "" if self.keys == self.directory else str(self.keys))
+        return Restoring(
+            str(self.directory), "" if self.keys_directory == self.directory else str(self.keys_directory)
+        )
 
     def check(self) -> None:
         """Raise `Mismatch` unless the backup is complete."""
@@ -65,10 +67,12 @@ class _Backup:
         except msgspec.DecodeError:
             raise Mismatch(f"{manifest_file} is damaged; choose another backup") from None
         for name in (VAULT, MASTER_KEY):
-            if not (self.keys / name).is_file():
-                raise Mismatch(f"{self.keys / name} is missing; name the directory that has it with --keys")
+            if not (self.keys_directory / name).is_file():
+                raise Mismatch(
+                    f"{self.keys_directory / name} is missing; name the directory that has it with --keys"
+                )
         for name, size in sizes.items():
-            file = (self.keys if name == VAULT else self.directory) / name
+            file = (self.keys_directory if name == VAULT else self.directory) / name
             actual_size = file.stat().st_size if file.is_file() else -1
             if actual_size < size:
                 problem = f"has {actual_size:,} of {size:,} bytes" if actual_size >= 0 else "is missing"
@@ -77,7 +81,7 @@ class _Backup:
     def files(self) -> list[Path]:
         """Return the files to copy, in order. A backup that was opened as a data directory may have a WAL."""
         databases = in_copy_order(file for file in self.directory.glob("*.db") if file.name != VAULT)
-        paths = [*databases, self.keys / VAULT]
+        paths = [*databases, self.keys_directory / VAULT]
         return [
             file for path in paths for file in (path, path.with_name(f"{path.name}-wal")) if file.is_file()
         ]
@@ -100,7 +104,7 @@ def copy_backup(data: DataDirectory, directory: Path, keys: Path | None, step: S
             raise
     with DataDirectoryLock(data.path):
         _check_target(data, backup)  # again, now that nobody else writes there
-        data.mark(backup.state)
+        data.mark_restoring(backup.marker)
         for stale in data.path.glob("[!.]*.db*"):
             stale.unlink()
         files = backup.files()
@@ -108,9 +112,11 @@ def copy_backup(data: DataDirectory, directory: Path, keys: Path | None, step: S
             copy_file(file, data.path / file.name)
             step("Copying", done + 1, len(files))
         copy_uploads(backup.directory, data.path)
-        if data.key_file.exists() and not cmp(data.key_file, backup.keys / MASTER_KEY, shallow=False):
+        if data.key_file.exists() and not cmp(
+            data.key_file, backup.keys_directory / MASTER_KEY, shallow=False
+        ):
             set_aside(data.key_file)
-        copy_file(backup.keys / MASTER_KEY, data.key_file)
+        copy_file(backup.keys_directory / MASTER_KEY, data.key_file)
         sync_directory(data.key_file.parent)
         if (backup.directory / "spool").is_dir():
             try:
@@ -120,7 +126,7 @@ def copy_backup(data: DataDirectory, directory: Path, keys: Path | None, step: S
         record_latest_backup(data.path, backup.directory)
         # The master key came from the backup, so a copy of it exists elsewhere.
         data.note_key_saved()
-        data.mark(Restoring(backup.state.backup, backup.state.keys, copied=True))
+        data.mark_restoring(Restoring(backup.marker.backup, backup.marker.keys, copied=True))
 
 
 def _is_copied(data: DataDirectory, backup: _Backup) -> bool:
@@ -132,18 +138,22 @@ def _is_copied(data: DataDirectory, backup: _Backup) -> bool:
 def _check_target(data: DataDirectory, backup: _Backup) -> None:
     """Raise `Mismatch` if the copy would replace data, or the key of another deployment."""
     marker = data.restoring
-    if marker is not None and (marker.backup or _interrupted_before(data, backup)) and not marker.copied:
+    if (
+        marker is not None
+        and (marker.backup or _is_interrupted_legacy_copy(data, backup))
+        and not marker.copied
+    ):
         return
     if any(data.path.glob("*.db")):
         hint = f". To complete its restore, run: {data.command('restore')}" if marker is not None else ""
         raise Mismatch(
             f"{data.path} has data already; move it away, or choose another directory with --data{hint}"
         )
-    if data.key_file.exists() and not cmp(data.key_file, backup.keys / MASTER_KEY, shallow=False):
+    if data.key_file.exists() and not cmp(data.key_file, backup.keys_directory / MASTER_KEY, shallow=False):
         raise Mismatch(f"{data.key_file} is another key than the backup's; move it away")
 
 
-def _interrupted_before(data: DataDirectory, backup: _Backup) -> bool:
+def _is_interrupted_legacy_copy(data: DataDirectory, backup: _Backup) -> bool:
     """Whether version 0.1.0 was interrupted while it copied this backup, and left no other data.
 
     That version used the same marker for repairs, whose data must not be replaced.

@@ -21,7 +21,7 @@ from veltrix.spreadsheets.reader_protocol import ChosenStatus, Guess, ReaderFaul
 
 SHOWN_CHARS: Final = 80
 """The maximum length of a cell's text in an error or warning."""
-FURTHER_CANCELLED: Final = "unused/"
+EXTRA_CANCELLATION_PREFIX: Final = "unused/"
 """The field name prefix of additional cancellation columns; the heading follows it."""
 _DATE: Final = re.compile(
     r"\b(?:\d{1,4}[./-]\d{1,2}(?:[/-]\d{1,4}|\.(?:\d{2,4})?)|[0-3]\d/[0-3]\d"
@@ -29,10 +29,10 @@ _DATE: Final = re.compile(
 )
 _PREPOSITIONS: Final = re.compile(r"\b(?:on|by|in|via|am|per|le|par|en)\b", re.IGNORECASE)
 _DIGIT_MEANINGS: Final = {"0": Meaning.NO, "1": Meaning.YES}
-_PEOPLE: Final = re.compile(
+_HEADCOUNT: Final = re.compile(
     r"\+? ?(\d{1,3}) ?(?:people|pers\w*\.?|guests?|adults?|tickets?|pax|\(.*\))?", re.IGNORECASE
 )
-_AS_CHOSEN: Final[dict[Meaning, ChosenStatus]] = {
+_SUGGESTED_STATUSES: Final[dict[Meaning, ChosenStatus]] = {
     Meaning.PAID: "paid",
     Meaning.UNPAID: "unpaid",
     Meaning.NO: "",
@@ -44,24 +44,24 @@ _UNPAID: Final = (Meaning.NO, Meaning.UNPAID, Meaning.UNDECIDED)
 
 
 @dataclass(slots=True)
-class Standing:
+class Attendance:
     """The attendance, ticket count and payment of one row."""
 
-    tickets: int = 1
+    ticket_count: int = 1
     arrangement: Arrangement | None = None
-    amount: str = ""
+    amount_text: str = ""
     """The amount paid elsewhere, as written in the file."""
-    part_paid: Decimal = Decimal()
+    partial_amount: Decimal = Decimal()
     """The amount paid so far, if a remainder is still due."""
     full_amount: Decimal = Decimal()
     """The amount paid, if it is known to be the row's whole payment."""
-    left_out: ReaderFault | None = None
+    skip_reason: ReaderFault | None = None
     """The reason why the row is skipped; None if it is imported."""
     faults: list[ReaderFault] = field(default_factory=list)
     warnings: list[ReaderFault] = field(default_factory=list)
 
 
-class StandingReader:
+class AttendanceReader:
     """Reads the attendance and payment of each row in one file.
 
     `headings` maps fields to column headings, and `statuses` holds all values of the status column.
@@ -74,20 +74,20 @@ class StandingReader:
         self._options = options
         self._fields = set(headings)
         is_about_method = layout_key(headings.get("paid", "")) in ordinary_layout().method_headings
-        self._paid = _PAID if is_about_method else (*_PAID, Meaning.METHOD)
+        self._paid_meanings = _PAID if is_about_method else (*_PAID, Meaning.METHOD)
         # In the export of a `prepaid` product, an order counts as paid unless a cell says otherwise.
         self._is_prepaid = layout.prepaid and bool(self._fields & {"status", "cancelled", "price", "order"})
         self._is_deposit = has_cue("deposit", headings.get("paid", ""))
-        self._is_guessed = not (options.columns or layout.name)
-        self._chosen = {layout_key(text): chosen for text, chosen in options.statuses.items()}
+        self._columns_are_guessed = not (options.columns or layout.name)
+        self._status_overrides = {layout_key(text): chosen for text, chosen in options.statuses.items()}
         self._statuses = {text: self._status(text) for text in {"", *statuses}}
-        self._has_yes = not {Meaning.YES, Meaning.ATTENDING}.isdisjoint(
+        self._has_attending_status = not {Meaning.YES, Meaning.ATTENDING}.isdisjoint(
             status_meaning(text, self._meanings) for text in self._statuses
         )
         is_ticked = any(self.meaning(text) is Meaning.YES for text in self._statuses)
         # If attendees are marked explicitly, rows with a blank status are skipped.
-        self._needs_yes = is_ticked or (
-            self._has_yes and bool(options.columns or options.guess is Guess.CELLS)
+        self._skips_blank_status = is_ticked or (
+            self._has_attending_status and bool(options.columns or options.guess is Guess.CELLS)
         )
 
     def suggestion(self, status: str) -> ChosenStatus | None:
@@ -95,12 +95,12 @@ class StandingReader:
         recognized.
         """
         meaning = self._statuses[status]
-        if meaning is Meaning.BLANK and self._needs_yes:
+        if meaning is Meaning.BLANK and self._skips_blank_status:
             return ""
-        return None if meaning is None else _AS_CHOSEN.get(meaning, "attending")
+        return None if meaning is None else _SUGGESTED_STATUSES.get(meaning, "attending")
 
     def _status(self, text: str) -> Meaning | None:
-        chosen = self._chosen.get(layout_key(text))
+        chosen = self._status_overrides.get(layout_key(text))
         return Meaning(chosen) if chosen else status_meaning(text, self._meanings)
 
     def meaning(self, text: str) -> Meaning | None:
@@ -111,30 +111,30 @@ class StandingReader:
         """Return whether a cell means unpaid, also after a method, as in "Check - Payment Not Received"."""
         return self.meaning(text.rpartition(" - ")[2]) is Meaning.UNPAID
 
-    def read(self, cells: Mapping[str, str], event_price: Decimal, unmapped: Mapping[str, str]) -> Standing:
+    def read(self, cells: Mapping[str, str], event_price: Decimal, unmapped: Mapping[str, str]) -> Attendance:
         """Return a row's attendance and payment.
 
         `event_price` is what its ticket costs at this event. `unmapped` has the unmapped cells that may
         concern payment; "unpaid" there overrides an inferred payment.
         """
-        attendance, status = Standing(), self._statuses[cells.get("status", "")]
+        attendance, status = Attendance(), self._statuses[cells.get("status", "")]
         cancelled_field = self._cancellation_field(cells, status)
         # The option `again` also imports people who cancelled.
         if cancelled_field and not self._options.again:
-            attendance.left_out = _fault(cancelled_field, "not_attending", cells)
+            attendance.skip_reason = _fault(cancelled_field, "not_attending", cells)
         else:
             self._check_status(cells, status, attendance)
         self._count_tickets(cells, attendance)
-        payment = Meaning.UNPAID if cancelled_field else self._payment(cells, status, attendance)
+        payment = Meaning.UNPAID if cancelled_field else self._payment_status(cells, status, attendance)
         unpaid_field = next((name for name, text in unmapped.items() if self.says_unpaid(text)), "")
         if unpaid_field and (payment is Meaning.FREE or (self._is_prepaid and payment is Meaning.PAID)):
             payment = Meaning.UNPAID
             attendance.warnings.append(_fault(unpaid_field, "not_paid", unmapped))
         default_arrangement = self._options.arrangement
         if not cancelled_field and (
-            partial := self._part_paid(cells, status, attendance.tickets, event_price)
+            partial := self._partial_payment(cells, status, attendance.ticket_count, event_price)
         ):
-            attendance.arrangement, attendance.part_paid, attendance.amount = (
+            attendance.arrangement, attendance.partial_amount, attendance.amount_text = (
                 Arrangement.PAY_LATER,
                 partial,
                 cells["paid"],
@@ -144,39 +144,39 @@ class StandingReader:
         elif payment is Meaning.PAID:
             attendance.arrangement = Arrangement.PAID_ELSEWHERE
             amounts = (cells.get(name, "") for name in ("paid", "price"))
-            attendance.amount = next((text for text in amounts if text != "1" and amount_in(text)), "")
-            price = amount_in(cells.get("price", "")) if attendance.tickets == 1 else None
+            attendance.amount_text = next((text for text in amounts if text != "1" and amount_in(text)), "")
+            price = amount_in(cells.get("price", "")) if attendance.ticket_count == 1 else None
             attendance.full_amount = max(Decimal(), _amount_paid(cells) or price or Decimal())
-            if _may_be_part_payment(cells, attendance.tickets, event_price):
+            if _may_be_part_payment(cells, attendance.ticket_count, event_price):
                 attendance.warnings.append(_fault("paid", "part_payment", cells))
         elif payment is Meaning.FREE:
             attendance.arrangement = Arrangement.FREE
         elif payment is None or default_arrangement is Arrangement.PAY_LATER:
             attendance.arrangement = default_arrangement
         if (
-            self._is_guessed
+            self._columns_are_guessed
             and event_price
             and attendance.arrangement
             and payment in (Meaning.PAID, Meaning.FREE)
-            and not attendance.part_paid
+            and not attendance.partial_amount
         ):
             attendance.warnings.append(
                 _fault("paid" if cells.get("paid") else "status", "guessed_paid", cells)
             )
         return attendance
 
-    def _check_status(self, cells: Mapping[str, str], status: Meaning | None, attendance: Standing) -> None:
+    def _check_status(self, cells: Mapping[str, str], status: Meaning | None, attendance: Attendance) -> None:
         """Leave out the row, or add a warning, unless its status clearly says that the person attends."""
-        if self._chosen and self._chosen.get(layout_key(cells.get("status", ""))) == "":
-            attendance.left_out = _fault("status", "ticket_left_out", cells)
+        if self._status_overrides and self._status_overrides.get(layout_key(cells.get("status", ""))) == "":
+            attendance.skip_reason = _fault("status", "ticket_left_out", cells)
         elif status is Meaning.UNDECIDED or (status is None and self._options.guess is Guess.CELLS):
-            attendance.left_out = _fault("status", "not_confirmed", cells)
-        elif status is Meaning.BLANK and self._needs_yes:
-            attendance.left_out = ReaderFault("/status", "not_ticked")
-        elif status is None or (status is Meaning.BLANK and self._has_yes):
+            attendance.skip_reason = _fault("status", "not_confirmed", cells)
+        elif status is Meaning.BLANK and self._skips_blank_status:
+            attendance.skip_reason = ReaderFault("/status", "not_ticked")
+        elif status is None or (status is Meaning.BLANK and self._has_attending_status):
             attendance.warnings.append(_fault("status", "unknown_status", cells))
 
-    def _part_paid(
+    def _partial_payment(
         self, cells: Mapping[str, str], status: Meaning | None, ticket_count: int, event_price: Decimal
     ) -> Decimal | None:
         """Return the amount paid if it is only a partial payment, otherwise None.
@@ -196,13 +196,13 @@ class StandingReader:
         if status in (Meaning.ENDED, Meaning.NO):
             return "status"
         for name, text in cells.items():
-            if name == "cancelled" or name.startswith(FURTHER_CANCELLED):
+            if name == "cancelled" or name.startswith(EXTRA_CANCELLATION_PREFIX):
                 is_empty = self.meaning(text) in (Meaning.BLANK, Meaning.NO, Meaning.ATTENDING)
                 if not is_empty and amount_in(text) != 0:
                     return name
         return "paid" if self.meaning(cells.get("paid", "")) is Meaning.ENDED else ""
 
-    def _count_tickets(self, cells: Mapping[str, str], attendance: Standing) -> None:
+    def _count_tickets(self, cells: Mapping[str, str], attendance: Attendance) -> None:
         counts = {"quantity": 1, "guests": 0}
         for name, count_if_alone in list(counts.items()):
             if text := cells.get(name):
@@ -217,11 +217,11 @@ class StandingReader:
                     params = {"given": text[:SHOWN_CHARS], "most": limits.SEATS_PER_REGISTRATION_MAX}
                     attendance.faults.append(ReaderFault(f"/{name}", "no_quantity", params))
         if not sum(counts.values()):
-            attendance.left_out = attendance.left_out or _fault("quantity", "not_confirmed", cells)
-        attendance.tickets = max(1, sum(counts.values()))
+            attendance.skip_reason = attendance.skip_reason or _fault("quantity", "not_confirmed", cells)
+        attendance.ticket_count = max(1, sum(counts.values()))
 
-    def _payment(
-        self, cells: Mapping[str, str], status: Meaning | None, attendance: Standing
+    def _payment_status(
+        self, cells: Mapping[str, str], status: Meaning | None, attendance: Attendance
     ) -> Meaning | None:
         """Return `PAID`, `FREE` or `UNPAID`, or None if the list has no payment information."""
         price = amount_in(cells.get("price", ""))
@@ -233,7 +233,7 @@ class StandingReader:
             if meaning is Meaning.FREE or (paid == 0 and (price == 0 or self._is_prepaid)):
                 return Meaning.FREE
             is_marked_paid = not self._is_deposit and (
-                meaning in self._paid or _is_dated(text, self._meanings)
+                meaning in self._paid_meanings or _is_payment_date(text, self._meanings)
             )
             if is_marked_paid or (paid and paid >= (price or 0)):
                 return Meaning.PAID
@@ -248,12 +248,12 @@ class StandingReader:
         return Meaning.UNPAID if "paid" in self._fields else None
 
 
-def is_entry(text: str, meanings: Mapping[str, Meaning]) -> bool:
+def is_status_value(text: str, meanings: Mapping[str, Meaning]) -> bool:
     """Whether a cell is a date, a mark, a known word or an amount, as in a column of payments."""
-    return layout_key(text) in meanings or _is_dated(text, meanings) or amount_in(text) is not None
+    return layout_key(text) in meanings or _is_payment_date(text, meanings) or amount_in(text) is not None
 
 
-def _is_dated(text: str, meanings: Mapping[str, Meaning]) -> bool:
+def _is_payment_date(text: str, meanings: Mapping[str, Meaning]) -> bool:
     """Return whether a cell is a payment date, as in "bar 12.11." (cash) but not "bis 12.11." (due by)."""
     date = _DATE.search(text[:SHOWN_CHARS])
     if date is None:
@@ -277,7 +277,7 @@ def _amount_paid(cells: Mapping[str, str]) -> Decimal | None:
 
 def count_in(text: str, count_if_alone: int = 1) -> int | None:
     """Parse a count such as `3`, `3 people` or `three`. `Just me` yields `count_if_alone`."""
-    if people := _PEOPLE.fullmatch(text):
+    if people := _HEADCOUNT.fullmatch(text):
         return int(people[1])
     if has_cue("alone", text):
         return count_if_alone
