@@ -147,7 +147,8 @@ class Double:
         self.balance_transactions = []
         self.payouts = []
         self.has_balance = True
-        self.account_currency, self.exchange_rate = "", Decimal(1)
+        self.account_currency = ""
+        self.exchange_rate = Decimal(1)
         self.page_size = 100
         self.on_step = lambda request, step: None
         self.lock = threading.RLock()
@@ -347,7 +348,8 @@ class Double:
 
 
 def _parse(method, target, headers, body, port=0):
-    url, is_json = urlsplit(target), headers.get("content-type", "") == "application/json"
+    url = urlsplit(target)
+    is_json = headers.get("content-type", "") == "application/json"
     sent = dict(parse_qsl(url.query))
     sent |= json.loads(body) if is_json and body else dict(parse_qsl(body.decode()))
     secret = headers.get("authorization", "").removeprefix("Bearer ")

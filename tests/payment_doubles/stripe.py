@@ -282,7 +282,8 @@ class StripeDouble(Double):
     def _create_session(self, sent):
         """Create a session, after validating its parameters as Stripe does."""
         amount = int(sent["line_items[0][price_data][unit_amount]"])
-        currency, lifetime_s = _currency(sent), int(sent["expires_at"]) - self.now_s()
+        currency = _currency(sent)
+        lifetime_s = int(sent["expires_at"]) - self.now_s()
         methods = [name for field, name in sent.items() if field.startswith("payment_method_types")]
         invalid_params = {
             "payment_method_types": any(currency not in self.activated.get(name, ()) for name in methods),
@@ -310,7 +311,8 @@ class StripeDouble(Double):
         return self._get_session(sent["payment_intent"].removeprefix("pi_"))
 
     def _refund(self, sent):
-        page, amount = self._session_of_intent(sent), int(sent["amount"])
+        page = self._session_of_intent(sent)
+        amount = int(sent["amount"])
         if page.state != "complete" or page.refunded + amount > _amount(page):
             raise Refused(400, {"error": {"code": "charge_already_refunded"}})
         metadata = {name: sent[f"metadata[{name}]"] for name in ("payment", "refund")}

@@ -225,12 +225,14 @@ class Browser:
         conditions = {"offline": is_offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1}
 
         def run() -> None:
-            tab_session, context = self._session, self._context_params["browserContextId"]
+            tab_session = self._session
+            context = self._context_params["browserContextId"]
             self._call("Network.emulateNetworkConditions", conditions)
             for target in self._call("Target.getTargets", {}, session=None)["targetInfos"]:
                 if target["type"] != "service_worker" or target.get("browserContextId") != context:
                     continue
-                target_id, worker = target["targetId"], {"targetId": target["targetId"], "flatten": True}
+                target_id = target["targetId"]
+                worker = {"targetId": target["targetId"], "flatten": True}
                 if target_id not in self._workers:
                     self._workers[target_id] = self._call("Target.attachToTarget", worker, session=None)[
                         "sessionId"

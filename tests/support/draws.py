@@ -168,7 +168,8 @@ class PartitionDraw:
     def finish(self) -> list[Fact]:
         """Close, reveal and complete the draw. Return the facts that follow the reveal."""
         self.close()
-        judgement, facts = self.reveal(), []
+        judgement = self.reveal()
+        facts = []
         while judgement.needs_continuation:
             judgement = self.submit(commands.ContinuePromotions())
             facts += judgement.facts

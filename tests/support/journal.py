@@ -32,7 +32,9 @@ class FactList:
     """A fake ledger with the facts of one partition (shard). `reads` counts the facts that were read."""
 
     def __init__(self, facts=(), partition=0):
-        self.all, self.partition, self.reads = list(facts), partition, 0
+        self.all = list(facts)
+        self.partition = partition
+        self.reads = 0
 
     async def head(self, partition):
         has_partition = partition == self.partition
@@ -51,7 +53,8 @@ class Observer:
     """A journal observer that records changed orders, or raises `error` if it is set."""
 
     def __init__(self):
-        self.orders, self.error = [], None
+        self.orders = []
+        self.error = None
 
     async def event_cancelled(self, organizer, event):
         pass
@@ -96,13 +99,15 @@ class Sale:
     """An event with a ticket for 100.00 at 19 % VAT and a free one, whose facts go to `ledger`."""
 
     def __init__(self, rules=NEWEST_RULES):
-        self.partition, self.ledger = partition_with_rules(rules), FactList()
+        self.partition = partition_with_rules(rules)
+        self.ledger = FactList()
         judge = self.partition.judge
 
         def record(envelope):
             judgement = judge(envelope)
             for fact in judgement.facts:
-                seq, now_ms = len(self.ledger.all) + 1, self.partition.now_ms
+                seq = len(self.ledger.all) + 1
+                now_ms = self.partition.now_ms
                 self.ledger.all.append(
                     NumberedFact(
                         partition=0,

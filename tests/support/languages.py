@@ -21,7 +21,8 @@ def translate(folder, language, translation_of):
     forms, or None to leave the message untranslated.
     """
     path = create(folder, language)
-    plural_count, store = read(path).num_plurals, pypo.pofile.parsestring(path.read_bytes())
+    plural_count = read(path).num_plurals
+    store = pypo.pofile.parsestring(path.read_bytes())
     for unit in store.units[1:]:
         english, count = (unit.source.strings[-1], plural_count) if unit.hasplural() else (unit.source, 1)
         if forms := translation_of(unit.getcontext(), str(english), count):

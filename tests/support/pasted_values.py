@@ -35,7 +35,8 @@ _QUOTES = (("", ""), ('"', '"'), ("„", "“"), ("«\u00a0", "\u00a0»"), ("‘
 def decorated(random: Random, value: str, labels: tuple[str, ...] = ()) -> str:
     """Return the value with a label, quotes, and typographic, full-width and invisible characters."""
     opening, closing = random.choice(_QUOTES)
-    is_wide, text = random.random() < 0.2, ""
+    is_wide = random.random() < 0.2
+    text = ""
     for char in random.choice(("", *labels)) + opening + value + closing:
         if char in _TYPOGRAPHIC:
             text += random.choice(_TYPOGRAPHIC[char])

@@ -160,7 +160,8 @@ class Platform:
         rules_version: int = NEWEST_RULES,
         **changes: Any,
     ) -> None:
-        clock, cluster = changes.pop("clock", None), changes.pop("cluster", None) or MemoryCluster()
+        clock = changes.pop("clock", None)
+        cluster = changes.pop("cluster", None) or MemoryCluster()
         self.clock = clock or SystemClock()
         self.entropy = changes.pop("entropy", None) or SystemEntropy()
         self.log: Any = changes.pop("log", None) or FastPollingLog(partitions, clock=self.clock)
@@ -173,7 +174,8 @@ class Platform:
         self.journal_store = MemoryJournal()
         self.beacon: Any = changes.pop("beacon", None) or MemoryBeacon(self.clock)
         self.signer = Signer(b"s" * 32)
-        self.notification_settings, self.notices = MemoryNotificationSettings(), MemoryNotices(clock=clock)
+        self.notification_settings = MemoryNotificationSettings()
+        self.notices = MemoryNotices(clock=clock)
         self.notification_ports = NotificationPorts(
             self.notification_settings,
             self.notices,

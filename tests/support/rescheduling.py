@@ -31,7 +31,9 @@ class EventClient:
     """Calls the API for one event, as its organizer or as a buyer."""
 
     def __init__(self, platform, event):
-        self.platform, self.id, self.path = platform, event, f"/v1/events/{event}"
+        self.platform = platform
+        self.id = event
+        self.path = f"/v1/events/{event}"
         self.console = f"/console/events/{event}"
 
     async def call(self, method, path="", **body):

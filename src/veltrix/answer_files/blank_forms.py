@@ -58,7 +58,8 @@ class BlankForms:
         token = upload_token(b"", query.get("name", ""), content) or ""
         if not token.endswith(".pdf"):
             raise invalid_body(FieldFault("", "no_pdf"))
-        form_id, now_ms = blake2b(token.encode(), digest_size=16).hexdigest(), self._ports.clock.now_ms()
+        form_id = blake2b(token.encode(), digest_size=16).hexdigest()
+        now_ms = self._ports.clock.now_ms()
         if await self._files.get(organizer, form_id) is None:
             await self._make_room(organizer, now_ms)
             await self._files.add(self._files.new(organizer, form_id, (file_name(token), content), now_ms))

@@ -33,7 +33,8 @@ class AnswerFileCleanup:
         deletion, and otherwise the record with its next check scheduled. A file is kept longer while a
         command that refers to it has not been decided (accepted or refused) yet.
         """
-        file, now_ms = record.value, self._ports.clock.now_ms()
+        file = record.value
+        now_ms = self._ports.clock.now_ms()
         retention_ms = 0 if file.was_used else limits.UNUSED_UPLOAD_KEPT_MS
         # Make the following reads current: a stale read could miss a reference to the file.
         await self._ports.queries.sync_reads()

@@ -84,7 +84,8 @@ class AnswerDownloads:
     async def download(self, access: RegistrationAccess, query: Query) -> HttpResponse:
         if "question" not in query:
             raise invalid_query("question", "missing")
-        event, question_and_ticket = access.cached_event.event, (query["question"], query.get("seat", ""))
+        event = access.cached_event.event
+        question_and_ticket = (query["question"], query.get("seat", ""))
         (personal_data,) = await decrypt_registrations(self._ports.vault, [access.registration])
         for file in filter(
             access.may_read, requested_files(event.spec.form, access.registration, personal_data)
@@ -131,7 +132,8 @@ class AnswerDownloads:
         return StreamingResponse(lambda: self._archive(event), _ZIP.encode(), headers)
 
     async def _archive(self, event: Event) -> AsyncGenerator[bytes, None]:
-        buffer, name_counts = ArchiveBuffer(), Counter[str]()
+        buffer = ArchiveBuffer()
+        name_counts = Counter[str]()
         with zipfile.ZipFile(buffer, "w") as archive:
             async for _, file in active_files(self._ports, event):
                 if file.answer and (content := await self._files.read(event.organizer, file.answer)):

@@ -59,7 +59,8 @@ class JumpWatch:
         """Report a clock jump within the last hour."""
         if self._last_jump is None or time.monotonic() - self._last_jump[0] > limits.CLOCK_JUMP_REPORTED_S:
             return
-        ago_min, by_s = (time.monotonic() - self._last_jump[0]) / 60, self._last_jump[1]
+        ago_min = (time.monotonic() - self._last_jump[0]) / 60
+        by_s = self._last_jump[1]
         moved = f"{abs(by_s):,.0f} s {'forward' if by_s > 0 else 'back'}"
         yield Diagnosis("clock", f"this machine's clock was set {moved} {ago_min:.0f} min ago", _REMEDY)
 
@@ -124,7 +125,8 @@ class ClockComparison:
 
     async def compare(self) -> None:
         """Compare the clocks once. A slow round trip is too imprecise, and is ignored."""
-        sent_s, began_s = time.time_ns() / 1e9, time.monotonic()
+        sent_s = time.time_ns() / 1e9
+        began_s = time.monotonic()
         ledger_ms = await self.fetch_ledger_ms()
         round_trip_s = time.monotonic() - began_s
         if round_trip_s > _MAX_ROUND_TRIP_S:

@@ -295,10 +295,8 @@ async def _build_notification(setup: EngineSetup) -> _Process:
     postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
     ledger, keys = PostgresLedger(postgres), PostgresVault(vault)
     await require_erased_keys_destroyed(ledger, keys, setup.config.log.partitions)
-    channel, notices = (
-        mail_transport_of(setup.config),
-        PostgresNotices(postgres, lambda: setup.clock.ledger_ahead_s),
-    )
+    channel = mail_transport_of(setup.config)
+    notices = PostgresNotices(postgres, lambda: setup.clock.ledger_ahead_s)
     setup.stack.push_async_callback(channel.close)
     documents = SqlDocuments(PostgresTables(postgres))
     brandings = BrandingStore(documents, signer, setup.entropy, setup.clock)

@@ -309,7 +309,8 @@ def _build_monitors(
     stack: AsyncExitStack,
 ) -> tuple[Callable[[], list[Diagnosis]], list[Callable[[], Coroutine[Any, Any, None]]]]:
     """Return a function that lists current problems, and the background tasks that detect and report them."""
-    clock_jumps, partitions = JumpWatch(metrics.clock_jumped), ports.log.identity.partitions
+    clock_jumps = JumpWatch(metrics.clock_jumped)
+    partitions = ports.log.identity.partitions
     checker = Checker(stores.samples, stores.ledger, stores.notices, ports.clock, metrics, partitions)
 
     def diagnose() -> list[Diagnosis]:

@@ -143,7 +143,8 @@ class StartupWait:
 
     async def get(self, engine: str, attempt: Callable[[], Awaitable[T]]) -> T:
         """Retry `attempt` until it succeeds, and return its result. Raises `Unavailable` on time-out."""
-        retry_s, logged = _RETRY_MIN_S, ""
+        retry_s = _RETRY_MIN_S
+        logged = ""
         while True:
             try:
                 result = await attempt()

@@ -174,7 +174,8 @@ class Exchange:
         lines = b"\r\n".join([*map(b": ".join, headers), b""])
         if lines.count(b"\r") != len(headers) or lines.count(b"\n") != len(headers):
             raise RuntimeError("a header has a line break")
-        parts, names = [_STATUS_LINES[status], lines], dict(headers)
+        parts = [_STATUS_LINES[status], lines]
+        names = dict(headers)
         self._bodiless = status in _WITHOUT_BODY or self.scope["method"] == "HEAD"
         if names.get(b"connection") == b"close":
             self.keep_alive = False
@@ -356,7 +357,8 @@ class HttpProtocol(asyncio.Protocol):
         if parser.should_upgrade():  # `data_received` parses the request again without the upgrade
             return
         self._headers = None
-        is_idle, keep_alive = not self.is_responding(), version == "1.1" and parser.should_keep_alive()
+        is_idle = not self.is_responding()
+        keep_alive = version == "1.1" and parser.should_keep_alive()
         is_cacheable = (
             is_idle
             and keep_alive

@@ -55,7 +55,8 @@ async def open_notification_ports(config: Config) -> AsyncIterator[NotificationP
 
             postgres = await open_postgres(config, "veltrix-telling", REGISTRATION_ROLE, stack)
             signer = shared_signer(config)
-            store, notices = SqlNotificationSettings(PostgresTables(postgres)), PostgresNotices(postgres)
+            store = SqlNotificationSettings(PostgresTables(postgres))
+            notices = PostgresNotices(postgres)
         else:
             DataDirectory.of(config).refuse_unusable()
             signer = signer_of(config)  # check the master key before creating any store

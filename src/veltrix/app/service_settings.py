@@ -247,7 +247,8 @@ def microsoft_login(config: Config) -> partial[MicrosoftTokens]:
 
 def smtp_of(config: Config) -> SmtpChannel:
     """The channel to the configured mail server."""
-    smtp, tokens = config.smtp, None
+    smtp = config.smtp
+    tokens = None
     password = smtp.password.reveal() if smtp.password is not None else None
     if smtp.microsoft_tenant and smtp.microsoft_client_id and password:
         app = MicrosoftApp(smtp.microsoft_tenant, smtp.microsoft_client_id)

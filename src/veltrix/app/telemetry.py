@@ -95,7 +95,8 @@ def certificate_files(config: Config) -> Iterator[tuple[str, Path]]:
 
 def watch_storage(metrics: Metrics, config: Config) -> None:
     """Register gauges for free disk space and the size of database files."""
-    directory, spool = config.data.directory, config.notification.spool_directory
+    directory = config.data.directory
+    spool = config.notification.spool_directory
 
     def free() -> Mapping[str, float]:
         free_bytes = {}

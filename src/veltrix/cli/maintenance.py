@@ -343,7 +343,8 @@ def _download_replica(
     if moment and datetime.fromisoformat(moment) > (now := datetime.now().astimezone()):
         problem = f"--at {at} is in the future: this machine's time is {now:%Y-%m-%d %H:%M %Z}"
         raise Failure(problem, 'add your UTC offset, like "2026-12-20 14:30+01:00"', ExitCode.USAGE)
-    data, replica = DataDirectory.of(config), replica_of(config)
+    data = DataDirectory.of(config)
+    replica = replica_of(config)
     if key_file is None and data.key_file.exists():
         key = read_master_key(data.key_file)
     else:

@@ -66,7 +66,8 @@ def check(
         if not as_json:
             print_text(_format_difference(difference))
 
-    compared, items = 0, list["OpenItem"]()
+    compared = 0
+    items = list["OpenItem"]()
     if key and file is None and data is None:
         for line in stream_json_lines(f"/v1/payment-comparison?{urlencode(query)}", url, key):
             compared = line["compared"]

@@ -53,7 +53,8 @@ def erase(
         question = f"{refund_warning if owed else ''}Erase {email} in {titles}? This cannot be undone."
         typer.confirm(question, abort=True, err=True)
     body = {"email": email}
-    erasures, erased_events = [], set[str]()
+    erasures = []
+    erased_events = set[str]()
     for entry in events:
         if entry["event"] not in erased_events:
             erasures.append(request_json("POST", f"/v1/events/{entry['event']}/erasures", url, key, body))

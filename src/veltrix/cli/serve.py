@@ -145,7 +145,8 @@ def _file_limit_remark(loaded: LoadedConfig, limit: int | None) -> list[str]:
     from veltrix.app.process import http_processes_of
     from veltrix.config import Source
 
-    http, origins = loaded.config.http, loaded.origins
+    http = loaded.config.http
+    origins = loaded.origins
     maximums = {"http.held_requests_max": http.held_requests_max, "http.streams_max": http.streams_max}
     explicit_maximums = {
         key: value for key, value in maximums.items() if origins[key].source is not Source.DEFAULT

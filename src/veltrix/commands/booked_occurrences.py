@@ -219,7 +219,8 @@ class BookingLookup:
             return []
         organizer = (await self._event_cache.find(registration.event)).event.organizer
         ids = await self.related_registration_ids(organizer, registration)
-        known_ids, registrations = set(ids), list[Registration]()
+        known_ids = set(ids)
+        registrations = list[Registration]()
         for registration_id in ids:
             loaded = (
                 registration

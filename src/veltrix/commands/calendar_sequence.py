@@ -14,7 +14,8 @@ from veltrix.ports.queries import Queries
 
 async def latest_sequence(queries: Queries, cached_event: CachedEvent) -> int:
     """Return a SEQUENCE that is at least as high as that of every mail about the event so far."""
-    head, view = await queries.head(cached_event.partition), await queries.event(cached_event.event.id)
+    head = await queries.head(cached_event.partition)
+    view = await queries.event(cached_event.event.id)
     # Restoring a backup sets the fact numbers back, but also skips a range of ticket numbers. Adding the size
     # of that range (`seats_skipped`) keeps SEQUENCE rising.
     return 0 if head is None or view is None else head.next_seq - 1 + view.counters.seats_skipped

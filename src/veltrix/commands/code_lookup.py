@@ -22,7 +22,8 @@ def resolve_code_name(cached_event: CachedEvent, text: str) -> str:
     Several spellings of the text are tried. If none matches, return the hash of the likeliest spelling; a
     command with that hash will be refused.
     """
-    spec, hashes = cached_event.event.spec, cached_event.hashes.access_codes(text)
+    spec = cached_event.event.spec
+    hashes = cached_event.hashes.access_codes(text)
     for code_hash in hashes:
         if spec.access_code(code_hash) is not None:
             return code_hash
@@ -53,7 +54,8 @@ class AccessCodeLookup:
         # A valid code that is not among the organizer-chosen codes is a single-use code.
         if code is not None and cached_event.event.spec.access_code(name) is None:
             return code
-        event, address = cached_event.event.id, self._guesses.address(request.scope, request.headers)
+        event = cached_event.event.id
+        address = self._guesses.address(request.scope, request.headers)
         if code is not None:
             wait_s = self._guesses.wait_s(address, event)
         else:

@@ -94,7 +94,10 @@ class CommandGateway:
         `on_fact` is called with the fact of each reply, `on_progress` when more commands of a partition are
         decided, and `on_sweep` every 0.5 s.
         """
-        log, queries, replies, clock = ports.log, ports.queries, ports.replies, ports.clock
+        log = ports.log
+        queries = ports.queries
+        replies = ports.replies
+        clock = ports.clock
         self._log = log
         self._queries = queries
         self._replies = replies
@@ -250,7 +253,8 @@ class CommandGateway:
         New registrations (`newcomer`) get only a share of the limit. The rest is reserved for commands that
         are rarer and matter more: confirm, cancel, expire, and changes of events.
         """
-        settings, progress = self._settings.current, self.progress[partition]
+        settings = self._settings.current
+        progress = self.progress[partition]
         if partition in settings.halted:
             raise Problem("unavailable").retry_after(_RETRY_AFTER_HALT_S)
         undecided = progress.end_offset - progress.next_offset + progress.appending

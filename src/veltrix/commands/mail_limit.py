@@ -329,7 +329,8 @@ class MailLimit:
         counted.
         """
         for _ in range(_MAX_UPDATE_ATTEMPTS):
-            record, now_ms = await self._records.get(_GLOBAL_OWNER, mailbox), self._ports.clock.now_ms()
+            record = await self._records.get(_GLOBAL_OWNER, mailbox)
+            now_ms = self._ports.clock.now_ms()
             since_ms = now_ms - limits.MAIL_LIMIT_WINDOW_MS
             counted = [other for other in (record.value if record else ()) if other.at_ms > since_ms]
             if request.is_repeated_in(counted):

@@ -47,7 +47,8 @@ class Origins:
         self, envelope: Envelope, request: HttpRequest, cached_event: CachedEvent, email: str
     ) -> None:
         """Set the origin on a `Register` command, if the event has a limit and the tickets may cost money."""
-        register, spec = envelope.body, cached_event.event.spec
+        register = envelope.body
+        spec = cached_event.event.spec
         assert isinstance(register, Register)
         if spec.unpaid_limit is not None and any(
             ticket_type.may_cost and ticket_type.key in register.categories for ticket_type in spec.categories

@@ -206,7 +206,9 @@ class PartitionProgress:
     def _update_first_rush_rate(self, now_s: float, *, crowded: bool) -> None:
         """Update the rate during the first rush. During its ramp-up, use the mean of the average and the best
         rate so far; there is no estimate while the intake is still crowded."""
-        samples, steady_since, window_start_s = self._samples, self._steady_since, now_s - _RATE_SPAN_S
+        samples = self._samples
+        steady_since = self._steady_since
+        window_start_s = now_s - _RATE_SPAN_S
         if len(samples) == 1 and samples[0].offset == self.next_offset:
             samples.clear()  # nothing was decided yet, so restart the measurement
         is_steady = steady_since is not None and now_s - steady_since.at_s >= _RATE_SPAN_MIN_S
@@ -276,10 +278,8 @@ class OffsetPoller:
         """Poll until cancelled, with backoff while the ledger is unavailable."""
         now_s = self._clock.monotonic_s()
         self._poll_states = [_PollState(now_s) for _ in self._progress]
-        failure_log, pause_s = (
-            _log.backoff("heads_not_read", 2 * _POLL_INTERVAL_S, _BACKOFF_MAX_S),
-            _POLL_INTERVAL_S,
-        )
+        failure_log = _log.backoff("heads_not_read", 2 * _POLL_INTERVAL_S, _BACKOFF_MAX_S)
+        pause_s = _POLL_INTERVAL_S
         while True:
             await asyncio.sleep(pause_s)
             try:

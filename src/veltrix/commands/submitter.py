@@ -105,7 +105,8 @@ class CommandSubmitter:
 
     def request_identity(self, request: HttpRequest, route: str, link: str | None = None) -> RequestIdentity:
         """Return the request's identity, generating an Idempotency-Key if the client sent none."""
-        key, is_generated = request.idempotency_key(), False
+        key = request.idempotency_key()
+        is_generated = False
         if key is None:
             key, is_generated = generate_key(self.random_bytes.token), True
         # `request.key` is the organizer's API key.

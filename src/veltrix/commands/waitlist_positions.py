@@ -56,10 +56,8 @@ class _CachedWaitlist:
         """Update the lists from a registration. Idempotent."""
         if registration.version < self.versions.get(registration.arrival, 0):
             return
-        is_waitlisted, waiting = (
-            registration.status is RegistrationStatus.WAITLISTED,
-            waiting_addons(registration),
-        )
+        is_waitlisted = registration.status is RegistrationStatus.WAITLISTED
+        waiting = waiting_addons(registration)
         if is_waitlisted or waiting or registration.arrival in self.versions:
             self.versions[registration.arrival] = registration.version
         for ticket in self.addons_by_registration.pop(registration.id, ()):

@@ -254,7 +254,8 @@ def _check_certificates(values: Values, section: str, tls: bool, tls_setting: st
 
 
 def _check_certificate_and_key(values: Values, section: str) -> Conflicts:
-    certificate, key = f"{section}.certificate_file", f"{section}.key_file"
+    certificate = f"{section}.certificate_file"
+    key = f"{section}.key_file"
     if (values[certificate] is None) != (values[key] is None):
         yield (certificate, key), "only one of them is given", "give both, or neither"
 

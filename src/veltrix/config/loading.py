@@ -169,7 +169,8 @@ def _read_password(section: str, values: dict[str, Any], origins: dict[str, Orig
 
     Setting both the password and the file is an error.
     """
-    key, file_key = f"{section}.password", f"{section}.password_file"
+    key = f"{section}.password"
+    file_key = f"{section}.password_file"
     path: Path = values[file_key]
     origin = origins[file_key]
 

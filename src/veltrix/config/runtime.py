@@ -41,7 +41,8 @@ def apply_assignments(
 
     `config` is the configuration without cluster settings; the result must not contradict it.
     """
-    values, problems = dict(current), list[Problem]()
+    values = dict(current)
+    problems = list[Problem]()
     for assignment in assignments:
         key, equals, text = (part.strip() for part in assignment.partition("="))
         problem = _key_problem(key, assignment if not equals else "")

@@ -281,7 +281,8 @@ def _first_decision(
     partition: int, rules_version: int, envelope: Envelope, offset: int, now_ms: int, decided: StepResult
 ) -> Decision:
     """Build the decision for a command seen for the first time. The caller adds the fact sequence numbers."""
-    body, first_fact = envelope.body, decided.facts[0] if decided.facts else None
+    body = envelope.body
+    first_fact = decided.facts[0] if decided.facts else None
     if decided.refusal is None:
         payload = getattr(body, "box", None)
         key_id = None if payload is None else payload.key_id
@@ -350,7 +351,8 @@ def unused_keys(envelope: Envelope) -> str | None:
     """Return the encryption key ids of a command that was not accepted, joined by `KEY_SEPARATOR`."""
     if envelope.box is None:
         return None
-    keys, body = [envelope.box.key_id], envelope.body
+    keys = [envelope.box.key_id]
+    body = envelope.body
     if isinstance(body, Register) and body.guests:
         keys += [guest.box.key_id for guest in body.guests if guest is not None]
     if isinstance(body, Register) and body.invoice:

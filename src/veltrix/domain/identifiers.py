@@ -54,7 +54,8 @@ class CommandIds:
 
     def of(self, key: str) -> str:
         """The id of the command with this key."""
-        digest, raw = self._digest.copy(), key.encode()
+        digest = self._digest.copy()
+        raw = key.encode()
         digest.update(len(raw).to_bytes(4, "big") + raw)
         return COMMAND + digest.hexdigest()
 

@@ -61,7 +61,8 @@ def _closest(wanted: str, offered: tuple[str, ...]) -> str | None:
     if wanted in offered:
         return wanted
     parts = _subtags(wanted)
-    best, best_score = None, (False, False, -1)
+    best = None
+    best_score = (False, False, -1)
     for tag in offered:
         offered_parts = _subtags(tag)
         if offered_parts[0] != parts[0]:

@@ -287,13 +287,15 @@ def _kind_of_change(entries: Sequence[Entry]) -> NoticeKind | None:
     Return None if the money only moved between tickets. A refund owed through a payment provider is not
     announced, because the refund and its own notice follow at once.
     """
-    change_by_pot, announced_minor = Counter[Pot](), 0
+    change_by_pot = Counter[Pot]()
+    announced_minor = 0
     for entry in entries:
         for pot, change_minor in ((entry.from_pot, -entry.amount_minor), (entry.to_pot, entry.amount_minor)):
             change_by_pot[pot] += change_minor
             if pot in _OWED_POTS and entry.source is not MoneySource.PROVIDER:
                 announced_minor += change_minor
-    kinds, owed_minor = {entry.kind for entry in entries}, sum(change_by_pot[pot] for pot in _OWED_POTS)
+    kinds = {entry.kind for entry in entries}
+    owed_minor = sum(change_by_pot[pot] for pot in _OWED_POTS)
     notices_by_priority = (
         (NoticeKind.REFUNDED, EntryKind.REFUND in kinds),
         (NoticeKind.REFUND_OWED, announced_minor > 0),
@@ -666,7 +668,8 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     fact_ticket = next((ticket for ticket in registration.seats if ticket.number == fact.seat), None)
     ticket = fact.seat
     if fact_ticket is not None and fact_ticket.addon is not UNSET:
-        kind, ticket = _ADDON_NOTICES.get(fact.kind), fact_ticket.addon.ticket
+        kind = _ADDON_NOTICES.get(fact.kind)
+        ticket = fact_ticket.addon.ticket
     else:
         kind = _ATTENDEE_NOTICES.get(fact.kind)
     # A hold lasts minutes while the contact decides or pays online. Attendees are not told of it.

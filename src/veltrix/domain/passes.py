@@ -82,10 +82,8 @@ def split_passes(spec: EventSpec, remaining: Registration, received: Registratio
         terms.visits for ticket in remaining.active_tickets() if (terms := _terms_of(spec, ticket))
     )
     staying_adjustment = max(state.more, -remaining_visits) if remaining_visits else 0
-    staying_uses, moving_uses = (
-        state.uses[: remaining_visits + staying_adjustment],
-        state.uses[remaining_visits + staying_adjustment :],
-    )
+    staying_uses = state.uses[: remaining_visits + staying_adjustment]
+    moving_uses = state.uses[remaining_visits + staying_adjustment :]
     received.card = Pass(
         moving_uses,
         state.more - staying_adjustment,
@@ -141,7 +139,8 @@ def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bo
 
 def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tuple[Ticket, ...]:
     """Return the tickets with their withdrawal fees: the price of the used visits, up to the amount paid."""
-    used_visits, all_visits = len(pass_state(registration).uses), total_visits(spec, registration)
+    used_visits = len(pass_state(registration).uses)
+    all_visits = total_visits(spec, registration)
     available_minor = registration.spendable_minor()
     tickets = list(registration.seats)
     for index, ticket in enumerate(tickets):

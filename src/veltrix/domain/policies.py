@@ -98,10 +98,8 @@ def is_offered(spec: EventSpec, category: TicketType, now_ms: int, channel: Sale
 
 
 def is_in_window(ticket_type: TicketType, now_ms: int, channel: SalesChannel) -> bool:
-    window, policy = (
-        ticket_type.window,
-        Policy.WITHDRAWAL if ticket_type.withdrawn else Policy.CATEGORY_WINDOW,
-    )
+    window = ticket_type.window
+    policy = Policy.WITHDRAWAL if ticket_type.withdrawn else Policy.CATEGORY_WINDOW
     return window is None or window.contains(now_ms) or policy in OVERRIDES[channel]
 
 

@@ -68,7 +68,8 @@ def _shifted_item(
     default_day_offset = is_night(shifted.time, period.starts_local)
     day_offset = (starts.date() - item_date(after, item)).days
     if not period.key and day_offset != default_day_offset:
-        shifted, day_offset = replace(shifted, day=item.day + day_offset), 0
+        shifted = replace(shifted, day=item.day + day_offset)
+        day_offset = 0
     if day_offset not in (0, 1) or shifted.day < 1:
         raise ValueError("the item would be on a date that its day does not have")
     if slot_row := item.slots:
@@ -137,7 +138,8 @@ def with_slots_shifted(before: EventSpec, spec: EventSpec) -> EventSpec:
         return spec
     shifts = {}
     for day_key in {row.day for row in spec.slot_rows}:
-        old, new = before.day(day_key) or before, spec.day(day_key) or spec
+        old = before.day(day_key) or before
+        new = spec.day(day_key) or spec
         shift = time_between(old.starts_local, new.starts_local)
         keeps_duration = shift == time_between(old.ends_local, new.ends_local)
         if keeps_duration and _slots_outside(spec, day_key) - _slots_outside(before, day_key):
@@ -168,7 +170,9 @@ def rescheduled_order(event: Event, order: Registration) -> Registration:
 
     Used tickets become valid again if the organizer chose that, and a bank transfer's deadline is recomputed.
     """
-    spec, rescheduling, after = event.spec, event.moves, copy(order)
+    spec = event.spec
+    rescheduling = event.moves
+    after = copy(order)
     after.seats = tuple(
         replace(ticket, checked_in_ms=None, visits=UNSET)
         if ticket.checked_in_ms is not None and ticket.checked_in_ms < rescheduling.revalidated_ms

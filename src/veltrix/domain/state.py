@@ -385,7 +385,8 @@ def _apply_restore(state: PartitionState, fact: Fact) -> EventState:
 
 
 def _put_event(state: PartitionState, event: Event) -> EventState:
-    event_state, capacities = state.events.get(event.id), pool_capacities(event.spec)
+    event_state = state.events.get(event.id)
+    capacities = pool_capacities(event.spec)
     if event_state is None:
         event_state = EventState(
             event, {key: Pool(capacity) for key, capacity in capacities.items()}, is_fully_loaded=True

@@ -368,7 +368,8 @@ def _add_payments(
     for funds in (*account.funds, *refunded_parts, *chargeback_parts):
         received[funds.payment] += funds.amount_minor
     for line in lines:
-        payment, payer = line.payment, line.payment.payer
+        payment = line.payment
+        payer = line.payment.payer
         if line.held_minor or line.refunded_minor:
             statement.payments.append(line)
         if belongs is None or belongs(account, Pot.OWED, "", payer, payer):

@@ -108,7 +108,8 @@ def must_queue(event: EventState, need: PoolDemand, free: Mapping[str, int] | No
         return False
     if free is None:
         free = event.free_seats()
-    strict, pools = _is_strict(event), {pool for pool, _ in need}
+    strict = _is_strict(event)
+    pools = {pool for pool, _ in need}
     if (
         event.has_slots and event.is_waitlist_checked
     ):  # any party that fits is waiting for a slot that has begun
@@ -161,7 +162,8 @@ def hold_s(
         return None
     if spec.payment is None:
         return None if spec.holds is None else spec.holds.ttl_s
-    payment, terms = registration.payment, spec.payment
+    payment = registration.payment
+    terms = spec.payment
     if payment is UNSET:
         return None
     if payment.method is PaymentMethod.TRANSFER and terms.transfer is not None:
@@ -319,7 +321,8 @@ def _has_begun(event: EventState, need: PoolDemand, now_ms: int) -> bool:
 
 
 def _may_promote(event: EventState, now_ms: int) -> bool:
-    status, waitlist = event.event.status, event.event.spec.waitlist
+    status = event.event.status
+    waitlist = event.event.spec.waitlist
     if now_ms >= event.event.spec.ends_ms():
         return False  # holds expire when the event ends, but the freed seats are useless
     if status is EventStatus.OPEN:
@@ -359,7 +362,8 @@ def _days_to_pay(event: EventState, registration: Registration) -> int | None:
 
 def _pay_until_ms(event: EventState, now_ms: int, days: int) -> int:
     """Return the payment deadline, which is no later than the start of an upcoming event."""
-    until_ms, starts_ms = now_ms + days * limits.PAYMENT_DAY_S * 1000, event.event.spec.starts_ms()
+    until_ms = now_ms + days * limits.PAYMENT_DAY_S * 1000
+    starts_ms = event.event.spec.starts_ms()
     return min(until_ms, starts_ms) if now_ms < starts_ms else until_ms
 
 

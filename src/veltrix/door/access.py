@@ -283,7 +283,8 @@ class DoorAccess:
     async def create(
         self, request: HttpRequest, key: ApiKey, body: DoorLinkIn, cached_event: CachedEvent
     ) -> Created[DoorLinkOut]:
-        event, now_ms = cached_event.event, self._ports.clock.now_ms()
+        event = cached_event.event
+        now_ms = self._ports.clock.now_ms()
         series = event.spec.series.id if body.all_dates and event.spec.series else ""
         dates = await self.dates_of(event.organizer, series)
         if not all(key.can_access_event(date.event) for date in dates):
@@ -454,7 +455,8 @@ class DoorAccess:
         existing = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
         if len(existing) == limits.DOOR_DEVICES_MAX:
             raise Problem("too_many_doors", params={"most": limits.DOOR_DEVICES_MAX})
-        secret, now_ms = self._new_secret(), self._ports.clock.now_ms()
+        secret = self._new_secret()
+        now_ms = self._ports.clock.now_ms()
         device = DoorDevice(
             name,
             lists,
@@ -566,7 +568,8 @@ class DoorAccess:
         return {ticket.seat: ticket.name for door_tickets in tickets for ticket in door_tickets}
 
     def _link_out(self, link: Record[DoorLink]) -> DoorLinkOut:
-        value, event = link.value, link.document.event
+        value = link.value
+        event = link.document.event
         url = f"{self._settings.current.base_url}/door/{event}/join/{value.secret}"
         until = format_timestamp(value.until_ms)
         return DoorLinkOut(

@@ -164,7 +164,8 @@ class DoorPaymentOperations:
         if body.terminal:
             raise invalid_body(FieldFault("/terminal", "wrong_value", {"expected": "false"}))
         request, cached_event = commands.request, commands.cached_event
-        terms, idempotency_key = cached_event.event.spec.payment, f"scan {body.scan_id}"
+        terms = cached_event.event.spec.payment
+        idempotency_key = f"scan {body.scan_id}"
         amount_minor = -body.amount_minor if body.undo else body.amount_minor
         payment = SharedPayment(
             "recordDoorPayment",

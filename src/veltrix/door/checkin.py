@@ -145,7 +145,8 @@ class CheckInOperations:
             require_scope(request.key, Scope.DOOR)  # other scopes must present the ticket code
             assert body.seat is not UNSET and body.holder is not UNSET, "checked before"
             return TicketClaim(body.seat, body.holder)
-        links, scan = self._links, parse_scan(body.ticket)
+        links = self._links
+        scan = parse_scan(body.ticket)
         claim = (
             await verify_ticket(links, self._queries, cached_event.event.id, scan.ticket)
             if scan.event in ("", cached_event.event.id)
@@ -155,7 +156,8 @@ class CheckInOperations:
             return claim
         problem = Problem("invalid_ticket")
         # Search only the organizer's own events, so that nothing is revealed about those of others.
-        queries, organizer = self._queries, cached_event.event.organizer
+        queries = self._queries
+        organizer = cached_event.event.organizer
         views = (
             [await queries.event(scan.event)]
             if scan.event
@@ -163,7 +165,8 @@ class CheckInOperations:
         )
         for view in filter(None, views):
             # Restores from backup skip holder versions; `floors` are the versions at which counting resumed.
-            other_event, floors = view.event, (1, *view.counters.holder_floors)
+            other_event = view.event
+            floors = (1, *view.counters.holder_floors)
             if (
                 other_event.organizer == organizer
                 and links.verify_ticket(other_event.id, scan.ticket, floors) is not None

@@ -97,7 +97,8 @@ class DoorCommands:
 
         A retry is compared with the first attempt by `content`, which defaults to the request body.
         """
-        submitter, gateway = self.submitter, self.submitter.gateway
+        submitter = self.submitter
+        gateway = self.submitter.gateway
         envelope = submitter.envelope(
             submitter.request_identity(self.request, self.route),
             self.cached_event,
@@ -126,11 +127,9 @@ class DoorCommands:
 
         Without an address, each sale counts as a distinct person.
         """
-        event, spec, register_id = (
-            self.cached_event.event,
-            self.cached_event.event.spec,
-            self.command_id("register"),
-        )
+        event = self.cached_event.event
+        spec = self.cached_event.event.spec
+        register_id = self.command_id("register")
         language = language_of(spec.title.default)
         name = name.strip() or texts(language, "documents")["door"]["nameless"]
         person = Person(name, cleaned_email(email) if email else "", language)
@@ -195,7 +194,8 @@ class DoorCommands:
         self, registration: Registration, index: int, list_key: str | None, *, undo: bool = False
     ) -> DecidedCommand:
         """Check in the ticket at this index of `registration.seats`, or undo that."""
-        caller, ticket = self.request.organizer_key.id, registration.seats[index]
+        caller = self.request.organizer_key.id
+        ticket = registration.seats[index]
         scan = CheckIn(ticket.number, ticket.holder, self.scan_id, undo=undo, list_key=list_key or UNSET)
         # Record the device or member that scanned. Ids with the prefix `KEY` are API keys and are left out.
         if not undo and not caller.startswith(KEY):

@@ -202,7 +202,8 @@ def _preview_cancellation(
 
 def _refundable(registration: Registration, numbers: tuple[int, ...]) -> Counter[MoneySource]:
     """Return the refundable door payments for these tickets by payment method, excluding retained fees."""
-    books, amounts = bookkeeper_of(registration), Counter[MoneySource]()
+    books = bookkeeper_of(registration)
+    amounts = Counter[MoneySource]()
     for position in books.refundable():
         source = books.payments[position.payment].source
         if position.seat in numbers and position.pot is not Pot.FEE and source in DOOR_SOURCES:

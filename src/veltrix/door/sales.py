@@ -215,7 +215,9 @@ class DoorSaleOperations:
         a sale was made under older rules or rebooked from another occurrence. Payments that moved with a
         rebooking count as taken by another cashier.
         """
-        caller, seller, cashiers = request.organizer_key.id, None, set[str | None]()
+        caller = request.organizer_key.id
+        seller = None
+        cashiers = set[str | None]()
         async for decision, numbered in history_of(self._queries, cached_event.event.id, registration.person):
             if numbered is None or decision.subject != registration.id:
                 continue
@@ -248,7 +250,8 @@ class DoorSaleOperations:
         self, request: HttpRequest, cached_event: CachedEvent, registration: Registration
     ) -> DoorSaleOut:
         statement = statement_of(cached_event.event, registration)
-        rights, last_line = await self._rights(request, cached_event, registration), statement.reversible
+        rights = await self._rights(request, cached_event, registration)
+        last_line = statement.reversible
         if last_line and last_line.payment.source not in DOOR_SOURCES:
             last_line = None
         tickets = [ticket for ticket in (await self._tickets.tickets_of([registration]))[0] if ticket.code]

@@ -50,7 +50,8 @@ class DoorSummaryOperations:
         addons = {
             ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is not None
         }
-        sees_all_devices, ticket_numbers = has_scope(key, Scope.READ), set[int]()
+        sees_all_devices = has_scope(key, Scope.READ)
+        ticket_numbers = set[int]()
         movements: _Movements = []
         async for journal_row in self._journal.scan(RowFilter(event.organizer, events=frozenset({event.id}))):
             row = journal_row.row
@@ -83,7 +84,8 @@ def _totals(movements: _Movements, ticket_numbers: set[int]) -> Iterator[DoorTot
             (journal_row, entry)
         )
     for group in groups.values():
-        first_row, entries = group[0][0], [entry for _, entry in group]
+        first_row = group[0][0]
+        entries = [entry for _, entry in group]
         day, source, kind = entries[0].day, entries[0].source, entries[0].kind
         yield DoorTotal(
             *(first_row.device, day, first_row.currency, source, kind, format_timestamp(first_row.at_ms)),

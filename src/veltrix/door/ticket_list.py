@@ -180,7 +180,8 @@ class DoorListOperations:
     )
     async def list_tickets(self, query: Query, cached_event: CachedEvent) -> DoorList:
         """A page of tickets, or those that changed since the last request."""
-        event, limit = cached_event.event.id, page_size(query)
+        event = cached_event.event.id
+        limit = page_size(query)
         cache = self._cache_for(event)
         await cache.initialize()
         arrival, seq = _parse_cursor(parse_cursor(query, "door", event, str), cache.last)
@@ -308,10 +309,8 @@ class DoorTicketReader:
                 ticket.due_minor or ticket.cash_minor for ticket in tickets
             ):
                 occurrences = await self._booked_occurrences.occurrences_of(registration)
-                dates_due_minor, dates_cash_minor = (
-                    total_amount_due(occurrences),
-                    total_reversible_cash(occurrences),
-                )
+                dates_due_minor = total_amount_due(occurrences)
+                dates_cash_minor = total_reversible_cash(occurrences)
                 for ticket in tickets:
                     if dates_cash_minor > ticket.cash_minor > 0:
                         ticket.dates_cash_minor = dates_cash_minor

@@ -180,7 +180,8 @@ def changes_of(numbered_fact: NumberedFact) -> list[FactChange]:
 
     Queued webhooks refer to a change by its position in this list, so new kinds must be appended.
     """
-    fact, registration = numbered_fact.fact, numbered_fact.fact.registration
+    fact = numbered_fact.fact
+    registration = numbered_fact.fact.registration
     if registration is None:
         spec = None if fact.event_after is None else fact.event_after.spec
         sends_no_webhook = fact.kind in (FactKind.EVENT_REMINDED, FactKind.EVENT_RESTORED)
@@ -210,7 +211,8 @@ def _refund_changes(numbered_fact: NumberedFact, account: Account) -> Iterator[F
     """
     if not account.refunds:
         return
-    fact, refund = numbered_fact.fact, account.refunds[-1]
+    fact = numbered_fact.fact
+    refund = account.refunds[-1]
     has_just_ended = refund.at_ms == numbered_fact.log_time_ms
     if refund.status is RefundStatus.FAILED:
         if fact.reason == REFUND_FAILED or (fact.reason == REFUND_PROGRESS and has_just_ended):
@@ -226,7 +228,8 @@ def _refund_changes(numbered_fact: NumberedFact, account: Account) -> Iterator[F
 
 def encode_fact_change(numbered_fact: NumberedFact, position: int, base_url: str) -> bytes:
     """Encode the webhook body for the change at the 1-based `position` in `changes_of(numbered)`."""
-    change, fact = changes_of(numbered_fact)[position - 1], public_fact(numbered_fact, base_url)
+    change = changes_of(numbered_fact)[position - 1]
+    fact = public_fact(numbered_fact, base_url)
     registration = numbered_fact.fact.registration
     data = ChangeData(fact.data.organizer, fact.data.event, fact.data.registration, fact.data.event_after)
     if registration is None:

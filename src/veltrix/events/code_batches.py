@@ -132,7 +132,8 @@ class AccessCodeOperations:
         )
         if uses_left is not None and uses_left <= 0:
             raise Problem(Refusal.ACCESS_CODE_USED_UP.value)
-        prices, locked = [], locked_ticket_types(cached_event.event.spec)
+        prices = []
+        locked = locked_ticket_types(cached_event.event.spec)
         for ticket_type in cached_event.event.spec.categories:
             needs_code = ticket_type.hidden or ticket_type.key in locked
             if code.unlocks((ticket_type.key,)) if needs_code else code.applies_to((ticket_type.key,)):

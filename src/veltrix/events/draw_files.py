@@ -50,7 +50,9 @@ class _File(NamedTuple):
 
 def draw_proof(event: Event, now_ms: int, beacon_public_key: str) -> DrawProof:
     """Return the public proof of an event's draw. Raises `Problem` not_found if it has no draw."""
-    draw, progress, phase = event.spec.draw, event.draw, event.draw_phase(now_ms)
+    draw = event.spec.draw
+    progress = event.draw
+    phase = event.draw_phase(now_ms)
     if not draw or phase is None:
         raise Problem("not_found")
     proof = DrawProof(

@@ -135,7 +135,8 @@ class DrawWorker:
 
     def _start_due(self, tasks: asyncio.TaskGroup) -> float:
         """Start the steps that are due, and return the seconds until the next check."""
-        now_ms, overdue_ms = self._clock.now_ms(), 0
+        now_ms = self._clock.now_ms()
+        overdue_ms = 0
         sleep_s = limits.DRAW_POLL_S if self._pending else limits.DRAW_SCAN_S
         for event_id, pending in self._pending.items():
             if not pending.awaits_organizer:
@@ -191,7 +192,8 @@ class DrawWorker:
 
         The command id includes the time, so that a command refused as too early is decided anew on retry.
         """
-        event, now_ms = cached.event, self._clock.now_ms()
+        event = cached.event
+        now_ms = self._clock.now_ms()
         attempt_id = command_id((event.organizer, KIND_OF[type(command)], event.id, "system", str(now_ms)))
         envelope = Envelope(attempt_id, event.organizer, event.id, command, Actor.SYSTEM, now_ms, "")
         outcome = await self._gateway.append_and_wait(envelope, cached.partition, limits.WAIT_MAX_S, "")

@@ -279,7 +279,8 @@ class EventOperations:
             if value not in allowed:
                 raise invalid_query(name, "no_choice")
         metadata_filter = parse_metadata_filter(query)
-        organizer, series = request.organizer_key.organizer, query.get("series", "")
+        organizer = request.organizer_key.organizer
+        series = query.get("series", "")
         candidates = await (
             self._load_by_series(request.organizer_key, series) if series else self._load_all(organizer)
         )
@@ -291,7 +292,8 @@ class EventOperations:
         if order != "id":
             views.sort(key=lambda view: view.event.spec.starts_ms(), reverse=order == "-start")
         if metadata_filter is not None:
-            key, text = metadata_filter[0], fold_name(metadata_filter[1])
+            key = metadata_filter[0]
+            text = fold_name(metadata_filter[1])
             views = [view for view in views if fold_name(dict(view.event.spec.metadata).get(key, "")) == text]
         metadata_hash = (
             "" if metadata_filter is None else hashlib.sha256(query["metadata"].encode()).hexdigest()
@@ -312,7 +314,8 @@ class EventOperations:
     async def _load_by_series(self, key: ApiKey, series: str) -> list[EventView]:
         """The occurrences of a series; for "none", the events that are in no series visible to the key. Other
         events are not loaded."""
-        queries, organizer = self._queries, key.organizer
+        queries = self._queries
+        organizer = key.organizer
         series_by_event = await self._series_reader.series_ids_by_event(organizer)
         if series == "none":
             series_by_event = {
@@ -448,10 +451,8 @@ class EventOperations:
             faults += faults_in_body(check_entered_draw(event, spec, self._clock.now_ms()), merged_body)
         faults = faults or faults_in_body(check_booked_slots(event.spec, spec, view.slots_taken), merged_body)
         if not faults and spec.hall != event.spec.hall:
-            taken_seats, taken_by_pool = (
-                await self._queries.taken_seats(event.id),
-                {pool.key: pool.taken for pool in view.pools},
-            )
+            taken_seats = await self._queries.taken_seats(event.id)
+            taken_by_pool = {pool.key: pool.taken for pool in view.pools}
             faults = faults_in_body(
                 check_taken_seats(event.spec, spec, taken_seats, taken_by_pool), merged_body
             )

@@ -46,7 +46,8 @@ class _EditableList:
     example: Json
 
     def operation(self, method: str) -> Operation:
-        verb, is_change = _VERBS[method], method != "GET"
+        verb = _VERBS[method]
+        is_change = method != "GET"
         path = "/v1/events/{event}/" + self.field.replace("_", "-")
         bodies = {
             "POST": (BodySchema(self.request_type, example=self.example),),

@@ -99,7 +99,8 @@ class SeatAvailability:
     async def common_occupancy(self, events: Sequence[Event]) -> Occupancy:
         """The first event's plan, in which a seat is free only if it is free at all these events."""
         snapshots = [await self._snapshot(event) for event in events]
-        hall, plans = snapshots[0].hall, {snapshot.hall for snapshot in snapshots}
+        hall = snapshots[0].hall
+        plans = {snapshot.hall for snapshot in snapshots}
         taken = set[str]().union(*(snapshot.taken for snapshot in snapshots))
         unavailable = (
             key
@@ -109,7 +110,8 @@ class SeatAvailability:
         return Occupancy(hall, unavailable)
 
     async def _snapshot(self, event: Event) -> _Snapshot:
-        hall, key = hall_of(event.spec), (event.id, event.version)
+        hall = hall_of(event.spec)
+        key = (event.id, event.version)
         if hall is None:
             return _Snapshot(Hall(()), frozenset(), 0)
         entry = self._entries[key] = self._entries.pop(key, _CacheEntry())

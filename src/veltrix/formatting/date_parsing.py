@@ -150,7 +150,9 @@ def parse_clock(text: str) -> time | None:
     match = _CLOCK.fullmatch(plain_text(text).lower().replace(" ", ""))
     if match is None:
         return None
-    hour, minute, am_pm = int(match[1]), int(match[2] or 0), match[3]
+    hour = int(match[1])
+    minute = int(match[2] or 0)
+    am_pm = match[3]
     if (hour, minute) > ((12, 59) if am_pm else (24, 0)):
         return None
     return time(hour % 12 + 12 * (am_pm == "p") if am_pm else hour % 24, minute)

@@ -201,10 +201,8 @@ def _strip_decoration(text: str) -> str:
     text = text.lstrip(_LEADING_PUNCTUATION).rstrip(_TRAILING_PUNCTUATION)
     named = _WITH_DISPLAY_NAME.fullmatch(text)
     if named is not None:
-        name, text = (
-            named[1].lstrip(_LEADING_PUNCTUATION).rstrip(_TRAILING_PUNCTUATION),
-            _strip_decoration(named[2]),
-        )
+        name = named[1].lstrip(_LEADING_PUNCTUATION).rstrip(_TRAILING_PUNCTUATION)
+        text = _strip_decoration(named[2])
         if "@" in name and name.lower() != text.lower():
             raise InvalidAddress("email_with_two_ats")  # it is not clear which one is meant
     if text[:7].lower() == "mailto:":

@@ -46,7 +46,10 @@ def change_text(
     rescheduled, the first of them is shown instead of the event's overall time.
     """
     words = texts(fmt.language, "pages")["announcement"]
-    headlines, previous, notes, has_new_place = [], [], [], False
+    headlines = []
+    previous = []
+    notes = []
+    has_new_place = False
     for change in changes:
         is_place = change.aspect is ChangeAspect.PLACE
         old, new = _places(change, spec, locale, fmt) if is_place else _times(change, spec, fmt)

@@ -111,7 +111,8 @@ def format_time_span(starts_ms: int, ends_ms: int, zone: str, language: str) -> 
     offset.
     """
     starts, ends = local_datetime(starts_ms, zone), local_datetime(ends_ms, zone)
-    same_day, same_offset = starts.date() == ends.date(), starts.utcoffset() == ends.utcoffset()
+    same_day = starts.date() == ends.date()
+    same_offset = starts.utcoffset() == ends.utcoffset()
     if same_day and same_offset:
         patterns = _patterns(language)
         return str(
@@ -121,7 +122,8 @@ def format_time_span(starts_ms: int, ends_ms: int, zone: str, language: str) -> 
         )
     first, last = _clock(starts, language), _clock(ends, language)
     if not same_offset:
-        first, last = f"{first} ({_offset(starts)})", f"{last} ({_offset(ends)})"
+        first = f"{first} ({_offset(starts)})"
+        last = f"{last} ({_offset(ends)})"
     until = last if same_day else _join_day_and_time(_weekday_and_day(ends, language), last, language)
     return f"{_join_day_and_time(_weekday_and_day(starts, language), first, language)} – {until}"
 

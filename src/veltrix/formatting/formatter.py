@@ -101,7 +101,8 @@ class Formatter:
         An overnight event belongs to the day on which it starts.
         """
         start = _local(starts, zone)
-        first, last = start.date(), _last_day(start, _local(ends, zone))
+        first = start.date()
+        last = _last_day(start, _local(ends, zone))
         if first == last:
             return self.day(first, zone, weekday=weekday)
         year = self._needs_year(first, zone) or self._needs_year(last, zone)
@@ -143,10 +144,8 @@ class Formatter:
         last_day = (end - _MINUTE).date() if whole_day else end.date()
         days_left = (last_day - now.date()).days
         if not self.read_later and days_left in (0, 1):
-            day, phrase = (
-                self._words["tomorrow" if days_left else "today"],
-                "near_day" if whole_day else "near_time",
-            )
+            day = self._words["tomorrow" if days_left else "today"]
+            phrase = "near_day" if whole_day else "near_time"
         else:
             day, phrase = self.day(last_day, zone), "day" if whole_day else "time"
         return str(phrases[phrase].format(day=day, clock=self._clock(end)))

@@ -61,7 +61,8 @@ def calendar_slots(
     entry. If the schedule has only slots, the first ticket uses the event's own UID.
     """
     ticket_numbers = (entry.seat.number for entry in schedule if not entry.seat.addon)
-    main_ticket_number, entries = min(ticket_numbers, default=0) if slots_span(schedule) else 0, []
+    main_ticket_number = min(ticket_numbers, default=0) if slots_span(schedule) else 0
+    entries = []
     for period, ticket, slot in schedule:
         if slot is not None:
             slot_spec = replace(

@@ -64,13 +64,16 @@ def list_markers(lines: Sequence[str]) -> list[Marker | None]:
     """
     markers: list[Marker | None] = []
     last_markers: dict[str, dict[int, tuple[Marker, int]]] = {}
-    section, previous = 0, None
+    section = 0
+    previous = None
     for line in lines:
-        marker, indent = _parse_marker(line.strip(), last_markers), indentation(line)
+        marker = _parse_marker(line.strip(), last_markers)
+        indent = indentation(line)
         markers.append(marker)
         if marker is None:
             if line.strip() and indent < 2:
-                section, previous = section + 1, None
+                section = section + 1
+                previous = None
             continue
         last_by_indent = last_markers.setdefault(marker.style, {})
         sibling, sibling_section = last_by_indent.get(indent) or last_by_indent.get(indent + 1) or (None, -1)
@@ -113,7 +116,9 @@ def _parse_marker(line: str, last_markers: dict[str, dict[int, tuple[Marker, int
     item = _ITEM.fullmatch(line)
     if item is None:
         return None
-    label, text, number = line[: item.start("gap")], item["text"], item["number"]
+    label = line[: item.start("gap")]
+    text = item["text"]
+    number = item["number"]
     pasted = "\t" in item["gap"] or len(item["gap"]) > 2
     if number is None:
         if text.startswith(label) and not item["gap"]:  # a decoration such as "•••"

@@ -72,7 +72,8 @@ def format_date(
     style: Literal["short", "spoken", "formal"] = "spoken",
 ) -> str:
     """Format a date with the selected parts. `month=False` takes effect only with a house style."""
-    locale, house = babel_locale(language), _HOUSE_STYLES.get(language.partition("-")[0])
+    locale = babel_locale(language)
+    house = _HOUSE_STYLES.get(language.partition("-")[0])
     skeletons = locale.datetime_skeletons
     if house and (language in _HOUSE_STYLES or str(skeletons["MMMMd"]).startswith("d")):
         pattern = (house.formal_weekday if style == "formal" else house.weekday) * weekday

@@ -53,7 +53,8 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bo
     if spec.sells_passes:
         return card
     schedule = describe_days(spec.days, spec.time_zone, fmt, is_cancelled=is_cancelled)
-    when, starts_ms = event_time(spec, fmt), spec.starts_ms()
+    when = event_time(spec, fmt)
+    starts_ms = spec.starts_ms()
     # Only an event with non-consecutive days has `tiles` (calendar icons). Show its first or next day.
     if schedule and schedule.tiles:
         days = spec.coming_days(fmt.now_ms) if schedule.has_begun else spec.scheduled_days()
@@ -83,10 +84,12 @@ def dates_card(
     """The card of one or more dates, each with its URL, the earliest first. `details` names the reserved
     seats and the add-ons of each date."""
     cards = [event_card(spec, fmt.language, fmt) for spec, _ in dates]
-    first, spec = cards[0], dates[0][0]
+    first = cards[0]
+    spec = dates[0][0]
     if len(cards) == 1 and not any(details):
         return first
-    titles, venues = dict.fromkeys(card.title for card in cards), {card.venue for card in cards}
+    titles = dict.fromkeys(card.title for card in cards)
+    venues = {card.venue for card in cards}
     shared = first._replace(title=", ".join(titles), date_count=len(cards))
     slots = {_weekly_slot(other) for other, _ in dates}
     if len(titles) == len(venues) == len(slots) == 1 and None not in slots and not any(details):
@@ -130,7 +133,8 @@ def _start(spec: EventSpec) -> datetime:
 
 def _weekly_slot(spec: EventSpec) -> tuple[object, ...] | None:
     """Return a key that is equal for dates with the same weekday and hours, or None for a multi-day date."""
-    start, end = _start(spec), local_datetime(spec.ends_ms(), spec.time_zone)
+    start = _start(spec)
+    end = local_datetime(spec.ends_ms(), spec.time_zone)
     offset = start.utcoffset() if may_attend_remotely(spec) else None
     return (start.weekday(), start.time(), end.time(), offset) if start.date() == end.date() else None
 

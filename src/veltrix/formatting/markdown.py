@@ -60,7 +60,8 @@ def _resolve_references(text: str) -> str:
 
 def _to_html(block: Block) -> str:
     if isinstance(block, ItemList):
-        items, first = "".join(map(_item_to_html, block.items)), block.items[0].marker
+        items = "".join(map(_item_to_html, block.items))
+        first = block.items[0].marker
         if first.number is None:
             return f"<ul>{items}</ul>"
         style = "" if first.style == "1" else f' type="{first.style}"'

@@ -77,7 +77,8 @@ class _Parser:
     def parse(self) -> list[Block]:
         position = 0
         while position < len(self._lines):
-            line, marker = self._stripped[position], self._markers[position]
+            line = self._stripped[position]
+            marker = self._markers[position]
             end = position + 1
             if not line:
                 self._paragraph = None
@@ -160,7 +161,8 @@ class _Parser:
         if _FENCE.fullmatch(line):
             fence = line[: len(line) - len(line.lstrip(line[0]))]
             if self._last_position.get(fence, 0) > start:
-                end, indent = self._stripped.index(fence, start + 1), indentation(self._lines[start])
+                end = self._stripped.index(fence, start + 1)
+                indent = indentation(self._lines[start])
                 code = [
                     text[min(indent, len(text) - len(text.lstrip())) :]
                     for text in self._lines[start + 1 : end]

@@ -64,7 +64,8 @@ def inline_to_html(lines: Sequence[str]) -> str:
 
 
 def inline_to_text(lines: Sequence[str]) -> str:
-    parts, link_start = list[str](), 0
+    parts = list[str]()
+    link_start = 0
     for kind, value in _events(lines):
         if kind == "link":
             link_start = len(parts)
@@ -81,7 +82,8 @@ def _events(lines: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Yield parser events as (kind, value). Images become links, so that nothing loads from other sites."""
     source = "\n".join(_LINE_START + _escape_text(line.translate(_REMOVE_PLACEHOLDERS)) for line in lines)
     events: Iterator[Any] = pyromark.events(source, options=pyromark.Options.ENABLE_STRIKETHROUGH)
-    links, previous_kind = list[str](), ""
+    links = list[str]()
+    previous_kind = ""
     for event in events:
         kind, value = _variant(event)
         if kind in ("Text", "Code", "InlineHtml"):
@@ -149,7 +151,8 @@ def _escape_text(line: str) -> str:
 
 def _link_addresses(text: str) -> str:
     """The text as HTML, with its URLs and e-mail addresses as links."""
-    parts, end = list[str](), 0
+    parts = list[str]()
+    end = 0
     for match in _ADDRESS.finditer(text):
         address = match[0].rstrip(_TRAILING_PUNCTUATION)
         if "(" not in address:

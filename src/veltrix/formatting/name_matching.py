@@ -100,7 +100,8 @@ def last_name_sort_key(name: str) -> tuple[str, str]:
         while len(words) > 1 and words[-1].rstrip(".").lower() in _NAME_SUFFIXES:
             words.pop()
         # Skip the given names, and then lower-case particles such as "van".
-        start, last_index = 1, len(words) - 1
+        start = 1
+        last_index = len(words) - 1
         while start < last_index and not words[start].islower():
             start += 1
         while start < last_index and words[start].islower():

@@ -171,7 +171,9 @@ def _parse_cached(text: str) -> ParsedNumber | None:
     match = _DIGITS.search(text)
     if match is None:
         return None
-    digits, prefix, suffix = match.group().rstrip(" '"), text[: match.start()], text[match.end() :]
+    digits = match.group().rstrip(" '")
+    prefix = text[: match.start()]
+    suffix = text[match.end() :]
     words = (prefix + " " + suffix).casefold()
     negative = "-" in words or ("(" in prefix and ")" in suffix)
     if re.search(r"\d", words) or words.count("-") > 1:
@@ -180,7 +182,8 @@ def _parse_cached(text: str) -> ParsedNumber | None:
     for point, pattern in _PATTERNS.items():
         reading = pattern.fullmatch(digits)
         if reading is not None:
-            whole, fraction = re.sub(r"\D", "", reading["whole"] or ""), reading["rest"] or ""
+            whole = re.sub(r"\D", "", reading["whole"] or "")
+            fraction = reading["rest"] or ""
             value = Decimal(f"{whole or '0'}.{fraction}")
             readings[point] = -value if negative else value
     other_words = [word.strip(".:") for word in re.split(r"[-+() ]+", words)]

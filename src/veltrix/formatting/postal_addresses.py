@@ -47,9 +47,11 @@ def needs_postcode(country: str) -> bool:
 
 def normalize_postcode(typed: str, country: str) -> str:
     """Normalize a postcode: `n11aa` to `N1 1AA`, `00950` to `00-950`, `D-20457` to `20457`."""
-    rules, plain = _rules(country), " ".join(typed.split())
+    rules = _rules(country)
+    plain = " ".join(typed.split())
     # In the country data, `zip` is the postcode pattern and `zipex` a list of examples.
-    pattern, compact = rules.get("zip"), "".join(filter(str.isalnum, plain)).upper()
+    pattern = rules.get("zip")
+    compact = "".join(filter(str.isalnum, plain)).upper()
     if not pattern:
         return plain
     if plain.upper() != compact and re.fullmatch(pattern, plain.upper()):
@@ -66,7 +68,8 @@ def normalize_postcode(typed: str, country: str) -> str:
 def address_lines(address: PostalAddress) -> list[str]:
     """The lines between the name and the country."""
     code = normalize_postcode(address.postal_code, address.country)
-    rules, city = _rules(address.country), address.city.strip()
+    rules = _rules(address.country)
+    city = address.city.strip()
     values = {"A": address.street.strip(), "C": city, "S": _region(address, code), "Z": code}
     is_local = _EAST_ASIAN.search(address.street + city) is not None
     # `fmt` is the layout for the local script, and `lfmt` the layout for Latin script.
@@ -116,7 +119,8 @@ def _fill(line: str, values: Mapping[str, str]) -> str:
 
 def _region(address: PostalAddress, code: str) -> str:
     """Return the region to print, or "" if the city already includes it, as in `San Francisco, CA`."""
-    rules, region = _rules(address.country), address.region.strip()
+    rules = _rules(address.country)
+    region = address.region.strip()
     if address.country not in _REGION_BY_POSTCODE:
         return "" if fold_name(region) == fold_name(address.city) else region
     # The country data lists the regions' abbreviations, names and postcode patterns, separated by "~".

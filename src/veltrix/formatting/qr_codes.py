@@ -103,7 +103,8 @@ class QrCode(NamedTuple):
 
     def svg(self, border_modules: int = 2) -> str:
         """The code as SVG without styles or scripts, which the pages' security policy would block."""
-        width, octets = _row_octets(self.modules), self.octets
+        width = _row_octets(self.modules)
+        octets = self.octets
         strokes, row_ends = _svg_strokes(width)
         commands = [strokes[octet] for octet in octets]
         commands[width - 1 :: width] = [row_ends[octet] for octet in octets[width - 1 :: width]]
@@ -141,7 +142,8 @@ def poster_qr_file(url: str, file_format: str, png_module_pixels: int) -> bytes:
     Paper gets creased and the download is rare, so this code has the best mask, and the strongest error
     correction that fits its size.
     """
-    file, code = io.BytesIO(), segno.make_qr(url, error=ERROR_CORRECTION_LEVEL)
+    file = io.BytesIO()
+    code = segno.make_qr(url, error=ERROR_CORRECTION_LEVEL)
     if file_format == "svg":
         code.save(file, kind="svg", xmldecl=False, omitsize=True, light="#fff")
     else:
@@ -199,7 +201,8 @@ def _png_frame(modules: int) -> tuple[Callable[[bytes], tuple[bytes, ...]], byte
 
     Each row starts with its filter type. A module is several rows high, and the later rows repeat the first.
     """
-    size, step = (modules + 1) // 2, MODULE_PIXELS * _row_octets(modules)
+    size = (modules + 1) // 2
+    step = MODULE_PIXELS * _row_octets(modules)
     margin = b"\xff" * (QUIET_MODULES // 2)
     start = b"\0" + margin
     end = margin + (bytes([_PNG_FILTER_UP]) + bytes(size + 2 * len(margin))) * (MODULE_PIXELS - 1)
@@ -224,7 +227,9 @@ def _encode(text: str) -> tuple[_Mode, int, int, int]:
     data = text.encode()
     if not _ALPHANUMERIC.fullmatch(text):
         return _BYTE_MODE, len(data), int.from_bytes(data), 8 * len(data)
-    values, bits, base = data.translate(_ALPHABET_VALUES), 0, len(ALPHABET)
+    values = data.translate(_ALPHABET_VALUES)
+    bits = 0
+    base = len(ALPHABET)
     for first, second in zip(values[::2], values[1::2], strict=False):
         bits = bits << 11 | first * base + second
     pairs, odd = divmod(len(data), 2)
@@ -271,7 +276,9 @@ class _BlankTicket(NamedTuple):
 
 @lru_cache(maxsize=64)
 def _blank_ticket(base_url: str, event: str, ticket_length: int) -> _BlankTicket | None:
-    url_start, zero, prefix = ticket_url(base_url, event, ""), "0", ""
+    url_start = ticket_url(base_url, event, "")
+    zero = "0"
+    prefix = ""
     if not _ALPHANUMERIC.fullmatch(url_start):
         zero = prefix = "\0"
     elif len(url_start) % 2:  # characters are encoded in pairs, and one pair spans URL and ticket
@@ -294,7 +301,8 @@ def _flipped_modules(version: int, index: int) -> list[int]:
         data[index] = word
         return int.from_bytes(_draw(version, bytes(data)).octets)
 
-    table, blank = [0], picture(0)
+    table = [0]
+    blank = picture(0)
     for bit in range(8):
         flipped = picture(1 << bit) ^ blank
         table += [lower ^ flipped for lower in table]
@@ -309,14 +317,15 @@ def _padded(bits: int, length: int, capacity: int) -> bytes:
 
 def _codewords(data: bytes, blocks: Blocks) -> bytes:
     """The data and its error correction, each interleaved block by block."""
-    count, shortest, start = len(blocks.data), blocks.data[0], 0
-    interleaved, last_words, correction = (
-        bytearray(count * shortest),
-        b"",
-        bytearray(count * blocks.correction),
-    )
+    count = len(blocks.data)
+    shortest = blocks.data[0]
+    start = 0
+    interleaved = bytearray(count * shortest)
+    last_words = b""
+    correction = bytearray(count * blocks.correction)
     for index, size in enumerate(blocks.data):
-        block, start = data[start : start + size], start + size
+        block = data[start : start + size]
+        start = start + size
         interleaved[index::count] = block[:shortest]
         last_words += block[shortest:]
         correction[index::count] = _error_correction(block, blocks.correction)
@@ -326,7 +335,9 @@ def _codewords(data: bytes, blocks: Blocks) -> bytes:
 @lru_cache(maxsize=64)  # the bank transfers to an account differ only in their last blocks
 def _error_correction(block: bytes, size: int) -> bytes:
     """The `size` Reed-Solomon codewords of a block."""
-    multiples, remainder, shift = _generator_multiples(size), 0, 8 * size - 8
+    multiples = _generator_multiples(size)
+    remainder = 0
+    shift = 8 * size - 8
     for word in block:
         first = remainder >> shift
         remainder = (remainder ^ first << shift) << 8 ^ multiples[first ^ word]
@@ -390,7 +401,8 @@ class _Layout(NamedTuple):
 @cache
 def _layout(version: int) -> _Layout:
     code = _encode_with_segno("a", version)
-    side, places = len(code.matrix), list(_data_modules(code))
+    side = len(code.matrix)
+    places = list(_data_modules(code))
     mask = "".join(str(1 - (row // 2 + column // 3) % 2) for row, column in places)  # formula of `MASK`
     targets = [8 * _row_octets(side) * row + column for row, column in places]
     digits = _digits_of(code.matrix)
@@ -402,14 +414,16 @@ def _data_modules(code: segno.QRCode) -> Iterator[tuple[int, int]]:
     function patterns."""
     kinds = [list(row) for row in code.matrix_iter(border=0, verbose=True)]
     side = len(kinds)
-    upwards, column = True, side - 1
+    upwards = True
+    column = side - 1
     while column > 0:
         column -= column == _TIMING_COLUMN
         for row in reversed(range(side)) if upwards else range(side):
             for x in (column, column - 1):
                 if kinds[row][x] in _DATA_MODULE_TYPES or (row, x) == (_FORMAT_ROW, side - _FORMAT_ROW - 1):
                     yield row, x
-        upwards, column = not upwards, column - 2
+        upwards = not upwards
+        column = column - 2
 
 
 def _runs(targets: Sequence[int], start: int) -> Iterator[tuple[slice, slice]]:

@@ -18,7 +18,8 @@ _FULL_PERCENT = 100
 
 def refund_terms(promised: Sequence[PromisedRefund], now_ms: int, zone: str, language: str) -> str:
     """The refund steps that still apply, each with its deadline. Empty if no refund was promised."""
-    page_texts, fmt = texts(language, "pages"), Formatter(language, now_ms, read_later=True)
+    page_texts = texts(language, "pages")
+    fmt = Formatter(language, now_ms, read_later=True)
     steps = [
         page_texts["policy_full" if step.percent == _FULL_PERCENT else "policy_part"].format(
             percent=format_percent(step.percent * 100, language), deadline=fmt.deadline(step.until_ms, zone)
@@ -35,7 +36,8 @@ def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, l
     If a change of time or venue entitles the buyer to a full refund, that offer comes first, followed by the
     regular refund deadlines that end after it.
     """
-    promised, zone = usable_terms(spec, registration) if registration.payment else (), spec.time_zone
+    promised = usable_terms(spec, registration) if registration.payment else ()
+    zone = spec.time_zone
     offer = full_refund_for(spec, registration, now_ms)
     if offer is None:
         return refund_terms(promised, now_ms, zone, language)

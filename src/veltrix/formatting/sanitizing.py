@@ -200,10 +200,13 @@ def _effective_chars(
     hyphens: bool,
 ) -> Iterator[str]:
     """The characters of an invisible run that have an effect between `previous_char` and `next_char`."""
-    text, last_kept, tags_end = run[0], "", 0
+    text = run[0]
+    last_kept = ""
+    tags_end = 0
     if previous_char == _FLAG and (tags := _FLAG_TAGS.match(text)):
         yield tags[0]
-        last_kept, tags_end = _FLAG, tags.end()
+        last_kept = _FLAG
+        tags_end = tags.end()
     has_joiner = False
     for position, char in enumerate(text[tags_end:], start=run.start() + tags_end):
         if char in _DIRECTION_MARKS:

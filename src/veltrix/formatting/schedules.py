@@ -50,7 +50,8 @@ def describe_days(
     scheduled = [day for day in days if not day.cancelled]
     if not scheduled:
         return None
-    words, count = texts(fmt.language, "formats")["days"], len(scheduled)
+    words = texts(fmt.language, "formats")["days"]
+    count = len(scheduled)
     dates = [date.fromisoformat(day.starts_local[:10]) for day in scheduled]
     ((hours, _),) = Counter(_hours(day, zone, fmt) for day in scheduled).most_common(1)
     notes = [note for day in days if (note := _note(day, hours, zone, fmt))]
@@ -76,7 +77,8 @@ def describe_days(
 
 def list_days(days: Sequence[Day], zone: str, fmt: Formatter) -> str:
     """One line for a printed ticket: the hours and the dates, or a summary of many. Empty without days."""
-    schedule, scheduled = describe_days(days, zone, fmt), [day for day in days if not day.cancelled]
+    schedule = describe_days(days, zone, fmt)
+    scheduled = [day for day in days if not day.cancelled]
     if schedule is None:
         return ""
     if len(scheduled) > limits.TICKET_DAYS_LISTED_MAX:

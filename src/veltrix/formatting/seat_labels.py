@@ -33,7 +33,8 @@ def row_label(section: str, row: str, count: int, seats: str, language: str) -> 
 
 def ticket_seats_label(spec: EventSpec, keys: Iterable[str], language: str) -> str:
     """Label the seats of tickets, including the companion seats that come with wheelchair spaces."""
-    hall, named = hall_of(spec), list(keys)
+    hall = hall_of(spec)
+    named = list(keys)
     companions = [hall.companion_of(hall.seats[key]) for key in named if hall and key in hall.seats]
     return reserved_seats_label(named + [seat.key for seat in companions if seat], language)
 

@@ -40,7 +40,8 @@ def ticket_kind_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = 
     programme item if the type offers several.
     """
     key, slot_key = split_ticket_kind_key(kind)
-    ticket_type, slot = spec.ticket_type(key), find_slot(spec, slot_key)
+    ticket_type = spec.ticket_type(key)
+    slot = find_slot(spec, slot_key)
     if ticket_type is None:
         return key
     title = (slot.title if slot and ticket_type.addon_to is not None else ticket_type.title).best(

@@ -61,7 +61,8 @@ class DryRun:
     async def load(queries: Queries, clock: Clock, cached_event: CachedEvent) -> DryRun:
         """Load the event with its waitlist."""
         # `head` is the processing position of the event's log partition, with its time and rules version.
-        view, head = await queries.event(cached_event.event.id), await queries.head(cached_event.partition)
+        view = await queries.event(cached_event.event.id)
+        head = await queries.head(cached_event.partition)
         if view is None:
             raise Problem("unknown_event")
         pools = {pool.key: Pool(pool.capacity, pool.taken) for pool in view.pools}
@@ -96,7 +97,8 @@ class DryRun:
         """The decision about a row, and its registration if accepted."""
         if row.person not in self._event_state.people:
             self._event_state.people[row.person] = await self._load_person(row.person)
-        event, now_ms = self._cached_event.event, self._clock.now_ms()
+        event = self._cached_event.event
+        now_ms = self._clock.now_ms()
         request = replace(request, seats=with_whole_groups(event.spec, request.seats))
         type_keys = tuple(ticket.category for ticket in request.seats)
         body = Register(row.person, _EMPTY_PAYLOAD, type_keys, form_version, None, Source.IMPORT)

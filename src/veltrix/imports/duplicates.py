@@ -151,7 +151,8 @@ class DuplicateFinder:
 
     async def _load_existing(self, person: str) -> list[_ExistingRegistration]:
         """The person's registrations, active ones first. Expired holds do not count."""
-        queries, event = self._ports.queries, self._cached_event.event.id
+        queries = self._ports.queries
+        event = self._cached_event.event.id
         originals = [
             (decision.command, fact.fact.registration)
             async for decision, fact in history_of(queries, event, person)

@@ -214,10 +214,8 @@ class ImportJobs:
             yield raw
 
         file = await self._files.write(organizer, event.id, "list", media_type, content())
-        upload_id, now_ms = (
-            UPLOAD_PREFIX + request.derive_bytes("upload", 16).hex(),
-            self._ports.clock.now_ms(),
-        )
+        upload_id = UPLOAD_PREFIX + request.derive_bytes("upload", 16).hex()
+        now_ms = self._ports.clock.now_ms()
         record = self._uploads.new(
             organizer, upload_id, _StoredUpload(file, overview), now_ms,
             event=event.id, about=event_files_subject(event.id), expires_ms=file.expires_ms,
@@ -310,15 +308,14 @@ class ImportJobs:
         Raises `Problem` if an outage left a row undecided; the other rows keep their results when the step is
         retried.
         """
-        job, reports = context.job, self._reports
+        job = context.job
+        reports = self._reports
         params = context.params
         reports.reset(context)
         import_list = await self._read_rows(context)
         job.total = len(import_list.rows)
-        cached_event, path = (
-            await self._event_cache.latest(context.event),
-            f"/v1/events/{context.event}/imports",
-        )
+        cached_event = await self._event_cache.latest(context.event)
+        path = f"/v1/events/{context.event}/imports"
         # The importer expects an HTTP request, so build one. The job's id is the idempotency key.
         http_request = self._api_client.build_request(
             context, "POST", path, b"", {"accept-language": job.language}
@@ -336,7 +333,8 @@ class ImportJobs:
             ImportSpec(http_request, cached_event, identity, import_list, options)
         )
         self._jobs.open_requests += self._settings.current.import_in_flight
-        results, is_interrupted = list[RowReport](), False
+        results = list[RowReport]()
+        is_interrupted = False
         try:
             async with aclosing(import_run.report()) as lines:
                 async for line in lines:
@@ -429,7 +427,8 @@ def _mappable_fields(event: Event) -> list[str]:
 
 def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> Iterator[FieldFault]:
     """The validation errors in a column mapping."""
-    allowed, mapped = _mappable_fields(event), list(body.columns.values())
+    allowed = _mappable_fields(event)
+    mapped = list(body.columns.values())
     for column, field in body.columns.items():
         if field not in allowed and not (field.startswith(_METADATA_PREFIX) and field != _METADATA_PREFIX):
             yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(allowed)})

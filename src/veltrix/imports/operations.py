@@ -154,7 +154,8 @@ class ImportOperations:
         )
         cached_event = await load_own_event(self._event_cache, request)
         identity = self._submitter.request_identity(request, IMPORT_ROUTE)
-        organizer, slots = cached_event.event.organizer, settings.concurrent_imports_max
+        organizer = cached_event.event.organizer
+        slots = settings.concurrent_imports_max
         # One organizer cannot use all slots.
         if self._running.total() >= slots or (slots > 1 and self._running[organizer] >= slots - 1):
             self._meters.request_rejected("imports_busy")

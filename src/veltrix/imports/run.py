@@ -238,7 +238,8 @@ class ImportRun:
         Imports of one event are serialized by a lock, because each must see the registrations of the previous
         one.
         """
-        summary, event = Summary(len(self._import_list.rows)), self._cached_event.event
+        summary = Summary(len(self._import_list.rows))
+        event = self._cached_event.event
         async with self._locks.hold(event.organizer, f"import {event.id}") as lock:
             rows = await self._validate_rows()
             duplicates = DuplicateFinder(
@@ -451,7 +452,8 @@ class ImportRun:
         return None, existing
 
     async def _process_row(self, checked_row: _ValidatedRow, existing: Registration | None) -> RowReport:
-        row, http_request = checked_row.source, self._http_request
+        row = checked_row.source
+        http_request = self._http_request
         try:
             if row.skip_reason is not None:
                 report = self._refusal_report(row, None, [row.skip_reason])

@@ -116,7 +116,8 @@ def _fault(error: HallError, row: FileRow) -> FieldFault:
 
 def _lines(rows: list[FileRow]) -> Iterator[str]:
     """Yield a section line and a seat line for each row. A plan's only section is left unnamed."""
-    pools, has_sections = _pool_keys(rows), len({row.section for row in rows}) > 1
+    pools = _pool_keys(rows)
+    has_sections = len({row.section for row in rows}) > 1
     for row in rows:
         seats = " ".join(f"[{pools[seat.area]}] {_with_kind(seat)}" for seat in row.seats)
         yield f"= {row.section if has_sections else ''}"

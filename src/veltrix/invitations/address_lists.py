@@ -79,7 +79,8 @@ def _read_lines(lines: Sequence[str]) -> Iterator[PastedPerson]:
     A name on its own line belongs to a single address on the next line, unless the previous address lacks a
     name, in which case names may follow their addresses.
     """
-    pending_name, previous_lacks_name = "", False
+    pending_name = ""
+    previous_lacks_name = False
     for line in filter(str.strip, _join_name_cells(lines)):
         has_one_address = line.count("@") == 1 and "," not in line.strip(", ")
         for person in read_line(line):
@@ -113,7 +114,8 @@ def _join_name_cells(lines: Sequence[str]) -> Iterator[str]:
     """Join the cells `Juan Carlos` and `Ortega` if other lines show that their columns make up a name."""
     given_name_columns = {}
     for line in lines[:_SAMPLE_ROWS]:
-        cells, name = _CELL_END.split(line), next(read_line(line), PastedPerson("", "")).name
+        cells = _CELL_END.split(line)
+        name = next(read_line(line), PastedPerson("", "")).name
         for column, pair in enumerate(pairwise(cells)):
             if " ".join(pair) == name:
                 given_name_columns[len(cells)] = column

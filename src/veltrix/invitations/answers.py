@@ -174,7 +174,9 @@ class InvitationAnswers:
         elif opened.answer is InvitationAnswer.YES:
             raise Problem(Refusal.INVITATION_USED.value)
         elif opened.answer is InvitationAnswer.NONE:
-            event, number, now_ms = opened.cached_event.event, opened.invitation.number, self._clock.now_ms()
+            event = opened.cached_event.event
+            number = opened.invitation.number
+            now_ms = self._clock.now_ms()
 
             def mark(block: Block) -> None:
                 if (invitation := block.get(number)) is not None:
@@ -187,7 +189,8 @@ class InvitationAnswers:
         self, event: str, invitation: Invitation
     ) -> tuple[InvitationAnswer, list[Registration]]:
         """Return the invitation's answer, and the registrations with the invitee as contact or guest."""
-        guests, registrations = GuestList(), dict[str, Registration]()
+        guests = GuestList()
+        registrations = dict[str, Registration]()
         for query in (
             Filter(event, _ANSWER_STATUSES, person=invitation.person),
             Filter(event, _ANSWER_STATUSES, guest=invitation.person),
@@ -202,7 +205,8 @@ class InvitationAnswers:
     async def _cancel(
         self, request: HttpRequest, opened: OpenedInvitation, registration: Registration
     ) -> None:
-        cached_event, submitter = opened.cached_event, self._submitter
+        cached_event = opened.cached_event
+        submitter = self._submitter
         key = f"{registration.id} version {registration.version} of {cached_event.event.version}"
         identity = RequestIdentity(
             "POST /i/{invitation} no", opened.link, key, is_key_generated=False, actor=Actor.REGISTRANT

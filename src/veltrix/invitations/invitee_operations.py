@@ -32,7 +32,8 @@ class InviteeOperations:
     )
     async def read(self, invitation_id: str) -> OwnInvitation:
         opened = await self._answers.open(invitation_id)
-        event, invitation = opened.view.event, opened.invitation
+        event = opened.view.event
+        invitation = opened.invitation
         companions = companions_allowed(event, invitation)
         details = event_out(event, self._links.event_page(event.id))
         return OwnInvitation(

@@ -64,7 +64,8 @@ async def count_invitations(
     async for block in store.blocks(event.organizer, event.id):
         deliveries = await deliveries_of(notices, block.invitations)
         for invitation in reversed(block.invitations):
-            answer, delivery = answer_of(invitation, guests), deliveries[invitation.number]
+            answer = answer_of(invitation, guests)
+            delivery = deliveries[invitation.number]
             if answer is InvitationAnswer.NONE:
                 counts.none += 1
                 counts.unsent += not (invitation.sent_ms or invitation.is_suppressed)
@@ -109,12 +110,16 @@ class InvitationListOperations:
         problems=("unknown_event", "bad_cursor"),
     )
     async def list_invitations(self, key: ApiKey, query: Query, event: Event) -> InvitationPage:
-        limit, answer_filter, words = page_size(query), query.get("answer"), query.get("q", "")
+        limit = page_size(query)
+        answer_filter = query.get("answer")
+        words = query.get("q", "")
         for name, values in (("answer", _ANSWERS), ("delivery", _DELIVERIES)):
             if query.get(name) not in (None, *values):
                 raise invalid_query(name, "wrong_value", expected=", ".join(values))
-        guests, deliveries = await self._guest_list(event), dict.fromkeys(_DELIVERIES, 0)
-        before, page = parse_cursor(query, "invitations", event.id, int), list[InvitationOut]()
+        guests = await self._guest_list(event)
+        deliveries = dict.fromkeys(_DELIVERIES, 0)
+        before = parse_cursor(query, "invitations", event.id, int)
+        page = list[InvitationOut]()
 
         # Collects one item beyond the limit, to detect whether another page follows.
         def collect(invitation: Invitation, answer: InvitationAnswer, delivery: InvitationDelivery) -> None:

@@ -87,7 +87,8 @@ class InvitationOperations:
     async def preview(
         self, request: HttpRequest, key: ApiKey, body: UnreadBody[InvitationsIn]
     ) -> InvitationPreview:
-        selection, cached_event = await _read_body(body), await self._load_invitable_event(request)
+        selection = await _read_body(body)
+        cached_event = await self._load_invitable_event(request)
         recipients = await self._selector.select(key, cached_event, selection)
         return InvitationPreview(
             len(recipients.invitations),
@@ -114,14 +115,13 @@ class InvitationOperations:
         self, request: HttpRequest, key: ApiKey, body: UnreadBody[InvitationsIn]
     ) -> Created[JobOut]:
         """Create invitations. The sending job is stored first, so that they are sent even after a crash."""
-        selection, cached_event = await _read_body(body), await self._load_invitable_event(request)
+        selection = await _read_body(body)
+        cached_event = await self._load_invitable_event(request)
         event = cached_event.event
         async with self._locks.hold(event.organizer, f"invite-{event.id}") as lock:
             invitations = (await self._selector.select(key, cached_event, selection)).invitations
-            first_number, now_ms = (
-                await self._store.next_number(event, len(invitations)),
-                self._clock.now_ms(),
-            )
+            first_number = await self._store.next_number(event, len(invitations))
+            now_ms = self._clock.now_ms()
             params = SendingParams(first_number, first_number + len(invitations) - 1)
             if params.last > limits.INVITATIONS_PER_EVENT_MAX:
                 raise Problem("too_many_invitations", params={"most": limits.INVITATIONS_PER_EVENT_MAX})

@@ -25,7 +25,8 @@ class InvitationQuota:
 
     async def take(self, organizer: str, requested: int) -> int:
         """Reserve up to `requested` mails from today's quota, and return how many were granted."""
-        end_ms, per_day = self.next_day_ms(), self._settings.current.invitations_per_day
+        end_ms = self.next_day_ms()
+        per_day = self._settings.current.invitations_per_day
 
         def granted(used: int | None) -> int:
             return max(0, min(requested, per_day - (used or 0)))

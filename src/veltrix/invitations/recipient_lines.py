@@ -71,7 +71,8 @@ def _parse_recipients(text: str, separators: str) -> Iterator[PastedPerson]:
         yield from _parse_mailboxes(text)
         return
     separator, remaining_separators = separators[0], separators[1:]
-    cells, pending_cells = _split(text, separator), list[str]()
+    cells = _split(text, separator)
+    pending_cells = list[str]()
     # A line with one address is a table row about one person. Otherwise names and addresses may alternate.
     is_row = sum("@" in cell for cell in cells) == 1
     is_alternating = "@" not in cells[0] and is_name(cells[0].strip('" '))
@@ -84,7 +85,8 @@ def _parse_recipients(text: str, separators: str) -> Iterator[PastedPerson]:
             continue
         entry = cell
         if pending_cells and separator in ",|" and _continues_previous_cell(pending_cells[-1], cell):
-            entry, pending_cells = separator.join([*pending_cells, cell]), []
+            entry = separator.join([*pending_cells, cell])
+            pending_cells = []
         for position, person in enumerate(_parse_recipients(entry, remaining_separators)):
             if position == 0 and not person.name and (is_row or (is_alternating and pending_cells)):
                 yield with_adjacent_name(person, pending_cells, cells[index + 1 :] if is_row else ())
@@ -100,7 +102,8 @@ def _parse_recipients(text: str, separators: str) -> Iterator[PastedPerson]:
 
 
 def _split(text: str, separator: str) -> list[str]:
-    cells, start = [], 0
+    cells = []
+    start = 0
     for match in re.finditer(f"{_ENCLOSED}|([{separator}])", text):
         if match[1]:
             cells.append(text[start : match.start()])
@@ -120,7 +123,8 @@ def _parse_mailboxes(entry: str) -> Iterator[PastedPerson]:
     """Yield each address with its name: the words before it, or after it if the entry starts with an
     address.
     """
-    tokens, words = _WORD.findall(_LABEL_END.sub(": ", entry)), list[str]()
+    tokens = _WORD.findall(_LABEL_END.sub(": ", entry))
+    words = list[str]()
     is_single = sum("@" in token for token in tokens) == 1
     names_follow = bool(tokens) and "@" in tokens[0] and "@" not in tokens[-1]
     for index, (token, following) in enumerate(zip(tokens, [*tokens[1:], ""], strict=True)):

@@ -96,7 +96,8 @@ class RecipientSelector:
 
     async def select(self, key: ApiKey, cached_event: CachedEvent, body: InvitationsIn) -> Recipients:
         """Select the people to invite and list the skipped ones. Raises `Problem` invalid_body."""
-        event, recipients = cached_event.event, Recipients()
+        event = cached_event.event
+        recipients = Recipients()
         registered = (await self._answers.guest_list(event.id)).active
         skip_reasons: dict[str, LeftOutReason] = {}
         async for block in self._store.blocks(event.organizer, event.id):
@@ -113,7 +114,8 @@ class RecipientSelector:
             hashes = [self._hashes.of(event.organizer, email) for _, email in valid]
             suppressed = await suppressed_categories(self._notification, event.organizer, hashes)
             for (candidate, email), categories in zip(valid, suppressed, strict=True):
-                person, reason = cached_event.hashes.person(email), skip_reasons.get(mailbox_of(email))
+                person = cached_event.hashes.person(email)
+                reason = skip_reasons.get(mailbox_of(email))
                 if reason is None and person in registered:
                     reason = LeftOutReason.REGISTERED
                 elif reason is None and not categories.isdisjoint(candidate.categories):

@@ -89,7 +89,8 @@ class InvitationReviews:
 
     async def _mark_changed_due(self) -> None:
         """Mark the reviews of changed events as due, about once per poll interval however busy they are."""
-        now_s, changed = self._ports.clock.monotonic_s(), self._answers.changed_events
+        now_s = self._ports.clock.monotonic_s()
+        changed = self._answers.changed_events
         if now_s < self._next_marking_s:
             return
         self._next_marking_s = now_s + limits.INVITATION_REVIEW_POLL_S / 2
@@ -106,7 +107,8 @@ class InvitationReviews:
 
     async def _review(self, record: Record[Review]) -> None:
         """Start the mailing for a change or cancellation, queue webhooks, and schedule the next review."""
-        organizer, now_ms = record.document.organizer, self._ports.clock.now_ms()
+        organizer = record.document.organizer
+        now_ms = self._ports.clock.now_ms()
         view = await self._ports.queries.event(record.id)
         event = None if view is None else view.event
         is_cancelled = event is not None and event.status is EventStatus.CANCELLED
@@ -126,7 +128,8 @@ class InvitationReviews:
                 key, self._sending_job_kind, params, event=record.id, dedup_key=idempotency_key
             )
         if event is not None and await self._webhooks.endpoints_for(organizer, *_WEBHOOKS.values()):
-            guests, throttle = await self._answers.guest_list(event.id), self._jobs.create_throttle()
+            guests = await self._answers.guest_list(event.id)
+            throttle = self._jobs.create_throttle()
             async for block in self._store.blocks(organizer, event.id):
                 await throttle()
                 await self._queue_answer_webhooks(event, block, guests)
@@ -142,11 +145,13 @@ class InvitationReviews:
         announced: dict[int, tuple[str, int]] = {}
         batches = defaultdict[tuple[ChangeKind, int], dict[str, ChangeData]](dict)
         for invitation in block.invitations:
-            answer, number = answer_of(invitation, guests), invitation.number
+            answer = answer_of(invitation, guests)
+            number = invitation.number
             # `announced` is the last answer sent by webhook, and `announcements` counts those webhooks.
             if answer == invitation.announced:
                 continue
-            data, registration_id = ChangeData(event.organizer, event.id), registration_of(invitation, guests)
+            data = ChangeData(event.organizer, event.id)
+            registration_id = registration_of(invitation, guests)
             data.invitation = number
             if registration_id and (registration := await self._ports.queries.registration(registration_id)):
                 data.registration = public_registration(registration, self._links.base_url)

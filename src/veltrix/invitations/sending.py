@@ -141,10 +141,8 @@ class InvitationSender:
         longer takes registrations.
         """
         params, progress = context.params, context.progress
-        event, first = (
-            (await self._event_cache.latest(context.event)).event,
-            progress.next_number or params.first,
-        )
+        event = (await self._event_cache.latest(context.event)).event
+        first = progress.next_number or params.first
         block = await self._store.block_of(event.organizer, event.id, first) if first <= params.last else None
         if block is None or (closed_reason(event, self._clock.now_ms()) and not params.is_cancellation):
             return None
@@ -181,7 +179,9 @@ class InvitationSender:
         self, context: _Context, event: Event, block: Block, first: int
     ) -> list[Invitation]:
         """Return the block's next invitations that need this job's mail, starting at number `first`."""
-        params, now_ms, due = context.params, self._clock.now_ms(), list[Invitation]()
+        params = context.params
+        now_ms = self._clock.now_ms()
+        due = list[Invitation]()
         uses = await self._answers.counters(context.event)
         deliveries = await deliveries_of(self._notification.deliveries, block.invitations)
         for invitation in block.invitations:
@@ -222,7 +222,8 @@ class InvitationSender:
     async def _send(
         self, context: _Context, event: Event, block: Block, batch: Sequence[Invitation], suppressed: set[int]
     ) -> None:
-        actions, settings = list[AdminAction](), self._notification.notification_settings
+        actions = list[AdminAction]()
+        settings = self._notification.notification_settings
         for invitation in batch:
             await context.throttle()
             message = None if context.params.is_cancellation else block.messages[invitation.message]
@@ -253,7 +254,8 @@ class InvitationSender:
 
         `mails` maps each invitation's number to the number of its admin action.
         """
-        now_ms, removed = self._clock.now_ms(), set(mails)
+        now_ms = self._clock.now_ms()
+        removed = set(mails)
 
         def mark(block: Block) -> None:
             # Start afresh, because a conflicting update calls this function again.
@@ -281,7 +283,8 @@ class InvitationSender:
         self, event: Event, invitation: Invitation, message: str | None, change: ChangeText
     ) -> AdminAction:
         """Prepare an invitation mail, or the cancellation mail if `message` is None."""
-        spec, links = event.spec, self._links
+        spec = event.spec
+        links = self._links
         fmt = await self._formatter(event, invitation)
         url = f"{links.invitation_page(event.id, invitation.number, invitation.person)}?lang={fmt.language}"
         address_hash = email_hashes(links.signer, event.organizer, invitation.email)[0]

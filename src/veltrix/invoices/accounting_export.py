@@ -98,7 +98,9 @@ class AccountingExport:
 
         Return None when finished, or 0 to retry immediately because another month was closed meanwhile.
         """
-        params, progress, language = context.params, context.progress, language_of(context.job.language)
+        params = context.params
+        progress = context.progress
+        language = language_of(context.job.language)
         # `give_way` throttles the job, so that it does not delay requests.
         books = await self._reader.read(context.organizer, params.month, context.throttle)
         if books is None:

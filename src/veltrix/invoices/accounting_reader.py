@@ -97,7 +97,8 @@ class BooksReader:
             {} if closing is None else await self._late_statements(organizer, closed_months, closing)
         )
         if closing is not None:
-            statements, closed_ms = closing.statements | late_statements, closing.closed_ms
+            statements = closing.statements | late_statements
+            closed_ms = closing.closed_ms
         else:
             statements = await self._statements.read_until(organizer, now_ms, required=should_close)
             closed_ms = self._ports.clock.now_ms()

@@ -75,7 +75,8 @@ _TOTALS_ALWAYS_SHOWN: Final = (
 
 def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
     """Yield the workbook's sheets in order, with labels in `language`."""
-    labels, report = texts(language, "invoices")["books"], books.report
+    labels = texts(language, "invoices")["books"]
+    report = books.report
 
     def sheet(title: str, types: Mapping[str, ColumnType], rows: Iterable[list[Any]]) -> Sheet:
         columns = [Column(name, kind, labels[name]) for name, kind in types.items()]

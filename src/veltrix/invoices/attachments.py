@@ -142,10 +142,8 @@ class InvoiceAttachments:
     async def _render_batch(self, batch: Sequence[_RenderRequest]) -> list[list[Attachment]]:
         """Return the attachments of each mail. If the batch fails, each invoice is retried alone."""
         all_texts = await read_texts(self._vault, [queued.registration for queued in batch])
-        documents, texts_by_name = (
-            list[tuple[_RenderRequest, Invoice, InvoiceRenderInput]](),
-            dict[str, InvoiceTexts](),
-        )
+        documents = list[tuple[_RenderRequest, Invoice, InvoiceRenderInput]]()
+        texts_by_name = dict[str, InvoiceTexts]()
         for request, contents in zip(batch, all_texts, strict=True):
             for invoice, content in zip(request.registration.invoices or (), contents, strict=True):
                 if content is not None and invoice in request.invoices:
@@ -156,7 +154,8 @@ class InvoiceAttachments:
         pdfs = await self._render_pdfs(brandings, inputs)
         files: dict[str, list[Attachment]] = {queued.notice: [] for queued in batch}
         for (request, invoice, _), pdf in zip(documents, pdfs, strict=True):
-            name, notes = f"{invoice.name}.pdf", _notes(request, invoice, texts_by_name[invoice.name])
+            name = f"{invoice.name}.pdf"
+            notes = _notes(request, invoice, texts_by_name[invoice.name])
             title = f"{kind_of(invoice, texts_by_name[invoice.name], request.language)} {invoice.name}"
             files[request.notice].append(
                 Attachment(title, name, invoice.number, pdf, invoice.cancels is True, notes)
@@ -186,7 +185,8 @@ def _notes(request: _RenderRequest, invoice: Invoice, content: InvoiceTexts | No
     order = order_of_invoice(request.registration, invoice)
     if invoice != open_invoice(request.registration, order):
         return []
-    words, values = texts(request.language, "invoices")["mail"], {"name": invoice.name}
+    words = texts(request.language, "invoices")["mail"]
+    values = {"name": invoice.name}
     values["amount"] = amount(invoice.total_minor(), invoice.currency, request.language)
     days = sorted({date.fromisoformat(line.day) for line in invoice.lines if line.day})
     values["days"] = " · ".join(format_day(day, request.language) for day in days)

@@ -129,10 +129,8 @@ class Bill:
 
     def is_requested_invoice_due(self) -> bool:
         """Whether the invoice that was asked for with the order can be issued now."""
-        invoice_request, registrations = (
-            self.registration.invoice_wish,
-            [part.registration for part in self.all_parts],
-        )
+        invoice_request = self.registration.invoice_wish
+        registrations = [part.registration for part in self.all_parts]
         if (
             invoice_request is UNSET
             or not self.has_pending_request
@@ -151,11 +149,9 @@ class Bill:
 
     def sample_invoice(self) -> Invoice | None:
         """Return the sample that replaces the requested invoice once the order is paid in test mode."""
-        registration, invoice_request, spec = (
-            self.registration,
-            self.registration.invoice_wish,
-            self.cached_event.event.spec,
-        )
+        registration = self.registration
+        invoice_request = self.registration.invoice_wish
+        spec = self.cached_event.event.spec
         if invoice_request is UNSET or not (
             self.has_pending_request and registration.has_sample_invoice and self.paid_minor
         ):

@@ -114,6 +114,7 @@ class CancelledEvents:
             for order in orders_of(registration):
                 await self._reconciler.review(registration, order)
             return
-        command, name = SettleAccount(registration.id), f"{registration.id}/{registration.version}"
+        command = SettleAccount(registration.id)
+        name = f"{registration.id}/{registration.version}"
         if await self._commands.submit_named(cached_event, command, "cancelled event", name) is None:
             raise Problem("overloaded")

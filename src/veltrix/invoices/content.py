@@ -210,7 +210,8 @@ def _with_order_details(texts: InvoiceTexts | None, registration: Registration) 
     if texts is None or not texts.places:
         return texts
     numbers = [ticket.number for ticket in registration.seats if ticket.addon is UNSET]
-    payment, account = registration.payment, None
+    payment = registration.payment
+    account = None
     if texts.account is not None and payment is not UNSET and payment.method is PaymentMethod.TRANSFER:
         account = msgspec.structs.replace(texts.account, reference=payment_references(registration)[0])
     names = dict(zip(numbers, texts.places, strict=False))

@@ -35,7 +35,8 @@ def _tax_words(seller: str, buyer: str, language: str) -> dict[str, str]:
 
     `seller` and `buyer` are country codes.
     """
-    templates, words = texts(language, "invoices")["local"], dict[str, str]()
+    templates = texts(language, "invoices")["local"]
+    words = dict[str, str]()
     seller_names, buyer_names = (
         _tax_names().get(country, {}).get(language) or _tax_names().get(country, {}).get("any", {})
         for country in (seller, buyer)

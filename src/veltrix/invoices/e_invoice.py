@@ -118,7 +118,8 @@ def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
     for number, (line, net_minor) in enumerate(
         zip(invoice.lines, line_nets(invoice.lines), strict=True), start=1
     ):
-        net, count = _amount(net_minor, invoice.currency), str(len(line.seats))
+        net = _amount(net_minor, invoice.currency)
+        count = str(len(line.seats))
         title = title_of(line, texts, invoice.language)
         names = ", ".join(texts.names[ticket] for ticket in line.seats if ticket in texts.names)
         items.append(
@@ -149,7 +150,9 @@ def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
 
 def _agreement(texts: InvoiceTexts) -> str:
     """Return the element with the seller, the buyer and the buyer's references."""
-    seller, buyer, is_french = texts.seller, texts.buyer, texts.profile is Profile.FRANCE
+    seller = texts.seller
+    buyer = texts.buyer
+    is_french = texts.profile is Profile.FRANCE
     seller_siren, buyer_siren = (siren_of(seller), siren_of(buyer)) if is_french else ("", "")
     contact = _contact(seller) if texts.profile is Profile.XRECHNUNG else ""
     buyer_address = (
@@ -207,7 +210,8 @@ def _party(name: str, party: InvoiceParty, siren: str, electronic_address: str, 
 
 def _payment_means(invoice: Invoice, texts: InvoiceTexts) -> str:
     """Return the element with the bank account if an amount is due. XRechnung always requires a type code."""
-    account, name = texts.account, "ram:SpecifiedTradeSettlementPaymentMeans"
+    account = texts.account
+    name = "ram:SpecifiedTradeSettlementPaymentMeans"
     if account is None or not owed_minor(invoice):
         return (
             _node(name, _leaf("ram:TypeCode", _MEANS_NOT_DEFINED))
@@ -228,8 +232,10 @@ def _payment_means(invoice: Invoice, texts: InvoiceTexts) -> str:
 
 def _settlement(invoice: Invoice, texts: InvoiceTexts, terms: str) -> str:
     """Return the element with the payment details, taxes, totals and any referenced invoice (`about`)."""
-    currency, account = invoice.currency, texts.account
-    sums, total_minor = rate_sums(invoice.lines), invoice.total_minor()
+    currency = invoice.currency
+    account = texts.account
+    sums = rate_sums(invoice.lines)
+    total_minor = invoice.total_minor()
     tax_minor = sum(rate.tax_minor for rate in sums)
     due_minor = total_minor if invoice.cancels else owed_minor(invoice)
     taxes = [

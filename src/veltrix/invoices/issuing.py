@@ -137,10 +137,8 @@ class InvoiceService:
         """
         if len(registration.corrected or ()) >= len(bill.registration.corrected or ()):
             return False
-        local_buyer, billing_buyer = (
-            await self._buyer_in(registration, bill),
-            await self._buyer_in(bill.registration, bill),
-        )
+        local_buyer = await self._buyer_in(registration, bill)
+        billing_buyer = await self._buyer_in(bill.registration, bill)
         return (
             local_buyer is None
             or billing_buyer is None
@@ -221,7 +219,8 @@ class InvoiceService:
         max_documents = limits.REQUESTED_INVOICES_MAX if access.link is None else limits.INVOICES_BY_BUYER_MAX
         if len(bill.documents) >= max_documents:
             raise Problem("too_many_invoices")
-        event, registration = bill.cached_event.event, bill.registration
+        event = bill.cached_event.event
+        registration = bill.registration
         prefix = await self.prefixes.for_new_invoice(event)
         # The invoice gets its own encryption key, from the reserve of keys created in advance.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
@@ -229,7 +228,8 @@ class InvoiceService:
         language = await self._choose_language(event, language)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
         await self.keys.retain_invoice_key(event.organizer, registration, key_id, texts.look.logo)
-        nonce, plaintext = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
+        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
+        plaintext = msgspec.json.encode(texts)
         payload = encrypt_content(plaintext, key, nonce, event.id, registration.id, key_id)
         command = bill.reissue_command(prefix, language, payload)
         await submit(billing, command)
@@ -264,7 +264,8 @@ class InvoiceService:
                 attendee = attendee_out(part.registration, index, data) if ticket.addon is UNSET else None
                 if attendee is not None and attendee.name:
                     texts.names[part.numbers[ticket.number]] = attendee.name
-        spec, payment = bill.cached_event.event.spec, bill.registration.payment
+        spec = bill.cached_event.event.spec
+        payment = bill.registration.payment
         method = None if payment is UNSET else payment.method
         is_over = (
             max(part.cached_event.event.spec.ends_ms() for part in bill.all_parts)
@@ -295,10 +296,8 @@ class InvoiceService:
         """
         event = cached_event.event
         details = await self.details.load(event.organizer)
-        buyer, prices = (
-            body.invoice or Buyer(),
-            ordered_prices_minor(event.spec, register, self._ports.clock.now_ms()),
-        )
+        buyer = body.invoice or Buyer()
+        prices = ordered_prices_minor(event.spec, register, self._ports.clock.now_ms())
         currency = next(
             (ticket_type.currency for ticket_type in event.spec.categories if ticket_type.may_cost), ""
         )
@@ -321,7 +320,8 @@ class InvoiceService:
         language = await self._choose_language(event, locale)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
         await self.keys.retain_request_key(event, command_id, key_id, texts.look.logo)
-        nonce, plaintext = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
+        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
+        plaintext = msgspec.json.encode(texts)
         payload = encrypt_content(plaintext, key, nonce, event.id, command_id, key_id)
         return InvoiceWish(
             prefix,
@@ -483,10 +483,8 @@ def _paid_on(bill: Bill) -> str:
     statement = order_statement(
         bill.order, [(part.cached_event.event, part.registration) for part in bill.all_parts]
     )
-    payments, zone = (
-        [line.payment for line in statement.payments if line.held_minor],
-        bill.cached_event.event.spec.time_zone,
-    )
+    payments = [line.payment for line in statement.payments if line.held_minor]
+    zone = bill.cached_event.event.spec.time_zone
     return max(
         (paid.day or local_day(paid.at_ms, zone).isoformat() for paid in payments if paid.at_ms), default=""
     )
@@ -524,7 +522,8 @@ def _build_texts(
     details: InvoiceDetails, buyer: Buyer, contact_name: str, contact_email: str
 ) -> InvoiceTexts:
     """Build the invoice texts with the seller, the buyer and the national profile."""
-    seller, party = details.seller, _buyer_party(details, buyer, contact_name)
+    seller = details.seller
+    party = _buyer_party(details, buyer, contact_name)
     profile = None if details.receipts else choose_profile(seller, party)
     return InvoiceTexts(
         seller,

@@ -74,10 +74,8 @@ class _InvoiceLayout:
 
     def render_input(self) -> InvoiceRenderInput:
         invoice, content, words = self._invoice, self._content, self._words
-        kind, abroad = (
-            kind_of(invoice, content, invoice.language),
-            content.buyer.country != content.seller.country,
-        )
+        kind = kind_of(invoice, content, invoice.language)
+        abroad = content.buyer.country != content.seller.country
         seller = self._address(
             content.seller, self._conventions.seller_lines, with_country=abroad and content.look is not None
         )
@@ -122,7 +120,8 @@ class _InvoiceLayout:
         )
 
     def _amount(self, minor: int) -> str:
-        currency, style = self._invoice.currency, self._conventions.numbers
+        currency = self._invoice.currency
+        style = self._conventions.numbers
         if style is None:
             return amount(minor, currency, self._invoice.language)
         digits = MINOR_DIGITS.get(currency, 2)
@@ -134,7 +133,8 @@ class _InvoiceLayout:
         return NO_BREAK.join(reversed(parts) if style.currency_first else parts)
 
     def _percent(self, basis_points: int) -> str:
-        text, style = format_percent(basis_points, self._invoice.language), self._conventions.numbers
+        text = format_percent(basis_points, self._invoice.language)
+        style = self._conventions.numbers
         return text if style is None else re.sub("[.,]", style.point, text)
 
     def _day(self, day: str) -> str:
@@ -168,7 +168,8 @@ class _InvoiceLayout:
         """
         if self._content.profile is not Profile.FRANCE:
             return {}
-        words, penalty = self._words["french"], self._content.seller.late_penalty
+        words = self._words["french"]
+        penalty = self._content.seller.late_penalty
         return {
             "PMD": words["penalty"].format(rate=penalty.rstrip(". ") or words["legal_rate"]),
             "PMT": words["recovery_fee"],
@@ -176,7 +177,9 @@ class _InvoiceLayout:
         }
 
     def _header_rows(self) -> list[list[str]]:
-        invoice, words, buyer = self._invoice, self._words, self._content.buyer
+        invoice = self._invoice
+        words = self._words
+        buyer = self._content.buyer
         service = " – ".join(dict.fromkeys(self._day(day) for day in (invoice.starts, invoice.ends)))
         paid_on = "" if invoice.cancels or not self._content.paid_on else self._day(self._content.paid_on)
         rows = [
@@ -225,7 +228,8 @@ class _InvoiceLayout:
     def _rows_below_total(self) -> list[list[str]]:
         """Return the rows for the donated part and for a partial payment."""
         invoice, words = self._invoice, self._words
-        total_minor, rows = invoice.total_minor(), list[list[str]]()
+        total_minor = invoice.total_minor()
+        rows = list[list[str]]()
         if self._content.deductible and not invoice.cancels:
             donated_minor = gift_minor(invoice, self._content)
             rows.append([words["worth"], self._amount(total_minor - donated_minor)])
@@ -252,7 +256,8 @@ class _InvoiceLayout:
         It says "before" the due day, because a hold may end just after midnight. Documents without `look` are
         from release 0.5 or earlier and keep their original wording.
         """
-        invoice, has_legacy_wording = self._invoice, self._content.look is None
+        invoice = self._invoice
+        has_legacy_wording = self._content.look is None
         if invoice.due is not UNSET:
             return "pay_until" if has_legacy_wording or invoice.due <= invoice.date else "pay_before"
         if not self._content.at_door:
@@ -262,7 +267,8 @@ class _InvoiceLayout:
         return "pay_at_door_begun" if invoice.date <= invoice.ends else "pay"
 
     def _bank_account_rows(self) -> list[list[str]]:
-        account, words = self._content.account, self._words
+        account = self._content.account
+        words = self._words
         if account is None or not owed_minor(self._invoice):
             return []
         rows = [

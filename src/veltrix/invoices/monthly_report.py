@@ -192,7 +192,8 @@ class MonthlyReport:
 
     def _add_open_amount(self, row: JournalRow) -> None:
         """Add a row to the open amounts: charges count for their order, and refunds for their payer."""
-        totals, payer = totals_of(row.row), row.row.payer if isinstance(row.row, Entry) else row.row.order
+        totals = totals_of(row.row)
+        payer = row.row.payer if isinstance(row.row, Entry) else row.row.order
         for order, change in (
             (row.row.order, Totals(due_minor=totals.due_minor)),
             (payer, Totals(refund_minor=totals.refund_minor)),
@@ -209,7 +210,8 @@ class MonthlyReport:
 
     def open_amounts(self) -> list[OpenAmount]:
         """Return the amounts that are due, owed or disputed at the end of the month."""
-        remaining, disputed = +self._pending_chargebacks, Counter[tuple[str, str]]()
+        remaining = +self._pending_chargebacks
+        disputed = Counter[tuple[str, str]]()
         for (payment, registration, payer), held_minor in self._balances.items():
             if (part_minor := min(held_minor, remaining[payment])) > 0:
                 remaining[payment] -= part_minor
@@ -228,7 +230,8 @@ class MonthlyReport:
         )
         is_leaving = entry.to_pot in POTS_OUTSIDE_ACCOUNT
         amount_minor = -entry.amount_minor if is_leaving else entry.amount_minor
-        month, order = self._month_of(row, entry.day), self._find_invoiced_order(entry.order)
+        month = self._month_of(row, entry.day)
+        order = self._find_invoiced_order(entry.order)
         if entry.kind in CHARGEBACK_KINDS:  # a chargeback affects an order only once it is offset
             if month == self.month:
                 for name in ("chargebacks", "not_offset"):
@@ -252,7 +255,8 @@ class MonthlyReport:
             self.cash_entries.append(CashEntry(row, entry, origin))
 
     def _add_sale(self, fact_row: JournalRow, day: str, sale: Sale) -> None:
-        order, month = self._find_invoiced_order(sale.order), self._month_of(fact_row, day)
+        order = self._find_invoiced_order(sale.order)
+        month = self._month_of(fact_row, day)
         if order is None:
             if month == self.month:
                 self._uninvoiced_sales[fact_row.currency, sale.tax_bp] += sale.amount_minor
@@ -304,7 +308,8 @@ class MonthlyReport:
         address; the longest overdue first."""
         listed = []
         for order_id, order in self._orders.items():
-            valid, open_minor = order.valid_invoices(), order.open_minor()
+            valid = order.valid_invoices()
+            open_minor = order.open_minor()
             if not valid and not open_minor:
                 continue
             own = [document for document in valid if document.order == order_id]

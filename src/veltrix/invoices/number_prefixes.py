@@ -119,7 +119,8 @@ class InvoicePrefixOperations:
         is marked now, because an event lost in the restore may have had the same prefix. Version 10 of the
         business rules has no ranges, so there the range is appended to the prefix. Raises `Problem`.
         """
-        prefix, restore = await self.get_or_assign(event), await self._restores.last()
+        prefix = await self.get_or_assign(event)
+        restore = await self._restores.last()
         view = None if restore is None else await self._ports.queries.event(event.id)
         if restore is None or view is None or view.counters.restored_ms == restore.restored_ms:
             return prefix
@@ -151,7 +152,8 @@ class InvoicePrefixOperations:
 
     async def _claim(self, event: Event, prefix: str) -> bool:
         """Try to claim a prefix, and return whether the event now owns it."""
-        now_ms, record_id = self._ports.clock.now_ms(), prefix.upper()
+        now_ms = self._ports.clock.now_ms()
+        record_id = prefix.upper()
         (added,) = await self.records.add(
             self.records.new(event.organizer, record_id, Prefix(prefix), now_ms, event=event.id)
         )

@@ -254,10 +254,12 @@ class InvoiceOperations:
         return await load_invoice_brandings(self._brandings, self._images.content, event, documents)
 
     async def _list(self, request: HttpRequest, access: RegistrationAccess) -> InvoiceList:
-        invoices, retention_years = self._invoices, self._settings.current.invoice_years
+        invoices = self._invoices
+        retention_years = self._settings.current.invoice_years
         bills = await invoices.bills_for(access, request.key)
         today = invoices.today()
-        default_bill, items = _default_bill(bills), dict[str, InvoiceOut]()
+        default_bill = _default_bill(bills)
+        items = dict[str, InvoiceOut]()
         for bill in sorted(bills, key=lambda bill: bill is default_bill):
             for document in await invoices.documents(bill):
                 items[document.invoice.name] = _invoice_out(bill, document, retention_years, today)

@@ -184,13 +184,12 @@ def _invoice_ticket_numbers(
     uses_legacy_spacing = any(
         not line.event and line.seats[0] < INVOICE_DATE_OFFSET for line in invoiced_lines
     )
-    spacing, first_tree_slot = (
-        LEGACY_INVOICE_DATE_OFFSET if uses_legacy_spacing else INVOICE_DATE_OFFSET,
-        billing is not nodes[0].registration,
-    )
+    spacing = LEGACY_INVOICE_DATE_OFFSET if uses_legacy_spacing else INVOICE_DATE_OFFSET
+    first_tree_slot = billing is not nodes[0].registration
     offsets, numbers = dict[str, int](), dict[str, dict[int, int]]()
     for registration, tree_index, parent, inherited in nodes:
-        offset, inherited_numbers = (tree_index + first_tree_slot) * spacing, {}
+        offset = (tree_index + first_tree_slot) * spacing
+        inherited_numbers = {}
         if registration is billing:
             offset = 0
         elif parent is not None:

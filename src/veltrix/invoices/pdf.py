@@ -105,7 +105,8 @@ def write_invoices(source: BinaryIO, target: BinaryIO, _folder: str) -> None:
     Runs in the separate process.
     """
     request = msgspec.json.decode(source.read(), type=_RenderRequest)
-    compiler, source_text = typst_compiler(), template()
+    compiler = typst_compiler()
+    source_text = template()
     brandings = dict(request.brandings)
     pdfs = [
         render_pdf(compiler, source_text, brandings[invoice.look], invoice) for invoice in request.invoices

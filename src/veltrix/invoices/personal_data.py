@@ -28,10 +28,8 @@ class InvoiceData(PersonalDataStore):
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         """Export the invoices issued while the person was the contact, even after a ticket transfer."""
         for presence in subject.presences:
-            event_export, versions = (
-                export.of_event(presence.cached_event.event.id),
-                presence.registration_snapshots(),
-            )
+            event_export = export.of_event(presence.cached_event.event.id)
+            versions = presence.registration_snapshots()
             for registration in presence.registrations:
                 if holders := {version.holder for version in versions if version.id == registration.id}:
                     event_export.invoices += await self._invoices.export_person_invoices(

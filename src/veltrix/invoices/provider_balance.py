@@ -57,7 +57,8 @@ class ProviderBalance:
 
         Earlier months count for the opening balance.
         """
-        movement, has_statement = row.movement, self.statements.get(row.account_id)
+        movement = row.movement
+        has_statement = self.statements.get(row.account_id)
         if movement.payment in self._currency_by_payment and (
             movement.amount_minor or movement.detour is Detour.BYPASS
         ):
@@ -65,7 +66,8 @@ class ProviderBalance:
         # The money of a `BYPASS` movement never reaches the provider's balance.
         if month > self.month or movement.detour is Detour.BYPASS:
             return
-        sums, net_minor = self._sums[movement.currency], movement.net_minor
+        sums = self._sums[movement.currency]
+        net_minor = movement.net_minor
         if has_statement:
             sums.update(closing=net_minor, opening=net_minor if month < self.month else 0)
             self.closing_balances[row.account_id, movement.currency] += net_minor

@@ -81,7 +81,8 @@ class InvoiceReconciler:
                 await self.review(registration, order)
 
     def apply_fact(self, numbered: NumberedFact) -> None:
-        fact, registration = numbered.fact, numbered.fact.registration
+        fact = numbered.fact
+        registration = numbered.fact.registration
         if registration is None or fact.reason == INVOICE_ISSUED or not _may_share_order(registration):
             return
         for order in orders_of(registration):
@@ -96,10 +97,12 @@ class InvoiceReconciler:
         bill = await self.bills.load(registration, order)
         if not _needs_work(bill):
             return
-        now_ms, event = self._ports.clock.now_ms(), bill.cached_event.event
+        now_ms = self._ports.clock.now_ms()
+        event = bill.cached_event.event
         is_debounced = bill.documents and bill.parts.is_booking and not bill.is_only_rebooked()
         due_ms = now_ms + (round(limits.INVOICE_DEBOUNCE_S * 1000) if is_debounced else 0)
-        check, check_id = InvoiceCheck(order, bill.registration.id, now_ms), f"{bill.registration.id}/{order}"
+        check = InvoiceCheck(order, bill.registration.id, now_ms)
+        check_id = f"{bill.registration.id}/{order}"
         await self._checks.update(
             event.organizer, check_id, lambda _: check, now_ms, event=event.id, due_ms=due_ms
         )
@@ -128,7 +131,8 @@ class InvoiceReconciler:
 
     async def _find_registration(self, organizer: str, order: str) -> Registration | None:
         """Return any registration of the order, derived from the order id or else from the journal."""
-        queries, id_suffix = self._ports.queries, order.removeprefix(ORDER)
+        queries = self._ports.queries
+        id_suffix = order.removeprefix(ORDER)
         registration = await queries.registration(REGISTRATION + id_suffix)
         registration = registration or await self.bills.finder.first_of_booking(
             organizer, BOOKING + id_suffix

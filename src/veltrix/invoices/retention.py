@@ -68,7 +68,8 @@ class InvoiceKeyRetention:
     async def retain_request_key(self, event: Event, command_id: str, key_id: str, logo: str) -> None:
         """Store the key expiry for a requested invoice, which is issued only once there is a charge."""
         ends_ms = invoice_request_deadline_ms(event.spec)
-        value, now_ms = InvoiceKeyRecord(command=command_id), self._ports.clock.now_ms()
+        value = InvoiceKeyRecord(command=command_id)
+        now_ms = self._ports.clock.now_ms()
         await self._records.add(
             self._records.new(
                 event.organizer, key_id, value, now_ms, event=event.id, about=logo, due_ms=ends_ms
@@ -103,7 +104,8 @@ class InvoiceKeyRetention:
 
     async def _extend_if_needed(self, record: Record[InvoiceKeyRecord], now_ms: int) -> bool:
         """Postpone the key's expiry if the key is still needed, and return whether it is."""
-        queries, registration_id = self._ports.queries, record.value.registration
+        queries = self._ports.queries
+        registration_id = record.value.registration
         if not registration_id:
             stored_decision = await queries.decision(record.value.command)
             registration_id = "" if stored_decision is None else stored_decision[0].subject

@@ -220,7 +220,8 @@ class DueWork(Generic[_T]):
         failures = 0
         while True:
             self._wake.clear()
-            due_count, errors = 0, list[Exception]()
+            due_count = 0
+            errors = list[Exception]()
             try:
                 if prepare is not None:
                     await prepare()
@@ -266,7 +267,8 @@ class DueWork(Generic[_T]):
 
     async def _work_on(self, due: Record[_T], claim: Awaitable[Record[_T] | None] | None = None) -> None:
         """Lease a record and run its step. `claim` is a lease request that is already under way."""
-        record, unclaimed = await (claim or self._claim(due)), due.document
+        record = await (claim or self._claim(due))
+        unclaimed = due.document
         if record is None:
             return
         try:

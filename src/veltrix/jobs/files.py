@@ -78,7 +78,8 @@ class TemporaryFiles:
     ) -> StoredFile:
         """Store a file. Raises `Problem` unavailable if a person was erased meanwhile; the caller should
         retry."""
-        now_ms, erasures = self._clock.now_ms(), await self._erasure_count(organizer, event)
+        now_ms = self._clock.now_ms()
+        erasures = await self._erasure_count(organizer, event)
         expires_ms = now_ms + limits.FILE_KEPT_DAYS * limits.DAY_MS
         file = StoredFile(
             self._entropy.token(16).hex(), event, name, content_type, parts=0, size=0, expires_ms=expires_ms
@@ -128,7 +129,8 @@ class TemporaryFiles:
         await self._delete(organizer, ANY_EVENT)
 
     async def _delete(self, organizer: str, event: str) -> None:
-        counter, now_ms = await self._erasures.get(organizer, event), self._clock.now_ms()
+        counter = await self._erasures.get(organizer, event)
+        now_ms = self._clock.now_ms()
         expires_ms = now_ms + 2 * limits.FILE_KEPT_DAYS * limits.DAY_MS
         erasure_count = 1 if counter is None else counter.value + 1
         # Losing the race against a concurrent erasure is harmless: the counter changes either way.

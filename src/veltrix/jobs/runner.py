@@ -319,7 +319,8 @@ class JobRunner:
                 raise Problem("unknown_job")
             if record.value.status is not JobStatus.PREVIEW:
                 return record
-            job, now_ms = deepcopy(record.value), self._clock.now_ms()
+            job = deepcopy(record.value)
+            now_ms = self._clock.now_ms()
             job.begun, job.status, job.done = True, JobStatus.WAITING, 0
             if quiet:
                 job.order["quiet"] = True
@@ -458,7 +459,8 @@ class JobRunner:
         That is the case if processes repeatedly died during the step, or if the event's partition is stuck,
         so that a retry would only add duplicate commands to the log.
         """
-        job, event = record.value, record.document.event
+        job = record.value
+        event = record.document.event
         if job.attempts > limits.JOB_CRASHES_MAX:
             raise Problem(INTERNAL)
         if job.problem and event and self._gateway.progress[partition_of(event)].stuck:
@@ -466,8 +468,10 @@ class JobRunner:
 
     async def _run_steps(self, record: Record[Job]) -> None:
         """Run steps until the job ends, has to wait, or has used up its time slice."""
-        claim, now_s = record.value.claim, self._clock.monotonic_s
-        until_s, throttle = now_s() + limits.JOB_TIME_SLICE_S, self.create_throttle()
+        claim = record.value.claim
+        now_s = self._clock.monotonic_s
+        until_s = now_s() + limits.JOB_TIME_SLICE_S
+        throttle = self.create_throttle()
         next_record: Record[Job] | None = record
         self._claimed[claim] = record
         try:
@@ -485,7 +489,9 @@ class JobRunner:
         self, record: Record[Job], throttle: Throttle, *, is_last_in_slice: bool
     ) -> Record[Job] | None:
         """Run one step and save it. Returns None if this process should not run the next step."""
-        document, job, kind = record.document, deepcopy(record.value), self.kinds[record.value.kind]
+        document = record.document
+        job = deepcopy(record.value)
+        kind = self.kinds[record.value.kind]
         await throttle()
         try:
             self._require_runnable(record)
@@ -583,7 +589,8 @@ class JobRunner:
 
     async def _save_inactive(self, record: Record[Job], job: Job, status: JobStatus) -> Record[Job] | None:
         """Save a job that has ended or waits in preview: it is no longer due, and expires."""
-        now_ms, previewed = self._clock.now_ms(), status is JobStatus.PREVIEW
+        now_ms = self._clock.now_ms()
+        previewed = status is JobStatus.PREVIEW
         job.status, job.ended_ms = status, 0 if previewed else now_ms
         if not previewed:
             _delete_search_terms(job)

@@ -110,7 +110,8 @@ class Stalls:
 
     async def record(self, kind: WorkKind, work: Document, problem: str) -> int:
         """Record a failure and return the consecutive count. `work` is the document before its claim."""
-        store, now_ms = self._failures[kind], self._clock.now_ms()
+        store = self._failures[kind]
+        now_ms = self._clock.now_ms()
         previous_record = await store.get(work.organizer, work.id)
         failures = Failures(1 if previous_record is None else previous_record.value.count + 1, problem)
         await store.put(

@@ -68,7 +68,8 @@ class BalanceCheck:
                 raise
 
     async def _check(self, pending: _PendingCheck) -> None:
-        newest, expected = pending.row, sums_of_account(pending.registration)
+        newest = pending.row
+        expected = sums_of_account(pending.registration)
         stored = [
             row.row
             for order in sorted(pending.orders | {order for _, order, _, _ in expected})
@@ -99,7 +100,8 @@ def sums_of_rows(rows: Iterable[Charge | Entry]) -> Sums:
 
 def sums_of_account(registration: Registration) -> Sums:
     """Return the totals that the registration's journal rows must add up to."""
-    sums, account = Sums(), registration.account
+    sums = Sums()
+    account = registration.account
     if registration.is_test_mode:
         return sums
     if account is UNSET:

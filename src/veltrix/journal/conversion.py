@@ -119,7 +119,8 @@ class FactConverter:
         """Convert the relevant facts that follow the partition's cursor into a batch to store."""
         page = _Page(await self._store.states(partition, _state_keys(numbered.fact for numbered in facts)))
         for numbered in facts:
-            fact, registration = numbered.fact, numbered.fact.registration
+            fact = numbered.fact
+            registration = numbered.fact.registration
             if fact.event_after is not None:
                 page.set_event_settings(fact.event, fact.event_after.spec)
             if registration is not None and _joins_order(fact, registration):
@@ -144,7 +145,8 @@ class FactConverter:
     async def _rows(
         self, page: _Page, numbered: NumberedFact, registration: Registration
     ) -> list[Charge | Entry]:
-        fact, settings = numbered.fact, page.event_settings(numbered.fact.event)
+        fact = numbered.fact
+        settings = page.event_settings(numbered.fact.event)
         charges, entries = fact.charges, fact.entries
         stored_account = page.get(registration.id)
         if stored_account is not None or registration.account is UNSET:

@@ -169,7 +169,8 @@ class FinanceOperations:
 
     async def _add_late_rows(self, selection: MonthFilter, totals: dict[str, JournalTotal]) -> None:
         """Add the amounts that count in a later month because their own month was already closed."""
-        closed, month = await self._closings.load(selection.organizer), selection.month
+        closed = await self._closings.load(selection.organizer)
+        month = selection.month
         async for row, amount_minor in self._late_cash_rows(selection, month, next_month(month)):
             if closed.month_of_fact(row.row.day, row.partition, row.seq) != month:
                 totals[row.currency].booked_later_minor += amount_minor
@@ -193,7 +194,8 @@ class FinanceOperations:
 
     async def _add_provider_rows(self, selection: MonthFilter, totals: dict[str, JournalTotal]) -> None:
         async for record in self._provider_rows.scan(selection.organizer, about=selection.month):
-            row, currency = record.value, record.value.movement.currency
+            row = record.value
+            currency = record.value.movement.currency
             if row.is_ours and (not selection.events or row.event in selection.events):
                 total = totals.setdefault(
                     currency,
@@ -217,8 +219,10 @@ class FinanceOperations:
         problems=("bad_cursor",),
     )
     async def list_provider_rows(self, key: ApiKey, query: Query) -> ProviderRowPage:
-        before, limit = parse_time_cursor(query, "provider_rows", key.organizer), page_size(query)
-        month, next_cursor = _parse_month_filter(key, query).month, None
+        before = parse_time_cursor(query, "provider_rows", key.organizer)
+        limit = page_size(query)
+        month = _parse_month_filter(key, query).month
+        next_cursor = None
         records = await self._provider_rows.page(key.organizer, limit, about=month, before=before)
         if len(records) == limit:
             next_cursor = encode_time_cursor("provider_rows", key.organizer, *records[-1].position)
@@ -238,7 +242,8 @@ class FinanceOperations:
         problems=("bad_cursor", "overloaded"),
     )
     async def list_payments(self, request: HttpRequest, key: ApiKey, query: Query) -> JournalPaymentPage:
-        selection, before = _parse_month_filter(key, query), _parse_position(query, key.organizer)
+        selection = _parse_month_filter(key, query)
+        before = _parse_position(query, key.organizer)
         await catch_up(self._journal)
         transactions, last_position = await self._transaction_page(selection, before, page_size(query))
         items = [await self._payment(key, transaction, request.language) for transaction in transactions]
@@ -264,7 +269,8 @@ class FinanceOperations:
         return list(transactions.values()), None
 
     async def _payment(self, key: ApiKey, transaction: _CashTransaction, language: str) -> JournalPayment:
-        entry, event = transaction.entry, await self._event(transaction.row.event)
+        entry = transaction.entry
+        event = await self._event(transaction.row.event)
         return JournalPayment(
             entry.day,
             entry.kind,
@@ -277,10 +283,8 @@ class FinanceOperations:
         )
 
     async def _payer_name(self, key: ApiKey, transaction: _CashTransaction) -> str | None:
-        registration, payer = (
-            await self._queries.registration(transaction.row.registration),
-            transaction.entry.payer,
-        )
+        registration = await self._queries.registration(transaction.row.registration)
+        payer = transaction.entry.payer
         if registration is None:
             return None
         if payer == order_of(registration):

@@ -106,7 +106,9 @@ class JournalOperations:
 
     async def _registrations(self, request: HttpRequest) -> list[tuple[Event, Registration]]:
         """Return the order's registrations that the API key may see. Raises `Problem` if there are none."""
-        key, order, visible = request.organizer_key, request.params["order"], []
+        key = request.organizer_key
+        order = request.params["order"]
+        visible = []
         if not is_id(ORDER, order):
             raise Problem("unknown_order")
         ids = await self._journal.registrations_of(key.organizer, order)
@@ -121,7 +123,8 @@ class JournalOperations:
         return visible
 
     async def _page(self, selection: RowFilter, query: dict[str, str]) -> JournalPage:
-        owner, limit = selection.order or selection.organizer, page_size(query)
+        owner = selection.order or selection.organizer
+        limit = page_size(query)
         rows = await self._journal.select(selection, _parse_position(query, owner), limit + 1)
         next_cursor = None
         if len(rows) > limit:

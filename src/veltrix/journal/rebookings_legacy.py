@@ -40,7 +40,8 @@ class LegacyRebookings:
 
         `is_incoming` is true for a credit at the new occurrence, and false for a debit at the old one.
         """
-        fact, registration = numbered.fact, numbered.fact.registration
+        fact = numbered.fact
+        registration = numbered.fact.registration
         if registration is None or (is_incoming and registration.source is not Source.ORGANIZER):
             return ""
         if fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED and fact.reason != DATE_CHANGED:
@@ -81,7 +82,8 @@ def _job_id(source_id: str) -> str:
 
 def _candidate_job_ids(record: Record[RebookingRecord], series: str) -> Iterator[str]:
     """The ids of the jobs that may have tried this rebooking."""
-    document, base_key = record.document, f"{record.id} {record.value.to}"
+    document = record.document
+    base_key = f"{record.id} {record.value.to}"
     for attempt in range(_ATTEMPTS):
         key = f"{base_key} {attempt}" if attempt else base_key
         yield _job_id(command_id((document.organizer, "job", "series-date", document.event, series, key)))

@@ -114,7 +114,9 @@ class OrderOut(msgspec.Struct):
 
 
 def journal_row_out(stored: JournalRow) -> JournalRowOut:
-    row, charge, entry = stored.row, None, None
+    row = stored.row
+    charge = None
+    entry = None
     if isinstance(row, Charge):
         charge = JournalChargeOut(row.seat, row.category, row.pot, row.tax_bp)
     else:

@@ -150,7 +150,8 @@ class PageFiles:
     """
 
     def __init__(self, package: str, path: str, bundles: Mapping[str, Bundle] | None = None) -> None:
-        sources, bundles = _asset_files(package), bundles or {}
+        sources = _asset_files(package)
+        bundles = bundles or {}
         bundled = {name for bundle in bundles.values() for name in _bundled_names(bundle)}
         self._assets = {
             **{name: file.read_bytes() for name, file in sources.items() if name not in bundled},

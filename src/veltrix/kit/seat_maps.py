@@ -97,7 +97,10 @@ class SeatMap:
     def __init__(
         self, hall: Hall, taken: Set[str], tickets: Sequence[MapTicket], part: str, language: str
     ) -> None:
-        self._hall, self._taken, self._language, self.tickets = hall, taken, language, tickets
+        self._hall = hall
+        self._taken = taken
+        self._language = language
+        self.tickets = tickets
         ticket_pools = dict.fromkeys(hall.seats[ticket.spot].pool for ticket in tickets)
         self.parts = {
             name: drawing for name, drawing in _parts(hall).items() if drawing.areas.keys() & ticket_pools
@@ -105,7 +108,8 @@ class SeatMap:
         own_part = next((name for name, drawing in self.parts.items() if tickets[0].spot in drawing.dots), "")
         self.part = part if part in self.parts else own_part or next(iter(self.parts))
         self.drawing = self.parts[self.part]
-        self.paths, remaining_dots = defaultdict[str, str](str), self.drawing.dots.copy()
+        self.paths = defaultdict[str, str](str)
+        remaining_dots = self.drawing.dots.copy()
         for pool, colour in sorted(self.drawing.areas.items()):
             css_classes = colour + (" spots-wheelchair" if pool == WHEELCHAIR_POOL else "")
             css_classes += "" if pool in ticket_pools else " spots-other"
@@ -125,7 +129,8 @@ class SeatMap:
         """Return `<option>`s for the ticket's current seat and the free seats of its price area in this
         part.
         """
-        current_seat, taken = ticket.spot, self._taken
+        current_seat = ticket.spot
+        taken = self._taken
         options = _options(self.drawing, self._hall.seats[current_seat].pool, self._language)
         options = options | {current_seat: self.drawing.option(current_seat, self._language, selected=True)}
         offered = [html for key, html in options.items() if key not in taken or key == current_seat]

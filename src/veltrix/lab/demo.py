@@ -357,7 +357,8 @@ def _requests(visit: Visit) -> Iterator[tuple[str, str]]:
 
 
 def _result_lines(visit: Visit, attempt: Attempt) -> Iterator[tuple[str, str]]:
-    answer, body = attempt.answer, json.loads(visit.decision)
+    answer = attempt.answer
+    body = json.loads(visit.decision)
     assert answer is not None
     yield "result", f"{visit.result}, {(visit.seen_ns - visit.arrived_ns) / 1e6:,.0f} ms after arriving"
     tickets = ", ".join(f"{ticket.number} ({ticket.category})" for ticket in answer.seats)

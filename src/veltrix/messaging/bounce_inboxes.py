@@ -75,7 +75,8 @@ class BounceInboxes:
 
     async def _read(self, record: Record[Inbox]) -> Record[Inbox] | None:
         """Process one page of reports, and schedule the next poll. `due_ms=0` ends the polling."""
-        organizer, inbox = record.document.organizer, record.value
+        organizer = record.document.organizer
+        inbox = record.value
         account = await self._accounts.find(organizer)
         if account is None or account.imap is None:
             return await self._records.change(record, Inbox(), due_ms=0)

@@ -117,7 +117,8 @@ def parse_bounce_report(raw: bytes) -> BounceReport:
     if not text.strip():
         raise UnusableReport(ReportFault.EMPTY)
     text = text.lstrip(b"\n")
-    message, head = _parse_part(text), text.partition(b"\n\n")[0]
+    message = _parse_part(text)
+    head = text.partition(b"\n\n")[0]
     is_standard = message.content_type == "multipart/report"
     if not is_standard and not may_be_report(head):
         raise UnusableReport(ReportFault.NO_REPORT)
@@ -153,7 +154,8 @@ def _standard_report(parts: list[_Part]) -> BounceReport | None:
 
 
 def _recipient_report(block: Message) -> BounceReport:
-    action, status = _header(block, "action").lower(), _header(block, "status")
+    action = _header(block, "action").lower()
+    status = _header(block, "status")
     if action.startswith(_SUCCESS_ACTIONS):
         return BounceReport(Said.DELIVERED, status_of(status))
     if action.startswith("delayed"):

@@ -153,10 +153,13 @@ class BounceHandler:
 
         The account's other mails are not paused, because any recipient could forge such a report.
         """
-        notice, kind, detail = delivery.notice, AdminActionKind.DROP, f"it came back: {report.status}"
+        notice = delivery.notice
+        kind = AdminActionKind.DROP
+        detail = f"it came back: {report.status}"
         notice_filter = NoticeFilter(ids=(notice.id,))
         if report.is_over_limit and delivery.attempts < limits.SENDING_LIMIT_ATTEMPTS:
-            kind, detail = AdminActionKind.REPLAY, f"bounce: sending limit {report.status}".rstrip()
+            kind = AdminActionKind.REPLAY
+            detail = f"bounce: sending limit {report.status}".rstrip()
             notice_filter = NoticeFilter(ids=(notice.id,), statuses=frozenset({NoticeStatus.ACCEPTED}))
         idempotency_key = f"bounce {notice.id} {delivery.attempts}"
         return AdminAction(

@@ -118,7 +118,8 @@ class ChangeListOperations:
     async def poll(self, request: HttpRequest, organizer: str, query: Query) -> ChangePage:
         if query.get("expand", "registrations") != "registrations":
             raise invalid_query("expand", "wrong_value", expected="registrations")
-        limit, partitions = page_size(query), range(self._log.identity.partitions)
+        limit = page_size(query)
+        partitions = range(self._log.identity.partitions)
         last_seqs = [
             await self._published_seq(partition, strong=request.needs_strong_read) for partition in partitions
         ]
@@ -193,7 +194,8 @@ class ChangeListOperations:
 
     async def _position_at(self, since_ms: int, partition: int, last_seq: int) -> int:
         """The position before the partition's first fact from this time on, by binary search."""
-        low, high = 0, last_seq
+        low = 0
+        high = last_seq
         while low < high:
             middle = (low + high) // 2
             facts = await self._queries.facts(partition, after_seq=middle, limit=1)
@@ -218,8 +220,10 @@ class ChangeListOperations:
 
         The read size doubles, so that a partition's cost is proportional to its share of the page.
         """
-        source, base_url = _FIRST_PARTITION_INDEX + partition, self._links.base_url
-        seq, size = cursor.last_seq(source) // _POSITIONS_PER_FACT, 2
+        source = _FIRST_PARTITION_INDEX + partition
+        base_url = self._links.base_url
+        seq = cursor.last_seq(source) // _POSITIONS_PER_FACT
+        size = 2
         while seq < last_seq and (facts := await self._queries.facts_of(organizer, partition, seq, size)):
             for numbered_fact in facts:
                 if numbered_fact.seq > last_seq or not is_public(numbered_fact.fact):
@@ -233,7 +237,8 @@ class ChangeListOperations:
                             else encode_public_fact(numbered_fact, base_url)
                         )
                         yield _Entry(numbered_fact.log_time_ms, source, position, body)
-            seq, size = facts[-1].seq, min(2 * size, limit)
+            seq = facts[-1].seq
+            size = min(2 * size, limit)
 
     async def _registrations(self, changes: Sequence[ChangeEvent]) -> list[RegistrationOut]:
         """Return the registrations that these changes refer to, except for deleted ones."""

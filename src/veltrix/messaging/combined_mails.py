@@ -64,7 +64,8 @@ class CombinedMails:
         """Send the combined mail to the address without its `+tag`, so that a stranger cannot choose who
         gets the link.
         """
-        mailbox, now_ms = mailbox_of(person.email), self.ports.clock.now_ms()
+        mailbox = mailbox_of(person.email)
+        now_ms = self.ports.clock.now_ms()
         problem = await self.deliverability.delivery_problem(organizer, mailbox)
         if problem in (DeliveryProblem.RETURNED, DeliveryProblem.OFF):
             return

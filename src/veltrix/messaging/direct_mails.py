@@ -92,10 +92,8 @@ class DirectMailer:
     ) -> None:
         """Queue a mail from Veltrix itself to a team member. Removing the member deletes the mail."""
         if mailable_email(email) is not None:
-            encoded, scoped_key = (
-                self._encode(render_mail(mail, name), email),
-                idempotency_key and f"{idempotency_key} {member.id}",
-            )
+            encoded = self._encode(render_mail(mail, name), email)
+            scoped_key = idempotency_key and f"{idempotency_key} {member.id}"
             action = self._action(member.organizer, mail.kind, encoded, member.address, scoped_key)
             await self._notification.notification_settings.add_action(action)
 
@@ -122,7 +120,8 @@ class DirectMailer:
         )
 
     def _encode(self, letter: Letter, email: str) -> Mail:
-        recipient, previews = mailable_email(email), self._notification.previews
+        recipient = mailable_email(email)
+        previews = self._notification.previews
         assert recipient is not None
         message_id = f"ltr_{self._entropy.token(16).hex()}"
         content = previews.letter(letter, recipient, message_id, self._clock.now_ms())

@@ -94,7 +94,9 @@ class FactFeedOperations:
         if len(position.seqs) > partitions:
             raise Problem("bad_cursor")
         items: list[CloudEvent] = []
-        has_next_page, scanned, first_partition = False, 0, position.first_partition
+        has_next_page = False
+        scanned = 0
+        first_partition = position.first_partition
         position.first_partition = (first_partition + 1) % partitions
         for step in range(partitions):
             partition = (first_partition + step) % partitions
@@ -123,7 +125,8 @@ class FactFeedOperations:
         Return how many facts were read, and whether more remain. Only published facts are shown, because a
         fact that is merely committed may not have reached every replica yet.
         """
-        queries, key = self._queries, request.organizer_key
+        queries = self._queries
+        key = request.organizer_key
         head = await queries.head(partition)
         last_published_seq = 0 if head is None else head.relayed_seq
         read_count = 0

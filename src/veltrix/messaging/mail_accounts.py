@@ -225,7 +225,8 @@ class MailAccountOperations:
         await self._resume_delivery(request)
 
     async def _status(self, organizer: str) -> MailStatusOut:
-        state, waiting = await self._states.of(organizer), await self._unsent.count_waiting(organizer)
+        state = await self._states.of(organizer)
+        waiting = await self._unsent.count_waiting(organizer)
         deferred = await self._states.count_deferred(organizer)
         return MailStatusOut(state, waiting, await self._inboxes.fault(organizer) is not None, deferred)
 

@@ -36,7 +36,8 @@ class MailBacklog:
     async def is_over_limit(self, organizer: str) -> bool:
         """Return whether the sending budget causes long delays even for the organizer's non-bulk mail."""
         target, budget = await self.route(organizer)
-        deliveries, now_ms = self._notification.deliveries, self._clock.now_ms()
+        deliveries = self._notification.deliveries
+        now_ms = self._clock.now_ms()
         if not budget or OVER_BUDGET not in await deliveries.pending_details(target, organizer):
             return False
         usage, _ = await deliveries.mail_usage(target)

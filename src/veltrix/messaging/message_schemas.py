@@ -183,7 +183,8 @@ class MessagePage(msgspec.Struct):
 
 
 def message_out(record: Record[Message], event: Event) -> MessageOut:
-    message, body = record.value, record.value.body
+    message = record.value
+    body = record.value.body
     due_ms = None if body.send is None else message_due_ms(body.send, event)
     return MessageOut(
         id=record.id,

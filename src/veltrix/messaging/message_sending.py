@@ -154,7 +154,8 @@ class MessageSender:
 
     async def sync_with_job(self, record: Record[Message]) -> Record[Message]:
         """Return the message, after marking it as stopped if its job was stopped directly or has failed."""
-        message, organizer = record.value, record.document.organizer
+        message = record.value
+        organizer = record.document.organizer
         if message.status not in (MessageStatus.SCHEDULED, MessageStatus.SENDING):
             return record
         job = await self._jobs.records.get(organizer, message.job)
@@ -210,7 +211,8 @@ class MessageSender:
     async def _begin(self, record: Record[Message], event: Event) -> int | None:
         """Hand the text to the notification service once the message is due, unless it has become
         obsolete."""
-        message, now_ms = record.value, self._ports.clock.now_ms()
+        message = record.value
+        now_ms = self._ports.clock.now_ms()
         send = message.body.send
         assert send is not None, "a scheduled message has a sending time"
         reason = _stop_reason(message, event, now_ms)
@@ -262,7 +264,8 @@ class MessageSender:
     async def _send_batch(self, context: _Context, record: Record[Message], event: Event) -> int | None:
         """Send the message to the next batch of registrations, in order of arrival. The batch size doubles up
         to a limit."""
-        progress, message = context.progress, record.value
+        progress = context.progress
+        message = record.value
         if message.body.dates:
             if not progress.dates:
                 other_dates = await self.series.other_dates(
@@ -320,7 +323,9 @@ class MessageSender:
         self, context: _Context, record: Record[Message], event: Event
     ) -> int | None:
         """Send the message to the next batch of past attendees, one event after the other."""
-        progress, message, queries = context.progress, record.value, self._ports.queries
+        progress = context.progress
+        message = record.value
+        queries = self._ports.queries
         past_events = await self.past_attendees.load_events(context.key, event, message.body.earlier or ())
         event_index = progress.event_index
         if event_index == len(past_events):
@@ -356,7 +361,8 @@ class MessageSender:
 
     async def _finish(self, context: _Context, record: Record[Message]) -> int | None:
         """Mark the message as sent, with the number of its recipients."""
-        message, now_ms = record.value, self._ports.clock.now_ms()
+        message = record.value
+        now_ms = self._ports.clock.now_ms()
         status_counts = await self._notification.deliveries.statuses(MESSAGE_PARTITION, message.number)
         sent = msgspec.structs.replace(
             message, status=MessageStatus.SENT, ended_ms=now_ms, people=sum(status_counts.values())
@@ -375,7 +381,8 @@ class MessageSender:
         arrival."""
         if arrival is UNSET or arrival < 0:
             return 0
-        low, high = 0, len(ids)
+        low = 0
+        high = len(ids)
         while low < high:
             middle = (low + high) // 2
             registration = await self._ports.queries.registration(ids[middle])

@@ -142,9 +142,9 @@ class MessageOperations:
     ) -> Created[MessageView]:
         """Save a message, and schedule it if it has a time."""
         body_hash = hashlib.blake2b(canonical_json(body), digest_size=16).hexdigest()
-        event, request_identity = (
-            cached_event.event,
-            self._submitter.request_identity(request, f"{_CREATE_ROUTE} {cached_event.event.id}"),
+        event = cached_event.event
+        request_identity = self._submitter.request_identity(
+            request, f"{_CREATE_ROUTE} {cached_event.event.id}"
         )
         message_id = MESSAGE_ID_PREFIX + request_id(event.organizer, request_identity).partition("_")[2]
         if await self._records.get(event.organizer, message_id) is None:
@@ -177,7 +177,8 @@ class MessageOperations:
     )
     async def list_messages(self, query: Query, event: Event) -> MessagePage:
         limit = page_size(query)
-        cursor, before = parse_cursor(query, "messages", event.id, str), None
+        cursor = parse_cursor(query, "messages", event.id, str)
+        before = None
         if cursor is not None:
             position = _CURSOR_POSITION.fullmatch(cursor)
             if position is None:
@@ -260,7 +261,8 @@ class MessageOperations:
             await self._sender.stop(record)
             await self._records.remove(event.organizer, record.id)
             return
-        now_ms, recipient_count = self._ports.clock.now_ms(), sum(status_counts.values())
+        now_ms = self._ports.clock.now_ms()
+        recipient_count = sum(status_counts.values())
         stopped = msgspec.structs.replace(
             record.value, status=MessageStatus.STOPPED, ended_ms=now_ms, people=recipient_count
         )
@@ -304,13 +306,15 @@ class MessageOperations:
         other_occurrences = (
             await self._sender.series.other_dates(key, event, body.dates, body.to) if body.dates else []
         )
-        total, complete = 0, True
+        total = 0
+        complete = True
         for occurrence in (event, *other_occurrences):
             query = people_query(
                 self._links.signer, occurrence, recipient_filter(MessageIn(body.texts, body.to))
             )
             matches = await self._people.find(replace(query, limit=1))
-            total, complete = total + matches.total, complete and matches.complete
+            total = total + matches.total
+            complete = complete and matches.complete
         return MessagePreview(mail.subject, mail.text, mail.html, total, complete)
 
     @Operation(
@@ -375,7 +379,8 @@ class MessageOperations:
         Raises `Problem` if the message is invalid, or uses a feature that is unavailable until a rolling
         upgrade is complete (`require_rules`).
         """
-        body, now_ms = message.body, self._ports.clock.now_ms()
+        body = message.body
+        now_ms = self._ports.clock.now_ms()
         self._validate(
             cached_event.event,
             body.texts,
@@ -412,7 +417,8 @@ class MessageOperations:
 
     async def _load_if_match(self, request: HttpRequest) -> Record[Message]:
         """Load the message and check the If-Match header. Raises `Problem`."""
-        record, accepted_versions = await self._load(request), request.if_match()
+        record = await self._load(request)
+        accepted_versions = request.if_match()
         if accepted_versions is not None and record.document.version not in accepted_versions:
             raise Problem("precondition_failed")
         return record
@@ -426,7 +432,8 @@ class MessageOperations:
         return record
 
     async def _message_out(self, record: Record[Message], event: Event) -> MessageOut:
-        body, action_number = message_out(record, event), record.value.number
+        body = message_out(record, event)
+        action_number = record.value.number
         if action_number:
             body.unsent = await self._notification.deliveries.unsent_count(MESSAGE_PARTITION, action_number)
         return body

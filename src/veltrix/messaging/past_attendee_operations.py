@@ -76,7 +76,9 @@ class PastAttendeeOperations:
 
     async def _selectable_events(self, request: HttpRequest, current_event: str) -> list[EarlierEvent]:
         """Return the organizer's other events that have a news opt-in and that the API key may see."""
-        key, after, events = request.organizer_key, "", []
+        key = request.organizer_key
+        after = ""
+        events = []
         for _ in range(limits.EARLIER_SEARCHED_MAX // _PAGE_SIZE):
             page = await self._queries.events(key.organizer, after, _PAGE_SIZE)
             events += [

@@ -133,10 +133,8 @@ class PastAttendees:
 
         If there are too many to remove duplicates, registrations are counted instead.
         """
-        cache_key, now_s = (
-            tuple(cached_event.event.id for cached_event in (event, *past_events)),
-            self._clock.monotonic_s(),
-        )
+        cache_key = tuple(cached_event.event.id for cached_event in (event, *past_events))
+        now_s = self._clock.monotonic_s()
         cached = self._count_cache.pop(cache_key, None)
         if cached is None or cached[0] + limits.PAST_ATTENDEE_COUNT_TTL_S < now_s:
             cached = now_s, await self._count_uncached(event, past_events)
@@ -189,7 +187,8 @@ def draft_for_past_attendees(event: Event, url: str, draft: Draft) -> Draft:
     The variables about the event are filled in, others remain, and a footer explains why the recipient gets
     the mail.
     """
-    spec, language = event.spec, language_of(draft.locale, "en")
+    spec = event.spec
+    language = language_of(draft.locale, "en")
     values = {
         "title": spec.title.best(draft.locale),
         "venue": spec.venue.best(draft.locale) if spec.venue else "",

@@ -29,7 +29,8 @@ class PinnedMessages:
 
     async def pin(self, message_id: str, event: Event, recipients: Mapping[str, list[str]]) -> None:
         """Pin a message for `recipients`, which are keyed by registration id. The call is idempotent."""
-        organizer, now_ms = event.organizer, self._clock.now_ms()
+        organizer = event.organizer
+        now_ms = self._clock.now_ms()
         expires_ms = max(now_ms, event.spec.ends_ms()) + limits.PINNED_MESSAGE_DAYS * limits.DAY_MS
         pins = [
             self._pins.new(
@@ -55,7 +56,8 @@ class PinnedMessages:
         """
         if not await self._has_pins.get(event.organizer, event.id):
             return []
-        reader_ids, messages = _reader_ids(registration, ticket_number), list[Message]()
+        reader_ids = _reader_ids(registration, ticket_number)
+        messages = list[Message]()
         for pin in await self._pins.page(
             event.organizer, limits.MESSAGES_PER_EVENT_MAX, about=registration.id
         ):

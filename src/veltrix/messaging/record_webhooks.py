@@ -81,7 +81,8 @@ class RecordWebhooks:
         partition_head = await self._queries.head(0) if endpoint_ids else None
         if partition_head is None or partition_head.rules_version < required_rules_version(kind):
             return
-        actions, now_ms = list[AdminAction](), self._clock.now_ms()
+        actions = list[AdminAction]()
+        now_ms = self._clock.now_ms()
         for change in record_changes:
             payload = msgspec.json.encode(change)
             actions += [

@@ -40,7 +40,8 @@ class SeriesRecipients:
 
         `to` is the message's recipient filter. Dates for which the filter is invalid are skipped.
         """
-        series_ids, events = await self._series.series_ids_by_event(event.organizer), []
+        series_ids = await self._series.series_ids_by_event(event.organizer)
+        events = []
         for other_event_id, series_id in series_ids.items():
             is_wanted = (
                 series_id == series_ids.get(event.id)
@@ -72,7 +73,8 @@ class SeriesRecipients:
         people = await decrypt_payloads(
             self._ports.vault, registration.event, [payloads[addressee.key_id] for addressee in addressees]
         )
-        now_ms, claimed = self._ports.clock.now_ms(), []
+        now_ms = self._ports.clock.now_ms()
+        claimed = []
         expires_ms = now_ms + limits.MESSAGE_RECIPIENTS_KEPT_DAYS * limits.DAY_MS
         for addressee, person in zip(addressees, people, strict=True):
             if person is None or not person.email:

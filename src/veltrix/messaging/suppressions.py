@@ -112,7 +112,8 @@ class SuppressionService:
             faults[:0] = check_email("/email", body.email)
         if faults:
             raise invalid_body(*faults)
-        address, now_ms = self.hashes.of(organizer, spellings[0]), self.clock.now_ms()
+        address = self.hashes.of(organizer, spellings[0])
+        now_ms = self.clock.now_ms()
         suppression = Suppression(organizer, address, body.category, Reason.MANUAL, now_ms, body.detail)
         added = await self.notification_ports.notification_settings.suppress([suppression])
         stored = await suppressions_of(self.notification_ports, organizer, [address])

@@ -54,13 +54,17 @@ class UnsentMails:
 
     async def send_tickets(self, organizer: str, requested_by: str) -> int:
         """Queue a ticket mail for each waiting person, and return the count. A retry sends no duplicates."""
-        position, now_ms = await self._positions.get(organizer, _POSITION_RECORD_ID), self._clock.now_ms()
-        after, newest, count = position.value.place if position else 0, 0, 0
+        position = await self._positions.get(organizer, _POSITION_RECORD_ID)
+        now_ms = self._clock.now_ms()
+        after = position.value.place if position else 0
+        newest = 0
+        count = 0
         async for page in self._waiting(organizer, after):
             if page:
                 actions = [_catch_up_action(delivery, now_ms, requested_by) for delivery in page]
                 await self._notification.notification_settings.add_actions(actions)
-                newest, count = max(newest, page[0].place), count + len(page)
+                newest = max(newest, page[0].place)
+                count = count + len(page)
         if newest:
             await self._positions.put(organizer, _POSITION_RECORD_ID, position, _Position(newest), now_ms)
         return count
@@ -71,10 +75,14 @@ class UnsentMails:
         Skip ended registrations, past or cancelled events, and old booking mails. A booking's mails have no
         event, and are grouped by their `thread`.
         """
-        seen, ended, before = set[tuple[str, str]](), set[tuple[str, str]](), None
-        deliveries, is_upcoming = self._notification.deliveries, dict[str, bool]()
+        seen = set[tuple[str, str]]()
+        ended = set[tuple[str, str]]()
+        before = None
+        deliveries = self._notification.deliveries
+        is_upcoming = dict[str, bool]()
         while page := await deliveries.unsent(organizer, after, before, limits.UNSENT_MAILS_PAGE):
-            before, waiting = page[-1].place, []
+            before = page[-1].place
+            waiting = []
             for delivery in page:
                 notice = delivery.notice
                 if spec_of(notice.kind).ends_participation:
@@ -110,9 +118,11 @@ def _catch_up_action(delivery: Delivery, now_ms: int, requested_by: str) -> Admi
     There is no such mail for a booking, so the booking's last mail is sent again.
     """
     notice = delivery.notice
-    kind, notice_filter = AdminActionKind.REPLAY, NoticeFilter(organizer=notice.organizer, ids=(notice.id,))
+    kind = AdminActionKind.REPLAY
+    notice_filter = NoticeFilter(organizer=notice.organizer, ids=(notice.id,))
     if notice.event:
-        kind, notice_filter = AdminActionKind.TICKETS, NoticeFilter(event=notice.event)
+        kind = AdminActionKind.TICKETS
+        notice_filter = NoticeFilter(event=notice.event)
     return AdminAction(
         kind,
         notice.organizer,

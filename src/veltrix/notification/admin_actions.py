@@ -202,9 +202,11 @@ class AdminActionRunner:
             return [notice_for_direct_mail(action, channel) for channel in self.mail_channels]
         if action.kind is AdminActionKind.WEBHOOK:
             change = msgspec.json.decode(action.payload, type=RecordChange)
-            kind, event = change.kind.value, change.data.event or ""
+            kind = change.kind.value
+            event = change.data.event or ""
         elif action.kind is AdminActionKind.PING:
-            kind, event = PING, ""
+            kind = PING
+            event = ""
         else:
             return ()
         return [

@@ -104,7 +104,8 @@ class MailBudgets:
         queue = notice.target, priority
         first_due_ms, mails_ahead = self._postponed.get(queue, (0, 0))
         if first_due_ms <= now_ms:
-            first_due_ms, mails_ahead = now_ms + limits.MAIL_BUDGET_MARGIN_MS, 0
+            first_due_ms = now_ms + limits.MAIL_BUDGET_MARGIN_MS
+            mails_ahead = 0
         self._postponed[queue] = first_due_ms, mails_ahead + 1
         due_ms = max(first_due_ms, budget.due_ms(settled_usage, priority, now_ms, mails_ahead))
         return min(due_ms - now_ms, limits.MAIL_BUDGET_WAIT_MAX_MS) + priority * _PRIORITY_GAP_MS

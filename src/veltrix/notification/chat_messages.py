@@ -29,7 +29,8 @@ def chat_message(
 
     Without tasks, return a test message.
     """
-    console, shown = f"{base_url}/console", tasks[: limits.CHAT_TASKS_MAX]
+    console = f"{base_url}/console"
+    shown = tasks[: limits.CHAT_TASKS_MAX]
     parts = [
         "\n".join(filter(None, (task.text, _neutralize_markup(task.subject), task.url))) for task in shown
     ]

@@ -140,7 +140,8 @@ class CircuitBreakers:
 
     def record(self, notice: Notice, attempt: Attempt, seconds: float) -> None:
         """Update a target's latency and breaker state after an attempt."""
-        name, now_ms = notice.target, self.clock.now_ms()
+        name = notice.target
+        now_ms = self.clock.now_ms()
         if attempt.code is not None:
             self._record_latency(name, seconds)
         self._change(name, target_change(notice, attempt, now_ms))

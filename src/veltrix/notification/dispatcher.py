@@ -368,8 +368,10 @@ class Dispatcher:
 
     async def _send(self, claimed: ClaimedNotice, message: PreparedMessage, deadline_s: float) -> None:
         notice = claimed.notice
-        started_s, started_ms = self.clock.monotonic_s(), self.clock.now_ms()
-        loop, task = asyncio.get_running_loop(), asyncio.current_task()
+        started_s = self.clock.monotonic_s()
+        started_ms = self.clock.now_ms()
+        loop = asyncio.get_running_loop()
+        task = asyncio.current_task()
         assert task is not None
         expires_s = loop.time() + max(0.0, deadline_s - started_s)
         lease_timer = loop.call_at(

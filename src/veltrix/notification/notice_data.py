@@ -271,7 +271,9 @@ class NoticeDataLoader:
 
     async def _is_combined(self, data: NoticeData) -> bool:
         """Return whether a combined mail replaces this notice because the mailbox is over its mail limit."""
-        notice, person, now_ms = data.notice, data.person, self.events.clock.now_ms()
+        notice = data.notice
+        person = data.person
+        now_ms = self.events.clock.now_ms()
         if is_waitlist_offer(data.fact):
             is_exempt = self._offers.admit(notice.organizer, person.combined, notice.id, now_ms)
         else:
@@ -423,7 +425,8 @@ class NoticeDataLoader:
         """Follow the order's rebookings, and return its buyer in the last occurrence; None if not
         rebooked.
         """
-        order, contact = order_of(registration), None
+        order = order_of(registration)
+        contact = None
         for _ in range(limits.TRANSFERS_FOLLOWED_MAX):
             handover = registration.account and registration.account.rebooked
             following = await self.queries.registration(handover.to) if handover else None
@@ -715,7 +718,8 @@ def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Regist
         return f"the registration is {registration.status}"
     # orders up to rules version 10 store no payer
     if kind.spec.for_payer and registration.account is UNSET:
-        own, overall = holder_statement([(event, registration)]), statement_of(event, registration)
+        own = holder_statement([(event, registration)])
+        overall = statement_of(event, registration)
         has_own_part = own.refunds or own.refundable_minor or own.fee_minor
         if not has_own_part and any(line.by_previous_holder for line in overall.payments):
             return "the money is that of a previous holder"

@@ -89,7 +89,8 @@ class NoticeMaker:
         return notices
 
     def _notice(self, numbered: NumberedFact, addressee: Addressee, recipient: str, channel: str) -> Notice:
-        fact, registration = numbered.fact, addressee.registration
+        fact = numbered.fact
+        registration = addressee.registration
         notice = Notice(
             id=notice_id(numbered.partition, numbered.seq, recipient, channel, numbered.log_time_ms),
             organizer=fact.organizer,
@@ -120,9 +121,11 @@ class NoticeMaker:
 
         Later facts about the same hold produce the same notice id, so the reminder is stored only once.
         """
-        fact, registration = numbered.fact, numbered.fact.registration
+        fact = numbered.fact
+        registration = numbered.fact.registration
         assert registration is not None, "a payment reminder needs a registration"
-        partition, person = follow_up_partition(numbered.partition), registration.person
+        partition = follow_up_partition(numbered.partition)
+        person = registration.person
         for channel in self.channels:
             yield Notice(
                 id=notice_id(
@@ -397,7 +400,8 @@ class Planner:
                 partition, after_seq, after_seq, PlannedNotices(erased=[person])
             )
             if self.endpoints is not None:  # test mails are not linked to the person by a notice
-                organizer, channels = part[0].fact.organizer, self.maker.channels
+                organizer = part[0].fact.organizer
+                channels = self.maker.channels
                 erased_notices += await ids_of_erased_mails(
                     self.endpoints.notification_settings, organizer, channels
                 )

@@ -39,7 +39,8 @@ async def payers_of_cancelled_event(
 
     People with another registration for the event are skipped, because they get the regular notice.
     """
-    addressees, statuses = [], NoticeKind.EVENT_CANCELLED.spec.audience
+    addressees = []
+    statuses = NoticeKind.EVENT_CANCELLED.spec.audience
     for buyer in paying_previous_holders(registration):
         contact = await find_previous_holder(queries, fact, buyer)
         # Look for one registration of this person, from the beginning (cursor -1).

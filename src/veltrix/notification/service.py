@@ -75,7 +75,8 @@ class NotificationService:
     ) -> None:
         metrics = NoMetrics() if metrics is None else metrics
         shared_clock = SharedClock(clock, notices.now_ms)
-        recent, events = RecentFacts(), NoticeEvents(queries, clock)
+        recent = RecentFacts()
+        events = NoticeEvents(queries, clock)
         data_loader = NoticeDataLoader(queries, vault, events, recent, withheld)
         endpoints = WebhookEndpoints(stores.notification_settings, stores.secret_key)
         breakers = _breakers(stores, shared_clock, settings)

@@ -226,7 +226,8 @@ async def _compare_all(
     total: int,
     step: Step,
 ) -> None:
-    row, done = first, report.partitions
+    row = first
+    done = report.partitions
     while True:
         replayed_row = next(replayed_rows, None)
         if row is None and replayed_row is None:

@@ -188,7 +188,8 @@ async def _copy_and_audit(
             continue  # the recipient's data was erased meanwhile
         except OSError as error:
             raise Unavailable(f"{copy} cannot be written: {error.strerror}") from error
-    report, marker = None, data / _FAILED_AUDIT
+    report = None
+    marker = data / _FAILED_AUDIT
     if audited:
         for source, target in zip(sources, targets, strict=True):
             if await is_damaged(target):
@@ -250,7 +251,8 @@ def copy_uploads(source: Path, target: Path, previous: Path | None = None) -> No
     `previous`.
     """
     for name in needed_names(target):
-        original, copy = source / FILES / name, target / FILES / name
+        original = source / FILES / name
+        copy = target / FILES / name
         copy.parent.mkdir(0o700, exist_ok=True)
         with suppress(OSError):  # a new file, or a file system without hard links
             if previous and cmp(original, previous / name, shallow=False):
@@ -328,7 +330,8 @@ def _remove(parents: list[Path], name: str) -> None:
 
     The backup is first marked as incomplete, in case the removal is interrupted.
     """
-    finished, unfinished = parents[-1] / name, parents[-1] / f"{name}{INCOMPLETE}"
+    finished = parents[-1] / name
+    unfinished = parents[-1] / f"{name}{INCOMPLETE}"
     if finished.exists():
         finished.rename(unfinished)
     for parent in parents[:-1]:

@@ -119,7 +119,8 @@ async def check_notice(
     """Wait until the mail channel has accepted the canary's confirmation mail."""
     import asyncio
 
-    name, began_s = "canary: its notice", time.monotonic()
+    name = "canary: its notice"
+    began_s = time.monotonic()
     notices: list[tuple[str, str, str]] = []
     while time.monotonic() - began_s < within_s:
         notices = await read_statuses(registration)

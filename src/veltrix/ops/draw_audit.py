@@ -67,7 +67,9 @@ class DrawAudit:
                 self.problems.append(f"fact {numbered.partition}-{numbered.seq} of {fact.event}: {problem}")
 
     def _read_event(self, fact: Fact, event: Event, now_ms: int) -> Iterator[str]:
-        terms, progress, draw = event.spec.draw, event.draw, self._draws.get(event.id)
+        terms = event.spec.draw
+        progress = event.draw
+        draw = self._draws.get(event.id)
         is_commitment_final = draw is not None and (draw.listed_entries or draw.progress is not None)
         if (
             draw is not None
@@ -99,7 +101,8 @@ class DrawAudit:
             self.finished_count += 1
 
     def _check_reveal(self, draw: _Draw, progress: DrawProgress) -> Iterator[str]:
-        secret, signature = progress.secret or "", progress.signature
+        secret = progress.secret or ""
+        signature = progress.signature
         if protocol.commitment(secret, draw.terms.chain_hash) != draw.terms.commitment:
             yield "the secret is not the one of the commitment"
         if progress.round is None or progress.given_up_ms is not None:
@@ -195,7 +198,8 @@ def _check_decision_order(draw: _Draw, registration: Registration, place: int | 
     """Check that listed entries are decided in drawn order and before unlisted ones, and that arrival
     numbers increase.
     """
-    registration_id, order = registration.id, draw.drawn_order
+    registration_id = registration.id
+    order = draw.drawn_order
     if draw.progress is None or draw.progress.revealed_ms is None:
         yield f"{registration_id} was drawn before the reveal"
     if registration_id not in draw.undecided:

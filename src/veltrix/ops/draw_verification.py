@@ -148,7 +148,8 @@ def _read(path: Path, max_bytes: int) -> tuple[bytes, str]:
 
 def find_entries(name: str, lines: list[str]) -> list[str]:
     """Return the entries that match an entry id, short id or registration id. Raises `UnusableInput`."""
-    name, entries = name.strip(), [match[0] for match in map(_ENTRY.match, lines) if match]
+    name = name.strip()
+    entries = [match[0] for match in map(_ENTRY.match, lines) if match]
     if short := _SHORT_ENTRY.fullmatch(name.upper().translate(_LOOKALIKES)):
         short_form = "-".join(short.groups())
         return [entry for entry in entries if protocol.short_entry(entry) == short_form]
@@ -236,7 +237,8 @@ def _list_fault(proof: DrawProof, lines: list[str]) -> str:
         if not proof.removals or lines[:1] != [protocol.removals_line(proof.removals)]:
             return "the file does not begin with the removals that the proof names"
         del rows[0]
-    names, pool_count = [name for name, _ in rows], len(rows[0][1]) if header and rows else 0
+    names = [name for name, _ in rows]
+    pool_count = len(rows[0][1]) if header and rows else 0
     entries = names[len(header) :]
     is_well_formed = names[: len(header)] == header and all(map(_ENTRY.fullmatch, entries))
     if not is_well_formed or any(len(seats) != pool_count for _, seats in rows):

@@ -99,7 +99,8 @@ class _DerivedJournal:
 
     async def _add_move(self, fact: NumberedFact, row: JournalRow, entry: Entry) -> None:
         """Add a movement into or out of transit to the balance of its payment or legacy rebooking."""
-        arrives, job_id = entry.from_pot is Pot.TRANSIT, ""
+        arrives = entry.from_pot is Pot.TRANSIT
+        job_id = ""
         if series := self._series_by_event.get(row.event):
             job_id = await self._rebookings.job_of(fact, series, is_incoming=arrives)
         key = _TransitKey(row.organizer, row.currency, job_id or entry.payment)

@@ -331,7 +331,8 @@ class _Move:
         """Copy all tables, and compare every row."""
         tables = [(self.vault_import, name) for name in self.vault_import.tables]
         tables += [(self.main_import, name) for name in self.main_import.tables]
-        total, done = sum(self.dump.count(name) for _, name in tables), 0
+        total = sum(self.dump.count(name) for _, name in tables)
+        done = 0
         for database, name in tables:
             await database.fill(name, self.dump.rows(name))
             done += self.dump.count(name)
@@ -343,7 +344,8 @@ class _Move:
 
     def _copy_master_key(self) -> str:
         """Copy the master key. An unused one in the target is renamed."""
-        key, path = read_master_key(self.data.key_file), self.config.secrets.master_key_file
+        key = read_master_key(self.data.key_file)
+        path = self.config.secrets.master_key_file
         action = "copied"
         if path.exists():
             if path.samefile(self.data.key_file) or read_master_key(path) == key:

@@ -47,7 +47,8 @@ async def _check_account(
     record: Record[StoredProviderAccount], provider: FullPaymentProvider, config: Config
 ) -> list[CheckResult]:
     """Check the API key and the webhook of one account."""
-    organizer, account = record.document.organizer, record.value
+    organizer = record.document.organizer
+    account = record.value
     name = f"{account.provider.capitalize()} account of {organizer}"
     try:
         key_info = await provider.check(account.credentials)

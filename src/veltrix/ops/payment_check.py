@@ -60,7 +60,9 @@ async def check_payments(
 
     `query` takes the parameters of the API's comparison; an invalid one raises `Problem`.
     """
-    clock, entropy, providers = SystemClock(), SystemEntropy(), payment_providers_of(config)
+    clock = SystemClock()
+    entropy = SystemEntropy()
+    providers = payment_providers_of(config)
     async with AsyncExitStack() as stack:
         for provider in providers.values():
             stack.push_async_callback(provider.close_connections)
@@ -75,10 +77,12 @@ async def check_payments(
         event_view = await stores.queries.event(query["event"]) if "event" in query else None
         if "event" in query and event_view is None:
             raise Problem("unknown_event")
-        compared_count, items = 0, await open_items(stores)
+        compared_count = 0
+        items = await open_items(stores)
         # `due` is used here to list the accounts of all organizers.
         for record in await accounts.records.due(clock.now_ms(), limits.ORGANIZERS_CHECKED_MAX):
-            organizer, account = record.document.organizer, record.value
+            organizer = record.document.organizer
+            account = record.value
             if account.provider not in providers or (event_view and event_view.event.organizer != organizer):
                 continue
             scope = await reconciliation.scope(organizer, query)

@@ -82,7 +82,8 @@ async def skip_record(log: Log, ledger: Ledger, partition: int, offset: int, rea
     last_error: Rejected | None = None
     # If the ledger rejects the commit, retry with a reason that makes it omit the record's long texts.
     for stored_reason in quarantine_reasons(f"{BY_OPERATOR}: {reason}" if reason else BY_OPERATOR):
-        state, quarantined = _partition_state(log, head), {offset: stored_reason}
+        state = _partition_state(log, head)
+        quarantined = {offset: stored_reason}
         await load_state(state, entries, ledger, quarantined)
         changes = decide_batch(state, entries, head.term, quarantined).changes
         try:

@@ -51,7 +51,8 @@ async def audit(config: Config, progress: Step) -> AuditReport:
             from veltrix.app.engines import open_for_audit
 
             log, postgres = await open_for_audit(config, stack)
-            report, queries = await run_audit(log, postgres, progress, draws.read), postgres
+            report = await run_audit(log, postgres, progress, draws.read)
+            queries = postgres
         else:
             DataDirectory.of(config).refuse_half_copied()
             directory = config.data.directory

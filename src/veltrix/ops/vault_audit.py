@@ -157,14 +157,16 @@ class VaultAudit:
     signer: Signer | None
 
     async def run(self) -> VaultReport:
-        report, events = VaultReport(), await self.events()
+        report = VaultReport()
+        events = await self.events()
         hash_keys = await self.vault.existing([event.hash_key for event in events])
         report.losses = [
             Loss(event.organizer, event.id, registration="", order="", owner="event", invoices=[])
             for event in events
             if event.hash_key not in hash_keys
         ]
-        payloads, parts = await self._find_unreadable(self._payloads(events), report), list[_RecordPart]()
+        payloads = await self._find_unreadable(self._payloads(events), report)
+        parts = list[_RecordPart]()
         try:
             parts = await self._find_unreadable(self._record_parts(), report)
         except DecryptionError as error:

@@ -47,7 +47,8 @@ async def recover_invoice_keys(config: Config, source: Path | str) -> int:
             backup = await _open_vault(replace(config, postgres=postgres), stack)
         vault = await _open_vault(config, stack, write=True)
         audit = await _open_audit(config, stack, vault)
-        today, years = datetime.now(UTC).date().isoformat(), config.payments.invoice_years
+        today = datetime.now(UTC).date().isoformat()
+        years = config.payments.invoice_years
         return await vault.recover(await audit.recoverable_keys(backup, today, years))
 
 
@@ -72,7 +73,8 @@ async def _open_audit(config: Config, stack: AsyncExitStack, vault: Vault) -> Va
         from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 
         pool = await open_postgres(config, "veltrix-vault", REGISTRATION_ROLE, stack)
-        ledger, documents = postgres.PostgresLedger(pool), SqlDocuments(postgres.PostgresTables(pool))
+        ledger = postgres.PostgresLedger(pool)
+        documents = SqlDocuments(postgres.PostgresTables(pool))
     else:
         ledger = await SqliteLedger.open(config.data.directory / "ledger.db", read_only=True)
         stack.push_async_callback(ledger.close)

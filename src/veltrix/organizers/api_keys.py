@@ -96,10 +96,8 @@ class ApiKeyOperations:
 
     def _requested_key(self, request: HttpRequest, body: ApiKeyIn) -> tuple[ApiKey, str]:
         """Derive the key and its secret from the request, so that a retry produces the same key."""
-        random_bytes, organizer = (
-            request.derive_bytes("API key", API_KEY_BYTES),
-            request.organizer_key.organizer,
-        )
+        random_bytes = request.derive_bytes("API key", API_KEY_BYTES)
+        organizer = request.organizer_key.organizer
         return api_key_from(random_bytes, organizer, body.scopes, self._clock, body.label)
 
     @Operation(

@@ -69,7 +69,8 @@ class DraftOperations:
         problems=("bad_cursor",),
     )
     async def list_drafts(self, organizer: str, query: Query) -> DraftList:
-        limit, before = page_size(query, limits.DRAFTS_SHOWN), parse_time_cursor(query, "drafts", organizer)
+        limit = page_size(query, limits.DRAFTS_SHOWN)
+        before = parse_time_cursor(query, "drafts", organizer)
         records = await self._records.page(organizer, limit + 1, before=before)
         page = DraftList([_draft_out(record) for record in records[:limit]])
         if len(records) > limit:

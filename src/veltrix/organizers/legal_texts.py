@@ -117,7 +117,8 @@ class LegalTextOperations:
         return await self._response(organizer)
 
     async def _response(self, organizer: str) -> LegalTextsOut:
-        branding, texts = await self._brandings.stored(organizer), []
+        branding = await self._brandings.stored(organizer)
+        texts = []
         for name in LEGAL_TEXTS:
             link = getattr(branding, name)
             text = await self._texts.find(organizer, name) if link == legal_path(organizer, name) else ""

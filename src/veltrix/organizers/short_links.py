@@ -118,7 +118,8 @@ class ShortLinkOperations:
             if not await self._may_reassign(existing.value, ShortLinkTarget(event.id, event.organizer)):
                 raise invalid_body(FieldFault("/word", "short_address_taken"))
             await self._records.remove(_SHARED_NAMESPACE, word)
-        target, now_ms = ShortLinkTarget(event.id, event.organizer), self._ports.clock.now_ms()
+        target = ShortLinkTarget(event.id, event.organizer)
+        now_ms = self._ports.clock.now_ms()
         # The time decides which word is the newest, so it must rise even if the clock does not.
         created_ms = max(now_ms, links[0].document.created_ms + 1) if links else now_ms
         (added,) = await self._records.add(

@@ -69,7 +69,8 @@ async def open_tunnel(connection: socket.socket, proxy: URL, host: str, port: in
     if proxy.user:
         login = base64.b64encode(f"{proxy.user}:{proxy.password or ''}".encode()).decode()
         request += f"proxy-authorization: Basic {login}\r\n"
-    loop, head = asyncio.get_running_loop(), b""
+    loop = asyncio.get_running_loop()
+    head = b""
     await loop.sock_sendall(connection, f"{request}\r\n".encode())
     while b"\r\n\r\n" not in head:
         received = await loop.sock_recv(connection, limits.OUTBOUND_HEAD_MAX_BYTES)

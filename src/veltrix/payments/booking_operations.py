@@ -289,7 +289,8 @@ class BookingPaymentOperations:
         return body
 
     def _occurrence_out(self, booked: BookedOccurrence, *, with_link: bool) -> DateTogetherOut:
-        registration, spec = booked.registration, booked.event.spec
+        registration = booked.registration
+        spec = booked.event.spec
         return DateTogetherOut(
             registration.id,
             registration.event,

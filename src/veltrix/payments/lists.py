@@ -86,12 +86,11 @@ class PaymentListOperations:
         problems=("unknown_event", "bad_cursor", "overloaded"),
     )
     async def list_payments(self, key: ApiKey, query: Query, event: Event) -> PaymentPage:
-        offset, limit = parse_cursor(query, "payments", event.id, int) or 0, page_size(query)
+        offset = parse_cursor(query, "payments", event.id, int) or 0
+        limit = page_size(query)
         # Read the search index from the start, because the offset applies to the merged list.
-        page, journal_movements = (
-            await self._people.money(event.id, offset=0, limit=offset + limit),
-            await self._only_in_journal(event),
-        )
+        page = await self._people.money(event.id, offset=0, limit=offset + limit)
+        journal_movements = await self._only_in_journal(event)
         newest = sorted(
             [*journal_movements, *page.items], key=lambda item: (item.at_ms, item.registration), reverse=True
         )

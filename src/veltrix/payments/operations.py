@@ -259,7 +259,8 @@ class ManualPaymentOperations:
 
         Raises `Problem`.
         """
-        cached_event, gateway = access.cached_event, self._submitter.gateway
+        cached_event = access.cached_event
+        gateway = self._submitter.gateway
         # Compute the command's id and fingerprint, to find the decision of an earlier attempt.
         content = fingerprint_content((identity.route, access.registration.id), body)
         envelope = self._submitter.envelope(identity, cached_event, command, content)

@@ -114,10 +114,8 @@ class PaymentOperations:
         amount_minor = body.amount_minor or refundable_minor
         # An interrupted attempt may have made the refund. The log then recognizes the repeated command.
         if not 0 < amount_minor <= refundable_minor and not request.is_resumed:
-            fault, maximum = (
-                "too_large" if refundable_minor else "nothing_to_refund",
-                MoneyParam(refundable_minor, statement.currency),
-            )
+            fault = "too_large" if refundable_minor else "nothing_to_refund"
+            maximum = MoneyParam(refundable_minor, statement.currency)
             raise invalid_body(FieldFault("/amount_minor", fault, {"most": maximum}))
         command = RecordRefund(
             registration.id,

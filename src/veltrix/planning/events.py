@@ -22,7 +22,8 @@ def situation_of(view: EventView, people: int) -> Situation:
     """Describe a sale of the event's free seats to `people` buyers who all arrive at once."""
     spec = view.event.spec
     ticket_types = [ticket_type for ticket_type in spec.categories if ticket_type.addon_to is None]
-    free_by_pool, seats = {pool.key: pool.free for pool in view.pools}, 0
+    free_by_pool = {pool.key: pool.free for pool in view.pools}
+    seats = 0
     # Ticket types share pools of seats, so subtract each type's seats to count them only once.
     for ticket_type in sorted(ticket_types, key=lambda ticket_type: len(ticket_type.pools)):
         available = max(0, min((free_by_pool[pool] for pool in ticket_type.pools), default=0))
@@ -75,7 +76,8 @@ def arrival_pattern(times_ms: list[int]) -> Arrival | None:
         (first, bisect_right(times_ms, time_ms + _HOUR_MS)) for first, time_ms in enumerate(times_ms)
     )
     first, end = max(hour_index_ranges, key=lambda hour: hour[1] - hour[0])
-    start_ms, span_ms = times_ms[first], times_ms[end - 1] - times_ms[first]
+    start_ms = times_ms[first]
+    span_ms = times_ms[end - 1] - times_ms[first]
     if not span_ms:
         return Arrival()
     periods = min(_PERIODS_MAX, math.ceil(span_ms / 1000))

@@ -132,7 +132,8 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
     )
     # The measured cost of orders includes one batch commit. Each further partition needs a batch of its own.
     batches = costs.batch * ((min(situation.events, setup.partitions) - 1) / _ORDERS_PER_BATCH)
-    reload, command = public(costs.reload), costs.question * situation.questions + batches
+    reload = public(costs.reload)
+    command = costs.question * situation.questions + batches
     acceptance_cost = costs.free_order if situation.payment is Payment.FREE else costs.paid_order
     order = acceptance_cost + costs.stored_order + command
     return {
@@ -277,10 +278,8 @@ class _Run:
 
         self._situation = situation
         self._loads = {name: load(cost) for name, cost in request_costs(situation, setup, costs).items()}
-        payments_per_s, mails_per_s = (
-            _payments_per_s(setup, costs.fsync_s * slowdown),
-            setup.mails_per_s or math.inf,
-        )
+        payments_per_s = _payments_per_s(setup, costs.fsync_s * slowdown)
+        mails_per_s = setup.mails_per_s or math.inf
         self._payments = _Backlog(load(costs.online_payment), payments_per_s, situation.hold_s)
         mail = load(Cost(decider_s=costs.mail_s))
         if setup.has_notice_process:
@@ -303,7 +302,9 @@ class _Run:
             self._outcome.sold_out_s = 0.0
 
     def run(self) -> Outcome:
-        outcome, people, tick_s = self._outcome, self._situation.people, self._tick_s
+        outcome = self._outcome
+        people = self._situation.people
+        tick_s = self._tick_s
         outcome.peak = people * self._situation.arrival.share_by(0)
         outcome.waiting.append(outcome.peak)
         ticks = queued_ticks = 0
@@ -391,7 +392,8 @@ class _Run:
     def _advance(self, group: Group, until_s: float) -> None:
         """Let a group that was served by this time take its next step."""
         request, people, due_s = group
-        now_s, reloads = max(until_s, due_s), self._situation.reloads
+        now_s = max(until_s, due_s)
+        reloads = self._situation.reloads
         if request is Request.POLL:
             self._polling -= people
         elif request is Request.PAGE:

@@ -70,7 +70,8 @@ def predict(situation: Situation, calibration: Calibration, setup: Setup | None 
 
     It takes up to about a second, however many people come.
     """
-    setup, costs = setup or calibration.setup, calibration.costs
+    setup = setup or calibration.setup
+    costs = calibration.costs
     is_drawn = situation.draw is DrawState.PENDING
     situation = _as_draw_entries(situation) if is_drawn else situation
     runs = _run(situation, setup, calibration)
@@ -136,7 +137,8 @@ def _is_extrapolated(setup: Setup, measured: Setup) -> bool:
 def _run(situation: Situation, setup: Setup, calibration: Calibration) -> _Runs:
     costs = calibration.costs
     margin = _EXTRAPOLATION_MARGIN if _is_extrapolated(setup, calibration.setup) else 0.0
-    slowdowns, error = (MIN_SLOWDOWN - margin, 1, MAX_SLOWDOWN + margin), _MEMORY_ERROR + margin
+    slowdowns = (MIN_SLOWDOWN - margin, 1, MAX_SLOWDOWN + margin)
+    error = _MEMORY_ERROR + margin
     fast, likely, slow = outcomes = [simulate(situation, setup, costs, factor) for factor in slowdowns]
     runs = list(zip(outcomes, (1 - error, 1, 1 + error), strict=True))
     memory = [_memory_bytes(run, setup, costs) * factor for run, factor in runs]
@@ -228,17 +230,17 @@ def _suggest_changes(
 
     No change has a worse verdict than `baseline`. A higher mail limit comes last unless it is the remedy.
     """
-    remedy, changes = _REMEDIES.get(baseline.trouble.kind) if baseline.trouble else None, []
+    remedy = _REMEDIES.get(baseline.trouble.kind) if baseline.trouble else None
+    changes = []
     for kind, value, changed_setup in _alternatives(situation, setup, baseline):
         sale = replace(situation, payment=Payment.LATER) if kind is ChangeKind.PAY_LATER else situation
         alternative = _run(sale, changed_setup, calibration)
-        before_s, after_s, min_gain_s = (
-            baseline.likely.longest_wait_s,
-            alternative.likely.longest_wait_s,
-            _MIN_GAIN_S,
-        )
+        before_s = baseline.likely.longest_wait_s
+        after_s = alternative.likely.longest_wait_s
+        min_gain_s = _MIN_GAIN_S
         if kind is ChangeKind.MAIL_LIMIT:
-            before_s, after_s = baseline.likely.mailed_s or 0.0, alternative.likely.mailed_s or 0.0
+            before_s = baseline.likely.mailed_s or 0.0
+            after_s = alternative.likely.mailed_s or 0.0
             min_gain_s = _MIN_MAIL_GAIN_S
         helps = kind in (remedy, ChangeKind.PAY_LATER) or before_s - after_s >= max(
             min_gain_s, _MIN_GAIN_SHARE * before_s
@@ -278,7 +280,8 @@ def _with_draw(
     situation: Situation, setup: Setup, calibration: Calibration, baseline: _Runs
 ) -> WithDraw | None:
     """Return a draw's effect if the sale is a race that most people lose, and a draw has room for all."""
-    sold_out_s, max_entries = baseline.likely.sold_out_s, limits.DRAW_ENTRIES_MAX * situation.events
+    sold_out_s = baseline.likely.sold_out_s
+    max_entries = limits.DRAW_ENTRIES_MAX * situation.events
     is_race = sold_out_s is not None and sold_out_s <= limits.PLAN_DRAW_SOLD_OUT_S
     is_oversubscribed = 0 < limits.PLAN_DRAW_DEMAND * situation.seats <= situation.people <= max_entries
     if situation.draw is not DrawState.POSSIBLE or not (is_race and is_oversubscribed):

@@ -161,8 +161,10 @@ class PrintDesigns:
 
     async def _save(self, request: HttpRequest, event: str, design: PrintDesign) -> PrintDesign:
         validate_design(design)
-        organizer, record_id = request.organizer_key.organizer, event or _DEFAULT_RECORD_ID
-        existing, now_ms = await self._records.get(organizer, record_id), self._clock.now_ms()
+        organizer = request.organizer_key.organizer
+        record_id = event or _DEFAULT_RECORD_ID
+        existing = await self._records.get(organizer, record_id)
+        now_ms = self._clock.now_ms()
         if not await self._records.put(organizer, record_id, existing, design, now_ms, event=event):
             raise Problem("overloaded").retry_after(1)
         return design

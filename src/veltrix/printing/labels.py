@@ -55,7 +55,8 @@ def _centred(
     gap: tuple[float, float] = (0, 0),
 ) -> LabelSheet:
     """Return a sheet whose labels have the same margin on both sides."""
-    across, down = label[0] + gap[0], label[1] + gap[1]
+    across = label[0] + gap[0]
+    down = label[1] + gap[1]
     left = (page[0] - across * columns + gap[0]) / 2
     top = (page[1] - down * rows + gap[1]) / 2
     return LabelSheet(*page, *label, columns, rows, left, top, across, down)

@@ -42,7 +42,8 @@ class PrintLayouts:
         self, event: Event, design: CertificateDesign, paper: str, language: str
     ) -> dict[str, Any]:
         """Return the template data for certificates, with defaults for the design's empty texts."""
-        spec, translations = event.spec, texts(language, "console")["certificates"]
+        spec = event.spec
+        translations = texts(language, "console")["certificates"]
         title = sanitize_multiline(spec.title.best(language))
         venue = sanitize_multiline(spec.venue.best(language)) if spec.venue else ""
         text = design.text or translations["text" if venue else "text_without_place"]
@@ -65,7 +66,8 @@ class PrintLayouts:
         }
 
     def lists(self, event: Event, design: ListDesign, paper: str, language: str) -> dict[str, Any]:
-        spec, translations = event.spec, texts(language, "console")["attendance"]
+        spec = event.spec
+        translations = texts(language, "console")["attendance"]
         question = next(
             (candidate for candidate in spec.form.questions if candidate.key == design.question), None
         )

@@ -72,10 +72,8 @@ class PrintPreviewOperations:
     )
     async def preview(self, request: HttpRequest, body: PrintPreviewIn) -> HttpResponse:
         validate_design(body.design, "/design")
-        cached_event, language = (
-            await load_own_event(self._event_cache, request),
-            request.language,
-        )
+        cached_event = await load_own_event(self._event_cache, request)
+        language = request.language
         kind = body.kind
         # Calls `_badges`, `_certificates` or `_lists`.
         data = await getattr(self, f"_{kind.value}")(cached_event, body.design, language)

@@ -70,7 +70,8 @@ class AttendeePrintData:
         Without a `status` filter, only confirmed registrations are selected. Raises `Problem` for too many
         tickets.
         """
-        event, signer = cached_event.event, self._signer
+        event = cached_event.event
+        signer = self._signer
         selection = {"status": RegistrationStatus.CONFIRMED.value} | {
             name: query[name] for name in SELECTION_PARAM_NAMES if name in query
         }
@@ -92,7 +93,8 @@ class AttendeePrintData:
     ) -> list[dict[str, Any]]:
         """Return a few tickets to preview a design, the longest name first; a placeholder if the event has
         none."""
-        event, queries = cached_event.event, self._queries
+        event = cached_event.event
+        queries = self._queries
         confirmed = Filter(event.id, frozenset({RegistrationStatus.CONFIRMED}))
         result = await self._people.find(PeopleQuery(confirmed, limit=_SAMPLE_SIZE))
         pages = read_registrations(queries, event.id, result.registrations)

@@ -140,11 +140,9 @@ class PrintOperations:
     )
     async def certificates(self, request: HttpRequest, query: Query) -> Sendable:
         query = {"checked_in": "true"} | query
-        paper, cached_event, language = (
-            parse_paper(query),
-            await load_own_event(self._event_cache, request),
-            request.language,
-        )
+        paper = parse_paper(query)
+        cached_event = await load_own_event(self._event_cache, request)
+        language = request.language
         design = (await self._designs.find(cached_event.event)).certificates
         data = await self._layouts.certificates(cached_event.event, design, paper, language)
         throttle = self._create_throttle()
@@ -169,11 +167,9 @@ class PrintOperations:
         problems=("unknown_event",),
     )
     async def attendance(self, request: HttpRequest, query: Query) -> Sendable:
-        paper, cached_event, language = (
-            parse_paper(query),
-            await load_own_event(self._event_cache, request),
-            request.language,
-        )
+        paper = parse_paper(query)
+        cached_event = await load_own_event(self._event_cache, request)
+        language = request.language
         design = (await self._designs.find(cached_event.event)).lists
         data = self._layouts.lists(cached_event.event, design, paper, language)
         throttle = self._create_throttle()

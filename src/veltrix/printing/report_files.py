@@ -84,7 +84,8 @@ class ReportFileOperations:
     )
     async def answers(self, request: HttpRequest, query: Query) -> Sendable:
         language = request.language
-        paper, event = parse_paper(query), (await load_own_event(self._event_cache, request)).event
+        paper = parse_paper(query)
+        event = (await load_own_event(self._event_cache, request)).event
         requested_keys = list(filter(None, query.pop("questions", "").split(",")))
         question_keys = [question.key for question in event.spec.form.questions]
         if not set(requested_keys) <= set(question_keys):
@@ -104,7 +105,8 @@ class ReportFileOperations:
     def _template_data(
         self, event: Event, report: Report, questions: list[QuestionTotals], language: str
     ) -> dict[str, Any]:
-        translations, spec = texts(language, "documents")["report"], event.spec
+        translations = texts(language, "documents")["report"]
+        spec = event.spec
         titles = {sales.category: sales.label for sales in report.tickets}
         now = format_instant(self._clock.now_ms(), spec.time_zone, language)
         return {

@@ -305,7 +305,8 @@ def _drop_long_texts(judgement: Judgement) -> Judgement:
 
     The others stay, because they are needed to find people's keys.
     """
-    decision, max_chars = judgement.decision, limits.COMMAND_TEXT_MAX_CHARS
+    decision = judgement.decision
+    max_chars = limits.COMMAND_TEXT_MAX_CHARS
     if len(decision.organizer) > max_chars:
         decision.organizer = ""
     if len(decision.event) > max_chars:

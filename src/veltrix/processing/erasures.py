@@ -84,7 +84,8 @@ async def undecided_erasures(log: Log, ledger: Ledger, partition: int) -> dict[i
     """
     head = await ledger.head(partition)
     first, end = await log.bounds(partition)
-    offset, erasures = max(first, 0 if head is None else head.next_offset), {}
+    offset = max(first, 0 if head is None else head.next_offset)
+    erasures = {}
     while offset < end:
         records = await log.read(partition, offset, limits.READ_BATCH_MAX, limits.READ_WAIT_S)
         if not records:

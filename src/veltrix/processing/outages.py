@@ -30,7 +30,8 @@ class LastOutage:
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Count the block's duration as part of an outage if the block fails or hangs."""
-        began_s, has_failed = self._clock.monotonic_s(), False
+        began_s = self._clock.monotonic_s()
+        has_failed = False
         try:
             yield
         except PortError:

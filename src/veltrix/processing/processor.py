@@ -278,7 +278,8 @@ class Processor:
 
         A record may fail several times a second.
         """
-        key, position = (self.partition, message), (self.grant.term, offset)
+        key = (self.partition, message)
+        position = (self.grant.term, offset)
         is_new = self.last_logged.get(key) != position
         self.last_logged[key] = position
         return is_new

@@ -187,7 +187,8 @@ class Relay:
                     await self._erase(numbered)
                 elif numbered.fact.kind is FactKind.REGISTRATION_CHANGED:
                     await self._erase_raced_change(numbered)
-            began_s, began_ms = self.clock.monotonic_s(), self.clock.now_ms()
+            began_s = self.clock.monotonic_s()
+            began_ms = self.clock.now_ms()
             await self.feed.publish(self.partition, facts, next_offset)
             self._published_offset = next_offset
             if facts:
@@ -255,7 +256,8 @@ class Relay:
         Missing keys do not prove that: they are also destroyed to erase somebody whom this person registered.
         """
         assert numbered.fact.registration is not None, "a change is about a registration"
-        after, person = registered_offset(numbered.fact.registration), (numbered.fact.event, person_hash)
+        after = registered_offset(numbered.fact.registration)
+        person = (numbered.fact.event, person_hash)
         while page := await self.ledger.erasures(self.partition, after, limits.RELAY_PAGE):
             for after, *erased in page:
                 if after >= numbered.offset:

@@ -146,8 +146,10 @@ class Ticker:
 
     async def tick(self) -> int:
         """Check every partition once, and return the number of commands appended."""
-        appended, first_error = 0, None
-        began_s, now_ms = self.clock.monotonic_s(), self.clock.now_ms()
+        appended = 0
+        first_error = None
+        began_s = self.clock.monotonic_s()
+        now_ms = self.clock.now_ms()
         self._time_correction.detect_clock_jump()
         newest_rules = min(self.rules_version, await self.coordinator.rules_known())
         for partition in range(self.log.identity.partitions):
@@ -237,14 +239,21 @@ def _failure_label(error: PortError) -> str:
 def _build_command(due: DueItem, now_ms: int, *, extend: bool) -> Envelope:
     body: Command
     if due.remind:
-        body, route, name = Remind(), "remind", str(due.due_ms)
+        body = Remind()
+        route = "remind"
+        name = str(due.due_ms)
     elif extend:
-        body, route, name = ExtendHold(due.registration, limits.OUTAGE_HOLD_S), "extend", due.registration
+        body = ExtendHold(due.registration, limits.OUTAGE_HOLD_S)
+        route = "extend"
+        name = due.registration
     elif due.hold_number:
         body = ExpireHold(due.registration, due.hold_number)
-        route, name = "expire", f"{due.registration}/{due.hold_number}"
+        route = "expire"
+        name = f"{due.registration}/{due.hold_number}"
     else:
-        body, route, name = EndEvent(), "end", str(due.due_ms)
+        body = EndEvent()
+        route = "end"
+        name = str(due.due_ms)
     # The id includes the current second, so a later round can retry if log time lags behind the clock.
     identity = command_id([due.organizer, route, due.event, "system", f"{name}/{now_ms // 1000}"])
     return Envelope(identity, due.organizer, due.event, body, Actor.SYSTEM, now_ms, "")

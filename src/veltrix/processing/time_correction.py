@@ -96,7 +96,8 @@ class TimeCorrection:
 
     async def check(self, partition: int) -> int:
         """Correct a partition's log time and holds if they are wrong; returns how many commands that took."""
-        state, now_s = self._partitions.setdefault(partition, _CorrectionState()), self.clock.monotonic_s()
+        state = self._partitions.setdefault(partition, _CorrectionState())
+        now_s = self.clock.monotonic_s()
         if now_s < state.next_check_s:
             return 0
         state.next_check_s = now_s + limits.CLOCK_CHECK_S
@@ -109,7 +110,8 @@ class TimeCorrection:
         if self._was_overruled(state, head):
             state.next_check_s = now_s + limits.CLOCK_RETRY_S
             return 0
-        appended, ahead_ms = 0, head.log_time_ms - self.clock.now_ms()
+        appended = 0
+        ahead_ms = head.log_time_ms - self.clock.now_ms()
         if ahead_ms > limits.TIME_BACK_MIN_MS or await self._is_stuck(state, head):
             await self._correct(partition, state, ahead_ms)
             appended = 1

@@ -23,7 +23,8 @@ class Turns:
     @asynccontextmanager
     async def take(self) -> AsyncIterator[bool]:
         """Wait for a turn, and yield whether another partition was ahead."""
-        must_wait, has_turn = self._contenders > 0, False
+        must_wait = self._contenders > 0
+        has_turn = False
         self._contenders += 1
         try:
             with suppress(TimeoutError):

@@ -79,12 +79,11 @@ class AnswerFileStore:
 
     async def save(self, organizer: str, token: str, content: bytes, network: str, quota_bytes: int) -> None:
         """Store an upload, unless it is stored already. Raises `Problem` uploads_full."""
-        answer, now_ms, part_bytes = (
-            stored_answer(token),
-            self._ports.clock.now_ms(),
-            limits.ANSWER_FILE_PART_BYTES,
-        )
-        file, size = file_id(answer), max(len(content), part_bytes)
+        answer = stored_answer(token)
+        now_ms = self._ports.clock.now_ms()
+        part_bytes = limits.ANSWER_FILE_PART_BYTES
+        file = file_id(answer)
+        size = max(len(content), part_bytes)
 
         def reserve(usage: _Usage | None) -> _Usage | None:
             usage = usage or _Usage()
@@ -159,7 +158,8 @@ class AnswerFileStore:
         Rebookings and pass visits submit stored answers, which never leave the server. Raises `Problem` for
         an unusable file.
         """
-        body, faults = deepcopy(body), []
+        body = deepcopy(body)
+        faults = []
         stored_by_displayed = {shown_answer(answer): answer for answer in own}
         by_pointer = {f"/seats/{index}": ticket.answers for index, ticket in enumerate(body.seats)}
         for pointer, answers in ({"": body.answers} | by_pointer).items():

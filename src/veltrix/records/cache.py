@@ -51,7 +51,8 @@ class FallbackCache(Generic[K, T]):
         Concurrent callers share one read. Meanwhile they get the expired value if it is at most `2 * fresh_s`
         old, or if the database is failing.
         """
-        entry, now_s = self._entries.get(key), self._now_s()
+        entry = self._entries.get(key)
+        now_s = self._now_s()
         if entry is not None and now_s < entry.until_s:
             return entry.value
         read = self._reads.get(key)

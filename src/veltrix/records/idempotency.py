@@ -108,7 +108,8 @@ class IdempotencyKeys:
         if record.value.status:
             return await self._replay(operation, request, record.value)
         request.is_resumed = record.value.interrupted
-        finished, outcome = asyncio.Event(), msgspec.structs.replace(record.value, interrupted=True)
+        finished = asyncio.Event()
+        outcome = msgspec.structs.replace(record.value, interrupted=True)
         renewal = asyncio.create_task(self._renew_lease(record, finished), name="idempotency/lease")
         is_refused = False
         try:

@@ -151,7 +151,8 @@ class InvitationStore:
             return
         records = []
         for start in range(0, len(invitations), _BLOCK_SIZE):
-            block, number = Block(), first + start
+            block = Block()
+            number = first + start
             block.append(invitations[start : start + _BLOCK_SIZE], message)
             # In place of a time, the first number orders the blocks.
             records.append(

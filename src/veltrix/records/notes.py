@@ -87,13 +87,15 @@ class NoteStore:
     async def changes_since(self, organizer: str, event: str, at_ms: int) -> AsyncIterator[list[NoteChange]]:
         """Yield the changes in an event from this time on, in pages, the newest first. Slightly older ones
         may be included."""
-        size, cursor = _FIRST_PAGE_SIZE, None
+        size = _FIRST_PAGE_SIZE
+        cursor = None
         while page := await self._records.page(organizer, size, event=event, before=cursor):
             recent = [record for record in page if record.document.created_ms >= at_ms - _WRITE_DELAY_MAX_MS]
             yield await self._decrypt(recent)
             if len(recent) < size:
                 return
-            size, cursor = limits.PAGE_MAX_ROWS, page[-1].position
+            size = limits.PAGE_MAX_ROWS
+            cursor = page[-1].position
 
     async def write(
         self, organizer: str, changes: Sequence[tuple[Registration, NoteChange, Note]], now_ms: int
@@ -107,11 +109,14 @@ class NoteStore:
         results: list[NoteChange | None] = []
         records = []
         for registration, previous, note in changes:
-            number, at_ms = previous.number + 1, max(now_ms, previous.at_ms + 1)
-            key_id, key = registration.box.key_id, keys.get(registration.box.key_id)
+            number = previous.number + 1
+            at_ms = max(now_ms, previous.at_ms + 1)
+            key_id = registration.box.key_id
+            key = keys.get(registration.box.key_id)
             results.append(NoteChange(registration.id, note, number, at_ms, key_id, key is None))
             if key is not None:
-                nonce, content = self._entropy.token(NONCE_BYTES), msgspec.json.encode(note)
+                nonce = self._entropy.token(NONCE_BYTES)
+                content = msgspec.json.encode(note)
                 ciphertext = encrypt_secret(content, key, nonce, registration.event, registration.id)
                 records.append(self._records.new(
                     organizer, _record_id(registration.id, number), _EncryptedNote(key_id, ciphertext), at_ms,
@@ -138,12 +143,15 @@ class NoteStore:
         keys = await self._vault.keys(list({record.value.key for record in records})) if records else {}
         changes = []
         for record in records:
-            key, document, note = keys.get(record.value.key), record.document, Note()
+            key = keys.get(record.value.key)
+            document = record.document
+            note = Note()
             if key is not None:
                 plaintext = decrypt_secret(record.value.note, key, document.event, document.about)
                 note = msgspec.json.decode(plaintext, type=Note)
             number = int(record.id.rpartition(".")[2])
-            at_ms, key_id = document.created_ms, record.value.key
+            at_ms = document.created_ms
+            key_id = record.value.key
             changes.append(NoteChange(document.about, note, number, at_ms, key_id, key is None))
         return changes
 

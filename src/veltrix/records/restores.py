@@ -58,7 +58,8 @@ class RestoreStore:
 
     async def save(self, restore: Restore) -> None:
         """Record a restore. Not safe for concurrent use; only `veltrix restore` calls it."""
-        content, stored = msgspec.json.encode(restore), await self._documents.document(*_LAST_RESTORE_KEY)
+        content = msgspec.json.encode(restore)
+        stored = await self._documents.document(*_LAST_RESTORE_KEY)
         if stored is None:
             await self._documents.add([Document(*_LAST_RESTORE_KEY, content, restore.restored_ms)])
         else:

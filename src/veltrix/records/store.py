@@ -175,7 +175,8 @@ class RecordStore(Generic[T]):
 
     def _encrypt(self, record: Record[T]) -> Record[T]:
         plaintext = record.value if isinstance(record.value, bytes) else msgspec.json.encode(record.value)
-        nonce, document = self._entropy.token(NONCE_BYTES), record.document
+        nonce = self._entropy.token(NONCE_BYTES)
+        document = record.document
         content = encrypt_secret(
             plaintext, self._key, nonce, document.organizer, f"{self._kind}\0{document.id}"
         )

@@ -108,7 +108,8 @@ class ApplicationOperations:
 
         Return None if the applicant's data has already been erased.
         """
-        event_id, old_payload = access.cached_event.event.id, access.registration.box
+        event_id = access.cached_event.event.id
+        old_payload = access.registration.box
         (person,) = await decrypt_payloads(self._vault, event_id, [old_payload])
         if person is None:
             return None

@@ -48,7 +48,8 @@ class AttendanceOperations:
         registrations = await self._queries.registrations(
             Filter(event.id, _LISTED), -1 if after is None else after, limit + 1
         )
-        page, rows = registrations[:limit], []
+        page = registrations[:limit]
+        rows = []
         for registration, decrypted in zip(page, await decrypt_registrations(self._vault, page), strict=True):
             for index, ticket in enumerate(registration.seats):
                 if not ticket.admits or ticket.passed_on or registration.is_test_mode:

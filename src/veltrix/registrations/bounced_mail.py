@@ -94,7 +94,8 @@ class BounceAwarePeopleSearch:
     async def _late_bounces(self, event: str) -> list[Delivery]:
         """Return mails that the server accepted and that bounced later, found through the organizer's
         suppression list."""
-        view, cursor = await self._queries.event(event), None
+        view = await self._queries.event(event)
+        cursor = None
         notice_ids: list[str] = []
         while view is not None and len(notice_ids) < limits.RETURNED_MAILS_READ:
             page = await self._ports.notification_settings.suppressions(

@@ -232,11 +232,9 @@ class CorrectionOperations:
             return await self._build_guest_command(body, access, request, decrypted.seats.get(access.seat))
         if decrypted.person is None:
             raise Problem("person_erased")
-        form, version, old_person = (
-            access.cached_event.event.spec.form,
-            decrypted.form_version,
-            decrypted.person,
-        )
+        form = access.cached_event.event.spec.form
+        version = decrypted.form_version
+        old_person = decrypted.person
         answers_changed = (
             body.form_version is not None or body.answers or any(change.answers for change in body.seats)
         )
@@ -256,7 +254,8 @@ class CorrectionOperations:
         self, body: ChangeBody, access: RegistrationAccess, request: RequestIdentity, data: PersonalData
     ) -> ChangeBody:
         """Check the limits of the new answers, and attach their files. Raises `Problem`."""
-        event, ticket_answers = access.cached_event.event, (change.answers for change in body.seats)
+        event = access.cached_event.event
+        ticket_answers = (change.answers for change in body.seats)
         if faults := [*check_limits(event.spec.form, event.spec.starts_local, body.answers, ticket_answers)]:
             raise invalid_body(*faults)
         files = requested_files(event.spec.form, access.registration, data)
@@ -340,11 +339,13 @@ class CorrectionOperations:
     ) -> ChangeAnswers:
         """Build the command for a change through the link of a single ticket, which affects only its
         attendee's data."""
-        cached_event, ticket_number = access.cached_event, access.seat or 0
+        cached_event = access.cached_event
+        ticket_number = access.seat or 0
         is_claiming = access.is_unclaimed
         if old_person is None and not is_claiming:
             raise Problem("person_erased")
-        form, contact = cached_event.event.spec.form, body.contact or ContactChange()
+        form = cached_event.event.spec.form
+        contact = body.contact or ContactChange()
         faults: list[FieldFault] = []
         if old_person is None:
             await self._submitter.gateway.require_rules(cached_event.partition, Since.TICKET_CLAIMS)
@@ -420,7 +421,8 @@ class CorrectionOperations:
 
         `version` is the form version, or None if no answer changed.
         """
-        registration, form = access.registration, access.cached_event.event.spec.form
+        registration = access.registration
+        form = access.cached_event.event.spec.form
         contact = body.contact or ContactChange()
         faults: list[FieldFault] = []
         email = old_person.email
@@ -473,7 +475,8 @@ class CorrectionOperations:
         """Apply one ticket's change to `attendees` and `answers` in place, and return its validation
         errors.
         """
-        registration, form = access.registration, access.cached_event.event.spec.form
+        registration = access.registration
+        form = access.cached_event.event.spec.form
         indexes = [index for index, ticket in enumerate(registration.seats) if ticket.number == change.number]
         # A ticket with its own payload belongs to a guest, and is changed through the guest's link.
         if not indexes or registration.seats[indexes[0]].box is not None:
@@ -524,7 +527,8 @@ def _changed_fields(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, 
 
 def _replaces_a_name(body: ChangeBody, access: RegistrationAccess, data: PersonalData) -> bool:
     """Return whether the change replaces an existing name. Naming an unnamed companion does not count."""
-    contact, tickets = data.person, access.registration.seats
+    contact = data.person
+    tickets = access.registration.seats
     attendees = dict(
         zip((ticket.number for ticket in tickets), contact.attendees if contact else (), strict=False)
     )
@@ -595,7 +599,8 @@ def _check_form(
     """Validate the answers against the current form. One ticket's missing answer does not block another's."""
     old_ticket_answers = _pad_with_none(old_person.seat_answers, len(registration.seats))
     ticket_answers: list[dict[str, FormAnswer]] = []
-    ticket_types, changed_keys = [], {"": [*body.answers]}
+    ticket_types = []
+    changed_keys = {"": [*body.answers]}
     for index, ticket in enumerate(registration.seats):
         if ticket.active and ticket.box is None and ticket.addon is UNSET:
             changed_keys[f"/seats/{len(ticket_answers)}"] = [

@@ -34,7 +34,8 @@ class EventTotals:
         """Count a registration, with its statement if it has payment terms. `times=-1` subtracts it."""
         counts = self._counts
         counts["registrations"][registration.status.value] += times
-        hour, seated = registration.decided_ms // HOUR_MS, registration.status in SEATED
+        hour = registration.decided_ms // HOUR_MS
+        seated = registration.status in SEATED
         self._registrations_by_hour[hour] += times
         if registration.status in ACTIVE:
             for ticket_type in {ticket.category for ticket in registration.seats if ticket.active}:

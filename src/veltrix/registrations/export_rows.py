@@ -73,7 +73,9 @@ class ReadableRows:
     column."""
 
     def __init__(self, spec: EventSpec, by: str, metadata_keys: Iterable[str], language: str) -> None:
-        self._spec, self._by_ticket, self._language = spec, by == "seat", language
+        self._spec = spec
+        self._by_ticket = by == "seat"
+        self._language = language
         self._texts = texts(language, "console")
         fmt = Formatter(language, spec.starts_ms())
         self._title = cache(lambda kind: sanitize_multiline(ticket_kind_label(spec, kind, fmt)))
@@ -186,7 +188,8 @@ class ReadableRows:
         )
 
     def _answer_column(self, question: Question) -> tuple[Column, _CellGetter]:
-        labels, key = labels_for_answers(question, self._language), question.key
+        labels = labels_for_answers(question, self._language)
+        key = question.key
         kind = ColumnType.NUMBER if question.kind is QuestionKind.NUMBER else ColumnType.TEXT
 
         def cell(row: _Row) -> Any:

@@ -327,7 +327,8 @@ def _extra_cells(
     row: RegistrationOut | SeatRow, questions: list[str], metadata_keys: list[str], days: list[str]
 ) -> Iterable[Any]:
     """Yield the cells after the standard columns: answers, metadata, note, tags, and amounts or days."""
-    answers, metadata = row.answers or {}, row.metadata or {}
+    answers = row.answers or {}
+    metadata = row.metadata or {}
     for question in questions:
         answer = answers.get(question)
         yield ", ".join(answer) if isinstance(answer, list) else answer

@@ -206,7 +206,8 @@ class HistoryOperations:
         problems=(*REGISTRATION_READ_ERRORS, "organizers_only"),
     )
     async def read(self, access: RegistrationAccess) -> History:
-        registration, event = access.registration, access.cached_event.event
+        registration = access.registration
+        event = access.cached_event.event
         organizer = event.organizer
         await self._audit_log.flush()  # flush this process's pending entries
         deliveries = await self._load_deliveries(registration)
@@ -260,13 +261,16 @@ class HistoryOperations:
     async def _fact_entries(
         self, facts: list[NumberedFact], audit_entries: Mapping[_LogPosition | None, AuditLogRecord]
     ) -> list[tuple[int, HistoryEntry]]:
-        entries, paid_before_minor = [], 0
+        entries = []
+        paid_before_minor = 0
         actors = await asyncio.gather(*(self._find_actor(fact, audit_entries) for fact in facts))
         for numbered, (by, name) in zip(facts, actors, strict=True):
-            fact, registration = numbered.fact, numbered.fact.registration
+            fact = numbered.fact
+            registration = numbered.fact.registration
             assert registration is not None, "only facts about a registration are loaded"
             _, paid_minor = recorded_amounts(registration)
-            amount_minor, paid_before_minor = _amount_minor(fact, paid_minor - paid_before_minor), paid_minor
+            amount_minor = _amount_minor(fact, paid_minor - paid_before_minor)
+            paid_before_minor = paid_minor
             if fact.reason in _HIDDEN_REASONS:
                 continue
             kind = str(fact.reason) if fact.reason in _REASONS_SHOWN_AS_KIND else fact.kind.value
@@ -287,7 +291,8 @@ class HistoryOperations:
     ) -> tuple[str | None, str | None]:
         """Return the kind of actor that caused a fact, and the name of the organizer's key or member. None if
         unknown."""
-        fact, position = numbered.fact, (numbered.partition, numbered.offset)
+        fact = numbered.fact
+        position = (numbered.partition, numbered.offset)
         if fact.kind in _AUTOMATIC_FACTS or fact.reason in (CLOCK_CORRECTED, ERASURE):
             return Actor.SYSTEM.value, None
         if position in audit_entries:
@@ -338,7 +343,8 @@ def _audit_entries(
     """Yield history entries for the audit records that no fact or note already covers."""
     covered = {(fact.partition, fact.offset) for fact in facts if fact.fact.reason != REFUND_PROGRESS}
     for record in audit_records:
-        audit_entry, at_ms = record.value, record.document.created_ms
+        audit_entry = record.value
+        at_ms = record.document.created_ms
         if audit_entry.decision in covered or audit_entry.operation == "changeNote":
             continue
         scan_kind = _SCAN_FACTS.get(audit_entry.operation)
@@ -375,7 +381,8 @@ def _legacy_check_ins(
 def _is_hidden_notice(delivery: Delivery, registration: Registration, event: Event) -> bool:
     """Return whether to leave a notice out of the history: it is a webhook, or a request or reminder to pay
     that is not needed."""
-    notice, takes_place = delivery.notice, event.status is not EventStatus.CANCELLED
+    notice = delivery.notice
+    takes_place = event.status is not EventStatus.CANCELLED
     is_scheduled = delivery.status is NoticeStatus.PENDING
     if notice.is_delayed_request:
         is_due = takes_place and awaits_payment(registration)
@@ -424,7 +431,8 @@ def _note_entry(change: NoteChange) -> tuple[int, HistoryEntry]:
 async def facts_about(queries: Queries, registration: Registration) -> list[NumberedFact]:
     """Return the facts that directly resulted from commands about a registration, in order. Follows ticket
     transfers back to previous holders."""
-    facts, holders = dict[int, NumberedFact](), [registration.person]
+    facts = dict[int, NumberedFact]()
+    holders = [registration.person]
     for person in holders:
         async for _, fact in history_of(queries, registration.event, person):
             if fact and fact.fact.registration and fact.fact.registration.id == registration.id:

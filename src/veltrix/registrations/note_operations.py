@@ -102,8 +102,10 @@ class NoteOperations:
         faults = list(note_faults(body))
         if faults:
             raise invalid_body(*faults)
-        access, accepted_versions = await self._registrations.resolve(request), request.if_match()
-        organizer, author = access.cached_event.event.organizer, await self._actors.name(key.id)
+        access = await self._registrations.resolve(request)
+        accepted_versions = request.if_match()
+        organizer = access.cached_event.event.organizer
+        author = await self._actors.name(key.id)
         for _ in range(_MAX_ATTEMPTS):
             current = await self._load_note(access)
             if accepted_versions is not None and current.number not in accepted_versions:
@@ -143,7 +145,8 @@ def note_faults(body: NoteBody) -> Iterator[FieldFault]:
 
 
 def _note_response(change: NoteChange) -> JsonResponse[NoteOut]:
-    note, exists = change.note, change.number > 0
+    note = change.note
+    exists = change.number > 0
     changed_at = format_timestamp(change.at_ms) if exists else None
     body = NoteOut(note.text, note.tags, change.number, changed_at, note.by or None)
     return json_response(body, headers=[(b"etag", etag(change.number))])

@@ -175,10 +175,12 @@ class PeopleIndex:
                 or (note_matches and entry.registration.id in note_matches)
             ]
         if query.answer is not None:
-            question, answer = query.answer[0], fold_name(query.answer[1].strip())
+            question = query.answer[0]
+            answer = fold_name(query.answer[1].strip())
             entries = [entry for entry in entries if _has_value(entry.answers, question, answer)]
         if query.metadata is not None:
-            key, text = query.metadata[0], fold_name(query.metadata[1].strip())
+            key = query.metadata[0]
+            text = fold_name(query.metadata[1].strip())
             entries = [entry for entry in entries if _has_value(entry.metadata, key, text)]
         row_filter = query.wanted
         if row_filter.payments is not None:
@@ -200,10 +202,8 @@ class PeopleIndex:
         counts = Counter(tag for note in index.notes.values() for tag in note.tags)
         tags = {tag_spellings[tag]: count for tag, count in counts.most_common(limits.TAGS_SHOWN_MAX)}
         metadata_counts = Counter(key for entry in index.entries.values() for key, _ in entry.metadata)
-        duplicates, metadata = (
-            len(_duplicate_entries(index.entries.values())),
-            dict(metadata_counts.most_common()),
-        )
+        duplicates = len(_duplicate_entries(index.entries.values()))
+        metadata = dict(metadata_counts.most_common())
         return replace(
             index.totals.totals(complete=complete), tags=tags, metadata=metadata, twice=duplicates,
             suspicious=index.suspicious(),
@@ -367,10 +367,8 @@ class PeopleIndex:
                 )
                 if report_answers is not None:
                     index.report.add(registration, report_answers)
-                text, answers = (
-                    _search_text(registration, data),
-                    tuple(_fold_and_intern(_answers_of(registration, data))),
-                )
+                text = _search_text(registration, data)
+                answers = tuple(_fold_and_intern(_answers_of(registration, data)))
                 metadata = (
                     () if data.person is None else tuple(_fold_and_intern(data.person.metadata.items()))
                 )

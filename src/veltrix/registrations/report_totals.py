@@ -125,7 +125,9 @@ class ReportTotals:
                 del counts[pair]  # the answer may be personal data
 
     def counts(self, query: ReportQuery) -> Counts:
-        zone, sales, days = ZoneInfo(query.time_zone), dict[str, Sales](), dict[str, Sales]()
+        zone = ZoneInfo(query.time_zone)
+        sales = dict[str, Sales]()
+        days = dict[str, Sales]()
         for (quarter, category, is_ticket), row in sorted(self._sales.items()):
             if not any(row):
                 continue

@@ -53,9 +53,7 @@ class SeatChanges:
     async def change(
         self, request: HttpRequest, body: SpotsBody, access: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        ticket_numbers, seat_keys = (
-            tuple(choice.seat for choice in body.seats),
-            tuple(choice.spot for choice in body.seats),
-        )
+        ticket_numbers = tuple(choice.seat for choice in body.seats)
+        seat_keys = tuple(choice.spot for choice in body.seats)
         command = ChangeSeats(access.registration.id, ticket_numbers, seat_keys)
         return await self._registrations.submit_action(request, "spots", access, command, body)

@@ -129,7 +129,8 @@ class SummaryOperations:
     )
     async def summary(self, cached_event: CachedEvent) -> EventSummary:
         totals = await self._people.totals(cached_event.event.id)
-        counts, ticket_types = totals.counted, cached_event.event.spec.categories
+        counts = totals.counted
+        ticket_types = cached_event.event.spec.categories
         tickets = [
             TicketTotals(
                 ticket_type.key, *(counts[name].get(ticket_type.key, 0) for name in _TICKET_COUNTERS)

@@ -213,10 +213,8 @@ class TransferOfferOperations:
     async def new_holder_link(self, registration: Registration, ticket: Ticket, *, split: bool) -> str:
         """Return the new holder's link: to their own registration if the ticket was split off, otherwise to
         the single ticket, which stays in the original registration (a waitlisted one, for example)."""
-        signer, next_holder_version = (
-            self._links.signer,
-            partial(following_holder, self._queries, registration.event),
-        )
+        signer = self._links.signer
+        next_holder_version = partial(following_holder, self._queries, registration.event)
         if split:
             new_registration_id = received_id(registration.id, ticket.number)
             # The link covers the whole new registration (None), which had no holder before (0).
@@ -227,7 +225,8 @@ class TransferOfferOperations:
     async def describe_offer(self, token: str, language: str) -> OfferOut:
         """Return the offer as its recipient sees it. Raises `Problem` offer_over."""
         access, ticket = await self.resolve_offer(token)
-        registration, spec = access.registration, access.cached_event.event.spec
+        registration = access.registration
+        spec = access.cached_event.event.spec
         (decrypted,) = await decrypt_registrations(self._vault, [registration])
         # `box` is the encrypted data of a ticket's own holder. Without it, the contact holds the ticket.
         offered_by_contact = ticket.box is None or access.as_contact

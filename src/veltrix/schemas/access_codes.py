@@ -137,7 +137,8 @@ def parse_access_codes(
     """Yield the codes in a request. `existing` are the event's existing codes, which a body keeps by `id`."""
     by_id = {code.hash[:CODE_ID_CHARS]: code for code in existing}
     for index, body in enumerate(bodies):
-        pointer, encrypted = f"/access_codes/{index}", None
+        pointer = f"/access_codes/{index}"
+        encrypted = None
         if body.code is not None and body.code.strip():
             hashed = hashes.access_code(body.code)
             if text := sanitize_line(body.code):

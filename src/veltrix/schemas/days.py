@@ -131,7 +131,8 @@ def days_out(days: Sequence[Day]) -> list[DayOut]:
 def parse_days(body: DaysIn, zone: str, current: Sequence[Day], faults: list[FieldFault]) -> tuple[Day, ...]:
     """Parse the days of a request. Existing days keep the fields that a request cannot set."""
     entries = _expand(body, zone, faults) if isinstance(body, DayRuleIn) else body
-    known, days = {day.key: day for day in current}, []
+    known = {day.key: day for day in current}
+    days = []
     for index, (entry, key) in enumerate(zip(entries, _assign_keys(entries, current), strict=True)):
         day = known.get(key) or Day(key, "", "")
         if entry.cancelled != day.cancelled and isinstance(body, list):

@@ -71,7 +71,8 @@ def parse_event_spec(
         raise invalid_body(FieldFault("/pools", "missing"))
     current_codes = current.access_codes if current else ()
     codes = tuple(parse_access_codes(body.access_codes, hashes, current_codes, faults))
-    payment, batches = body.payment or None, body.code_batches or []
+    payment = body.payment or None
+    batches = body.code_batches or []
     spec = EventSpec(
         slug=body.slug,
         title=_parse_text("/title", body.title, faults),
@@ -182,7 +183,8 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
         if parts[0] == "days" and isinstance(body.days, DayRuleIn) and len(parts) > 1:
             parts = ["days", *parts[2:]] if parts[1] == "0" else ["days", "rule"]
         # The domain names list items by key, and a JSON pointer by index. `parts[depth]` is the key.
-        depth, keys = 1, [pool.key for pool in body.pools] if parts[0] == "pools" else []
+        depth = 1
+        keys = [pool.key for pool in body.pools] if parts[0] == "pools" else []
         if parts[0] == "categories":
             keys = [ticket_type.key for ticket_type in body.categories]
         elif parts[0] == "code_batches":
@@ -190,7 +192,8 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
         elif parts[0] == "check_in_lists":
             keys = [check_in_list.key for check_in_list in body.check_in_lists or []]
         elif parts[:2] == ["form", "questions"]:
-            depth, keys = 2, [question.key for question in body.form.questions]
+            depth = 2
+            keys = [question.key for question in body.form.questions]
         if len(parts) > depth and parts[depth] in keys:
             parts[depth] = str(keys.index(parts[depth]))
         pointer = "/" + "/".join(

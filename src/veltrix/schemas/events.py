@@ -630,7 +630,8 @@ def hidden_pools(spec: EventSpec) -> set[str]:
 
 
 def _change_out(change: Change) -> AnnouncedChange:
-    at, venue = format_timestamp(change.at_ms), _text_out(change.venue) if change.venue else None
+    at = format_timestamp(change.at_ms)
+    venue = _text_out(change.venue) if change.venue else None
     return AnnouncedChange(
         change.aspect, at, change.note, change.day, change.starts_local, change.ends_local, venue
     )

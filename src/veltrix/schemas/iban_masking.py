@@ -40,7 +40,8 @@ def with_masked_ibans(operation: Operation) -> Operation:
 
 def mask_ibans_in(text: str) -> str:
     """Mask all IBANs in a text, even if they contain spaces or are followed by other words or numbers."""
-    parts, copied_until = [], 0
+    parts = []
+    copied_until = 0
     for candidate in _CANDIDATE.finditer(text):
         start = candidate.start()
         ends = [group.end() for group in _GROUP.finditer(text, start, candidate.end(1))]

@@ -152,12 +152,14 @@ def parse_payment_terms(
     """Return the payment methods in a request; `instructions` are those of its bank transfer."""
     if body is None:
         return None
-    transfer_body, online = body.transfer, None
+    transfer_body = body.transfer
+    online = None
     if body.online is not None:
         online = OnlinePayment(body.online.minutes, body.online.waitlist_minutes)
     if transfer_body is None:
         return PaymentTerms(body.at_door, online=online, cash_at_door=body.cash_at_door)
-    iban, bic = parse_iban(transfer_body.iban), parse_bic(transfer_body.bic)
+    iban = parse_iban(transfer_body.iban)
+    bic = parse_bic(transfer_body.bic)
     if iban is None:
         faults.append(FieldFault("/payment/transfer/iban", "no_iban"))
     if bic is None:
@@ -178,7 +180,8 @@ def parse_payment_terms(
 def payment_out(terms: PaymentTerms | None) -> PaymentOut | None:
     if terms is None:
         return None
-    bank_transfer, online = terms.transfer, None
+    bank_transfer = terms.transfer
+    online = None
     if terms.online is not None:
         online = OnlinePaymentOut(terms.online.minutes, terms.online.waitlist_minutes)
     if bank_transfer is None:

@@ -192,7 +192,8 @@ def pattern_of(parts: Mapping[str, str], starts: datetime) -> Pattern:
     }
     frequency = "WEEKLY" if parts["FREQ"] == "DAILY" and weekdays else parts["FREQ"]
     if positions and len(weekdays) == 1:
-        weekdays, positions = {(position, day) for position in positions for _, day in weekdays}, frozenset()
+        weekdays = {(position, day) for position in positions for _, day in weekdays}
+        positions = frozenset()
     if frequency == "WEEKLY":
         weekdays = weekdays or {(0, starts.weekday())}
     elif frequency != "DAILY" and not weekdays:

@@ -58,7 +58,8 @@ def read_recurrence(
     The rule may include DTSTART, RDATE and EXDATE lines. A new exception is stored as the originally planned
     time of the occurrence that it refers to, even if that occurrence has been moved.
     """
-    rules, lines = list[str](), {"RDATE": [*written.further], "EXDATE": [*written.without]}
+    rules = list[str]()
+    lines = {"RDATE": [*written.further], "EXDATE": [*written.without]}
     for line in _PROPERTY_START.split(written.rule):
         name = match[1].upper() if (match := _PROPERTY.fullmatch(line.strip())) else ""
         if name in lines:

@@ -344,7 +344,8 @@ def check_limits(
         if minimum is None and maximum is None:
             continue
         for prefix, scope_answers in by_pointer.items():
-            pointer, answer = f"{prefix}/answers/{question.key}", scope_answers.get(question.key)
+            pointer = f"{prefix}/answers/{question.key}"
+            answer = scope_answers.get(question.key)
             text = str(answer).strip()
             if answer is None or _answer_fault(question, answer):
                 continue

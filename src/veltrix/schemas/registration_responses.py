@@ -448,7 +448,8 @@ def attendee_out(registration: Registration, index: int, personal_data: Personal
 
     Return None if that person was erased.
     """
-    number, person = registration.seats[index].number, personal_data.person
+    number = registration.seats[index].number
+    person = personal_data.person
     if number in personal_data.seats:
         holder = personal_data.seats[number]
         return None if holder is None else AttendeeOut(holder.name, holder.email)
@@ -464,7 +465,8 @@ def opening_balance_out(registration: Registration) -> BalanceOut | UnsetType:
         return UNSET
     total_minor, paid_minor = recorded_amounts(registration)
     due_minor = total_minor - paid_minor
-    method, currency = registration.payment.method.value, registration.seats[0].currency
+    method = registration.payment.method.value
+    currency = registration.seats[0].currency
     return BalanceOut(method, currency, total_minor, paid_minor, due_minor, payment_reference(registration))
 
 
@@ -527,7 +529,8 @@ def add_payments(body: RegistrationOut, statement: Statement, payers: Mapping[st
 
 
 def _money_out(line: PaymentLine, payers: Mapping[str, Person]) -> MoneyOut:
-    payment, payer = line.payment, payers.get(line.payment.payer)
+    payment = line.payment
+    payer = payers.get(line.payment.payer)
     return MoneyOut(
         payment.source.value,
         line.held_minor,
@@ -621,7 +624,8 @@ def is_missing_details(registration: Registration, index: int, person: Person, s
 
     The registration's first ticket and tickets with their own encrypted personal data (`box`) are exempt.
     """
-    ticket, tickets = registration.seats[index], registration.tickets()
+    ticket = registration.seats[index]
+    tickets = registration.tickets()
     if ticket.box is not None or not ticket.active or not ticket.admits or ticket is registration.seats[0]:
         return False
     has_name = index < len(person.attendees) and person.attendees[index] is not None

@@ -108,7 +108,8 @@ def parse_vat_id(text: str, country: str) -> str | None:
 def international_vat_id(vat_id: str, country: str) -> str:
     """A parsed VAT ID with its country in front; empty if it is another kind of tax number, such as an EIN
     of the USA."""
-    number, written = _compact(vat_id), "".join(vat_id.split()).upper()
+    number = _compact(vat_id)
+    written = "".join(vat_id.split()).upper()
     prefix = number[:2]
     if prefix in _COUNTRY_PREFIXES and _format_if_valid(number, vat_id):
         return number
@@ -129,10 +130,8 @@ def _candidates(text: str, country: str) -> list[str]:
     start_index = next((index for index, word in enumerate(words) if re.search("[0-9]", word[0])), None)
     if start_index is None:
         return []
-    previous_word, number = (
-        words[start_index - 1][0] if start_index else "",
-        _compact(plain[words[start_index].start() :]),
-    )
+    previous_word = words[start_index - 1][0] if start_index else ""
+    number = _compact(plain[words[start_index].start() :])
     is_label = _compact(plain_text(text)) != previous_word.upper() + number and _is_label(
         previous_word, number, country
     )

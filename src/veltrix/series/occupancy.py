@@ -64,7 +64,8 @@ def ticket_types_at(view: EventView, ticket_type_keys: Iterable[str]) -> tuple[s
 
 def free_seats_for(view: EventView, ticket_type_key: str) -> int:
     """Return the most free seats in any price step of a ticket type, or 0 for an unknown type."""
-    free, steps = {pool.key: pool.free for pool in view.pools}, all_steps(view.event.spec, ticket_type_key)
+    free = {pool.key: pool.free for pool in view.pools}
+    steps = all_steps(view.event.spec, ticket_type_key)
     max_free = max(
         (min((free.get(key, 0) for key in step.pools), default=limits.CAPACITY_MAX) for step in steps),
         default=0,
@@ -75,7 +76,8 @@ def free_seats_for(view: EventView, ticket_type_key: str) -> int:
 def is_underbooked(series: Series, view: EventView, now_ms: int) -> bool:
     """Whether an upcoming occurrence is within the series' warning period and has fewer attendees than the
     minimum."""
-    warn, spec = series.warn, view.event.spec
+    warn = series.warn
+    spec = view.event.spec
     if warn is None or view.event.status not in PUBLISHED_STATUSES or spec.starts_ms() <= now_ms:
         return False
     in_warning_period = now_ms >= spec.starts_ms() - warn.days * limits.DAY_MS

@@ -105,7 +105,8 @@ def occurrence_body(series: Series, planned_start: str) -> dict[str, Any]:
     """Return the request body that creates the event for an occurrence, given its planned local start."""
     # `model` is the local start time of the template event.
     offset = datetime.fromisoformat(planned_start) - datetime.fromisoformat(series.model)
-    slug, day = series.template["slug"], planned_start[:10]
+    slug = series.template["slug"]
+    day = planned_start[:10]
     if sum(occurrence.at[:10] == day for occurrence in series.dates) > 1:
         day = f"{day}-{planned_start[11:].replace(':', '')}"
     # Leave room for the day, and for a number that resolves a slug conflict.
@@ -164,7 +165,8 @@ class OccurrenceGenerator:
         after the recurrence has changed, so that the job also removes the occurrences that are no longer part
         of it.
         """
-        now_ms, organizer = self._clock.now_ms(), record.document.organizer
+        now_ms = self._clock.now_ms()
+        organizer = record.document.organizer
         for kind, dedup_key in record.value.unannounced:
             await self._webhooks.queue(kind, record.id, dedup_key, ChangeData(organizer, series=record.id))
             if kind is ChangeKind.SERIES_DELETED:
@@ -266,7 +268,8 @@ class OccurrenceGenerator:
 
         Return 0 to have the next step run at once, or None when the job is done.
         """
-        series_id, job = context.params.series, context.job
+        series_id = context.params.series
+        job = context.job
         try:
             series = (await self._store.find(context.organizer, series_id)).value
         except Problem:  # it was deleted
@@ -298,7 +301,8 @@ class OccurrenceGenerator:
     async def _prune(self, context: _Context, series_id: str, series: Series) -> None:
         """Delete the occurrences that are no longer in the recurrence. Those with registrations are only
         closed, and are restored if the recurrence includes them again."""
-        now_ms, deleted = self._clock.now_ms(), set[int]()
+        now_ms = self._clock.now_ms()
+        deleted = set[int]()
         unscheduled = {occurrence.number for occurrence in unscheduled_occurrences(series, now_ms)}
         for occurrence in upcoming_occurrences(series, now_ms):
             if occurrence.number in unscheduled:
@@ -350,7 +354,8 @@ class OccurrenceGenerator:
 
     async def _delete_if_unused(self, context: _Context, event: str) -> bool:
         """Delete an event unless it has registrations. Returns whether it is gone."""
-        queries, path = self._queries, f"/v1/events/{event}"
+        queries = self._queries
+        path = f"/v1/events/{event}"
         view = await queries.event(event)
         if view is None:
             return True
@@ -408,7 +413,8 @@ class OccurrenceGenerator:
 
     async def _adopt_event(self, context: _Context, series_id: str, occurrence: Occurrence) -> None:
         """Attach an existing event to the series."""
-        path, dedup_key = f"/v1/events/{occurrence.event}", f"{series_id}-{occurrence.number}-join"
+        path = f"/v1/events/{occurrence.event}"
+        dedup_key = f"{series_id}-{occurrence.number}-join"
         await self._requests.send(
             context, "PATCH", path, {}, dedup_key=dedup_key, series=SeriesMembership(series_id)
         )
@@ -418,7 +424,8 @@ class OccurrenceGenerator:
     ) -> str:
         """Create the event and return its id. Its slug ends with the day, plus a number if that slug is
         taken."""
-        body, key_prefix = occurrence_body(series, occurrence.at), f"{series_id}-{occurrence.number}"
+        body = occurrence_body(series, occurrence.at)
+        key_prefix = f"{series_id}-{occurrence.number}"
         slug = body["slug"]
         for attempt in range(_SLUG_ATTEMPTS):
             candidate = slug if not attempt else f"{slug}-{attempt + 1}"
@@ -462,7 +469,8 @@ class OccurrenceGenerator:
             series.zone, datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(previous.at)
         )
         for number, message in enumerate(copy_scheduled_messages(response["items"], shift_time)):
-            path, dedup_key = f"/v1/events/{event}/messages", f"{event}-message-{number}"
+            path = f"/v1/events/{event}/messages"
+            dedup_key = f"{event}-message-{number}"
             await self._requests.send(context, "POST", path, message, dedup_key=dedup_key)
 
     async def _find_unsaved_event(

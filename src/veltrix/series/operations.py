@@ -131,7 +131,8 @@ class SeriesOperations:
         view = await self._queries.event(body.event) if is_id(EVENT, body.event) else None
         if view is None or view.event.organizer != organizer or view.event.status is EventStatus.CANCELLED:
             raise Problem("unknown_event")
-        event, spec = view.event, view.event.spec
+        event = view.event
+        spec = view.event.spec
         if spec.days:
             raise invalid_body(FieldFault("/event", "days_in_series"))
         if spec.series is not None and await self._store.records.get(organizer, spec.series.id) is not None:
@@ -162,7 +163,8 @@ class SeriesOperations:
             only_together=body.only_together,
             unannounced=[(ChangeKind.SERIES_CREATED, "")],
         )
-        now_ms, brandings = self._clock.now_ms(), self._brandings
+        now_ms = self._clock.now_ms()
+        brandings = self._brandings
         await brandings.save(organizer, series_id, await brandings.stored(organizer, event.id))
         record = self._store.records.new(organizer, series_id, series, now_ms, due_ms=now_ms)
         (added,) = await self._store.records.add(record)
@@ -302,7 +304,8 @@ class SeriesOperations:
         view = await self._queries.event(sale) if sale else None
         if view is None or view.event.status is not EventStatus.OPEN:
             return
-        cached_event, once = await self._event_cache.latest(sale), f"dissolve/{view.event.version}"
+        cached_event = await self._event_cache.latest(sale)
+        once = f"dissolve/{view.event.version}"
         if await self._system_commands.submit_named(cached_event, CloseEvent(), "series", once) is None:
             raise Problem("overloaded").retry_after(5)
 
@@ -322,13 +325,15 @@ class SeriesOperations:
     async def list_occurrences(self, organizer: str, series_id: str, query: Query) -> SeriesDatePage:
         limit = page_size(query)
         record = await self._store.find(organizer, series_id)
-        series, now_ms = record.value, self._clock.now_ms()
+        series = record.value
+        now_ms = self._clock.now_ms()
         for name in ("from", "to"):
             if name in query and not _is_day(query[name]):
                 raise invalid_query(name, "no_day")
         after = parse_cursor(query, "series-dates", record.id, str) or ""
         # Local times are compared as text, and "T99" sorts after every time of the last day.
-        first, last = query.get("from", ""), query.get("to", "9999") + "T99"
+        first = query.get("from", "")
+        last = query.get("to", "9999") + "T99"
         matching = sorted(
             (position, occurrence)
             for occurrence in series.dates

@@ -226,7 +226,8 @@ class SeriesStore:
         series = None if of_series is None else await self.get_cached(event.organizer, of_series.id)
         if series is None or not series.only_together or series.occurrence_of(event.id) is None:
             return {}
-        now_ms, events = self._ports.clock.now_ms(), dict[str, Event]()
+        now_ms = self._ports.clock.now_ms()
+        events = dict[str, Event]()
         for occurrence in sorted(series.dates, key=lambda occurrence: occurrence.starts):
             if limit and len(events) == limit:
                 break

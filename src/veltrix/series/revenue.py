@@ -55,7 +55,8 @@ class SeriesRevenueOperations:
     )
     async def sums(self, organizer: str, series_id: str) -> SeriesSums:
         series = await self._store.find(organizer, series_id)
-        queries, sums = self._queries, dict[str, SeriesSum]()
+        queries = self._queries
+        sums = dict[str, SeriesSum]()
         for occurrence in series.value.dates:
             view = await queries.event(occurrence.event) if occurrence.event else None
             if view is None:

@@ -217,7 +217,8 @@ def occurrence_out(
             too_few=False,
             problem=occurrence.problem or None,
         )
-    occupancy, spec = occupancy_of(view), view.event.spec
+    occupancy = occupancy_of(view)
+    spec = view.event.spec
     return SeriesDateOut(
         planned_at=occurrence.at,
         starts_at=spec.starts_local[: len("2031-03-18T19:00")],

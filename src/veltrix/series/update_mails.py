@@ -167,12 +167,11 @@ def _format_cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> Cancell
 
 
 def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOccurrence:
-    spec, payment = occurrence.view.event.spec, occurrence.registration.payment
-    offer, full_refund_until, paid_by_other = (
-        full_refund_for(spec, occurrence.registration, fmt.now_ms),
-        "",
-        False,
-    )
+    spec = occurrence.view.event.spec
+    payment = occurrence.registration.payment
+    offer = full_refund_for(spec, occurrence.registration, fmt.now_ms)
+    full_refund_until = ""
+    paid_by_other = False
     statement = statement_of(occurrence.view.event, occurrence.registration)
     if offer is not None and payment is not UNSET and statement.total_minor:
         full_refund_until = event_deadline(offer.until_ms, spec, fmt)
@@ -181,7 +180,8 @@ def _format_changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOc
         )
     previous_start = occurrence.previous_start
     if moves := _moved_slots(occurrence):
-        spec, previous_start = spec.on_day(moves[0].new), moves[0].old.starts_local
+        spec = spec.on_day(moves[0].new)
+        previous_start = moves[0].old.starts_local
     card = event_card(spec, fmt.language, fmt)
     return ChangedOccurrence(
         url=occurrence.link,

@@ -107,7 +107,8 @@ class SeriesUpdateOperations:
             raise invalid_query("event", "no_id")
         if query.get("what", What.CHANGE) not in list(What):
             raise invalid_query("what", "no_choice")
-        action, now_ms = What(query.get("what", "change")), self._clock.now_ms()
+        action = What(query.get("what", "change"))
+        now_ms = self._clock.now_ms()
         old_values, affected = await self.updates.find_affected(
             key.organizer, series_id, query["event"], action
         )
@@ -142,7 +143,8 @@ class SeriesUpdateOperations:
         self, request: HttpRequest, key: ApiKey, series_id: str, body: LaterDatesIn
     ) -> Created[JobOut]:
         idempotency_key = request.recorded_key
-        first_update, job_key = None, f"{key.id} {idempotency_key}"
+        first_update = None
+        job_key = f"{key.id} {idempotency_key}"
         job_id = await self.updates.find_job_id(key.organizer, series_id, job_key)
         if not job_id and body.patch is not None:
             first_update = await self.updates.update_first(

@@ -274,7 +274,8 @@ class SeriesUpdates:
         """The changed fields with their old values, and the occurrences that the update covers. Raises
         `Problem`."""
         series = (await self._store.find(organizer, series_id)).value
-        occurrence, view = series.occurrence_of(event), await self._queries.event(event)
+        occurrence = series.occurrence_of(event)
+        view = await self._queries.event(event)
         if occurrence is None or view is None:
             raise invalid_body(FieldFault("/event", "no_date"))
         old_values: dict[str, Any] = {}
@@ -286,7 +287,8 @@ class SeriesUpdates:
             codes = _with_code_texts(view.event, series, cached_event.hashes).spec.access_codes
             if not all(code.encrypted for code in codes):
                 old_values.pop("access_codes", None)  # a code without its text cannot be copied
-        now_ms, opens = self._clock.now_ms(), action is What.OPEN
+        now_ms = self._clock.now_ms()
+        opens = action is What.OPEN
         affected = []
         for candidate in upcoming_occurrences(series, now_ms) if opens else series.dates:
             in_range = opens or _is_in_range(candidate, occurrence, action)
@@ -422,7 +424,8 @@ class SeriesUpdates:
         self, organizer: str, series_id: str, affected: Sequence[AffectedOccurrence], names: AbstractSet[str]
     ) -> list[str]:
         """The events of the occurrences that were edited manually, but not in these fields."""
-        series, events = (await self._store.find(organizer, series_id)).value, []
+        series = (await self._store.find(organizer, series_id)).value
+        events = []
         for item in affected:
             if item.manually_edited:
                 hashes = (await self._event_cache.latest(item.occurrence.event)).hashes
@@ -473,7 +476,8 @@ class SeriesUpdates:
         """Apply the update to the template for future occurrences. A cancellation ends the recurrence
         instead."""
         params, progress = context.params, context.progress
-        occurrence, view = series.occurrence_of(params.event), await self._queries.event(params.event)
+        occurrence = series.occurrence_of(params.event)
+        view = await self._queries.event(params.event)
         if occurrence is None or view is None:
             raise Problem("unknown_event")
         progress.source_fields = editable_fields(view.event)
@@ -502,7 +506,9 @@ class SeriesUpdates:
 
     async def _update_occurrence(self, context: _Context, series: Series, occurrence: Occurrence) -> bool:
         """Change, open or cancel one occurrence; False if that is no longer possible."""
-        params, progress, path = context.params, context.progress, f"/v1/events/{occurrence.event}"
+        params = context.params
+        progress = context.progress
+        path = f"/v1/events/{occurrence.event}"
         cancels = params.what is What.CANCEL
         view = await self._queries.event(occurrence.event)
         if view is None:
@@ -560,7 +566,8 @@ class SeriesUpdates:
     async def _cancel(self, context: _Context, occurrence: Occurrence, *, cancelled: bool) -> None:
         """Cancel an occurrence unless it is already `cancelled`, and refund it if requested. Raises
         `Problem`."""
-        path, refunds = f"/v1/events/{occurrence.event}", context.params.refund
+        path = f"/v1/events/{occurrence.event}"
+        refunds = context.params.refund
         if refunds:
             await self._suppress_refund_mails(context, occurrence.event)
         if not cancelled:
@@ -585,8 +592,10 @@ class SeriesUpdates:
     async def _notify_attendees(self, context: _Context, series: Series) -> None:
         """Send each attendee one mail about all their occurrences. A retry sends no duplicates."""
         recipients: dict[str, tuple[str, str, list[AttendeeOccurrence]]] = {}
-        old_starts, action = context.progress.previous_starts or {}, context.params.what
-        refunds, only_link = action is What.CANCEL and context.params.refund, bool(context.params.only_link)
+        old_starts = context.progress.previous_starts or {}
+        action = context.params.what
+        refunds = action is What.CANCEL and context.params.refund
+        only_link = bool(context.params.only_link)
         for occurrence in series.dates:
             if occurrence.event not in old_starts:
                 continue
@@ -628,7 +637,9 @@ class SeriesUpdates:
         self, booked: AttendeeOccurrence, decrypted: PersonalData, sequence: int
     ) -> list[tuple[Person, AttendeeOccurrence]]:
         """The contact and the guests, each with their own link and calendar entry."""
-        registration, signer, page = booked.registration, self._links.signer, self._links.page
+        registration = booked.registration
+        signer = self._links.signer
+        page = self._links.page
         event = booked.view.event
 
         def entry(ticket_number: int | None) -> CalendarEntry | None:

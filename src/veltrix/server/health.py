@@ -97,7 +97,8 @@ class ProbeOperations:
         } | {name: check() for name, check in self._settings.current.ready_checks.items()}
 
     def problems(self) -> Iterator[Diagnosis]:
-        settings, appends = self._settings.current, self._submitter.gateway.append_health
+        settings = self._settings.current
+        appends = self._submitter.gateway.append_health
         yield from settings.diagnose()
         yield from by_partition("partitions_sound", settings.halted, "no commands are accepted")
         if stuck := [progress.partition for progress in self._submitter.gateway.progress if progress.stuck]:

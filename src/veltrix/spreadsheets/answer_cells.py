@@ -132,7 +132,8 @@ class AnswerColumn:
         found whole."""
         # The parts alternate between labels and separators, so the search below steps by two.
         parts = _CHOICE_SEPARATOR.split(text)[: 4 * limits.CHOICES_MAX]
-        keys, start = [], 0
+        keys = []
+        start = 0
         while start < len(parts):
             end, key = next(
                 (
@@ -174,7 +175,9 @@ def _parse_phone(text: str) -> str | None:
     """The phone number in a cell without surrounding text, also if a spreadsheet wrote it in scientific
     notation. Raises `AmbiguousCell` if that lost digits."""
     if match := _SCIENTIFIC.fullmatch(text.strip()):
-        first_digit, decimals, exponent = match[1], match[2] or "", int(match[3])
+        first_digit = match[1]
+        decimals = match[2] or ""
+        exponent = int(match[3])
         if len(decimals) < exponent - 1:  # more than one padded zero suggests rounding
             raise AmbiguousCell("lost_digits")
         return first_digit + decimals.ljust(exponent, "0")

@@ -117,7 +117,8 @@ class AttendanceReader:
         `event_price` is what its ticket costs at this event. `unmapped` has the unmapped cells that may
         concern payment; "unpaid" there overrides an inferred payment.
         """
-        attendance, status = Attendance(), self._statuses[cells.get("status", "")]
+        attendance = Attendance()
+        status = self._statuses[cells.get("status", "")]
         cancelled_field = self._cancellation_field(cells, status)
         # The option `again` also imports people who cancelled.
         if cancelled_field and not self._options.again:
@@ -183,7 +184,8 @@ class AttendanceReader:
 
         A price in the file that exceeds `event_price` is taken as the row's total.
         """
-        paid, price = _amount_paid(cells), amount_in(cells.get("price", ""))
+        paid = _amount_paid(cells)
+        price = amount_in(cells.get("price", ""))
         if not paid or paid < 0 or not event_price:
             return None
         if price and paid < price:
@@ -229,7 +231,8 @@ class AttendanceReader:
             attendance.warnings.append(_fault("status", "not_paid", cells))
             return Meaning.UNPAID
         if text := cells.get("paid", ""):
-            meaning, paid = self.meaning(text), amount_in(text)
+            meaning = self.meaning(text)
+            paid = amount_in(text)
             if meaning is Meaning.FREE or (paid == 0 and (price == 0 or self._is_prepaid)):
                 return Meaning.FREE
             is_marked_paid = not self._is_deposit and (
@@ -266,7 +269,8 @@ def _may_be_part_payment(cells: Mapping[str, str], ticket_count: int, event_pric
     """Return whether the amount paid is below the tickets' total at both the event's price and the file's
     price.
     """
-    paid, price = _amount_paid(cells), amount_in(cells.get("price", ""))
+    paid = _amount_paid(cells)
+    price = amount_in(cells.get("price", ""))
     return paid is not None and paid < ticket_count * (min(price, event_price) if price else event_price)
 
 

@@ -117,7 +117,8 @@ def apply_number_format(value: str, number_format: str) -> str:
         return ""
     if number < 0 or not number.is_integer():
         return ""
-    digits, reversed_chars = list(str(int(number))), []
+    digits = list(str(int(number)))
+    reversed_chars = []
     parts = re.findall(r'"[^"]*"|\\.|\[[^\]]*\]|[_*].|.', number_format.split(";", maxsplit=1)[0])
     first_digit_index = next((index for index, part in enumerate(parts) if part in ("0", "#")), 0)
     for index in range(len(parts) - 1, -1, -1):

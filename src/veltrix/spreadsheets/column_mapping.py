@@ -112,7 +112,8 @@ def column_letters(index: int) -> str:
     name = ""
     while index >= 0:
         index, rest = divmod(index, 26)
-        name, index = chr(ord("A") + rest) + name, index - 1
+        name = chr(ord("A") + rest) + name
+        index = index - 1
     return name
 
 
@@ -193,7 +194,8 @@ class HeadingMatcher:
                 text if text in self._place_fields else name
                 for text, name in zip(header_row, fields, strict=True)
             ]
-        keys, layout = [layout_key(text) for text in header_row], recognize_layout(header_row)
+        keys = [layout_key(text) for text in header_row]
+        layout = recognize_layout(header_row)
         columns = [filled_cells(samples, index) for index in range(len(header_row))]
         self._drop_implausible(fields, columns)
         # Only the layouts of known products have a name.
@@ -382,7 +384,8 @@ def guess_fields(
     With `names_by_cells`, a column whose cells look like full names may become the name column whatever its
     heading.
     """
-    header_row, fields = header_row[: limits.SPREADSHEET_COLUMNS_MAX], list[str | None]()
+    header_row = header_row[: limits.SPREADSHEET_COLUMNS_MAX]
+    fields = list[str | None]()
     is_free_form = not (exported_columns.is_export(header_row) or recognize_layout(header_row).name)
     if is_free_form:
         header_row = _without_account_columns(header_row, rows)

@@ -41,7 +41,8 @@ def topic_of(heading: str) -> Topic | None:
     "How many people are coming?" is about people. "Will you attend the dinner?" has no topic, because of
     "dinner".
     """
-    words, topics = _words(heading) - set(ordinary_layout().filler_words), topics_in(heading)
+    words = _words(heading) - set(ordinary_layout().filler_words)
+    topics = topics_in(heading)
     vocabulary = ordinary_layout().topics
     all_words_known = all(
         any(word in vocabulary.get(topic.name.lower(), ()) for topic in topics) for word in words
@@ -52,7 +53,8 @@ def topic_of(heading: str) -> Topic | None:
 
 
 def topics_in(heading: str) -> list[Topic]:
-    words, vocabulary = _words(heading), ordinary_layout().topics
+    words = _words(heading)
+    vocabulary = ordinary_layout().topics
     topics = [topic for topic in Topic if not words.isdisjoint(vocabulary.get(topic.name.lower(), ()))]
     is_about_cancelling = any(word.startswith(tuple(ordinary_layout().stems["cancelled"])) for word in words)
     return [*topics, Topic.CANCELLATION] if is_about_cancelling else topics
@@ -62,7 +64,8 @@ def field_by_stem(heading: str) -> str | None:
     """Return the field whose word stem occurs in the heading, provided that all other words are known
     qualifiers.
     """
-    layout, words = ordinary_layout(), _words(heading)
+    layout = ordinary_layout()
+    words = _words(heading)
     for name in layout.stems:
         matching = set(filter(_word_forms(name).fullmatch, words))
         if matching and (words - matching).issubset(layout.qualifiers):

@@ -18,9 +18,11 @@ def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
     """Guess a column's field from its heading and non-empty cells, or return None."""
     if not cells or has_cue("other_subject", heading):
         return None
-    words, topics = ordinary_layout().meanings(), topics_in(heading)
+    words = ordinary_layout().meanings()
+    topics = topics_in(heading)
     meanings = {cell: status_meaning(cell, words) for cell in set(cells)}
-    are_statuses, seen_meanings = most_match(meanings.get, cells), set(meanings.values())
+    are_statuses = most_match(meanings.get, cells)
+    seen_meanings = set(meanings.values())
     if has_cue("payment", heading):
         is_received = has_cue("received", heading) and (
             most_match(amount_in, cells) or (are_statuses and not has_cue("deposit", heading))

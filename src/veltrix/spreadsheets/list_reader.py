@@ -255,7 +255,8 @@ def _convert_rows(
         index = columns.fields.get(name, len(row))
         return row[index].strip() if index < len(row) else ""
 
-    by_ticket, valid_rows = "registration" in columns.fields, dict[int, list[str]]()
+    by_ticket = "registration" in columns.fields
+    valid_rows = dict[int, list[str]]()
     id_field, status_field = ("registration", "registration_status") if by_ticket else ("id", "status")
 
     def new_result(number: int) -> ParsedRow:

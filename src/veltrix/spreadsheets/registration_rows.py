@@ -106,7 +106,8 @@ class RowConverter:
     ) -> None:
         """Prepare the column parsers. In the API's own CSV format, "Last, First" names are not swapped."""
         self._columns, self._prices, layout = columns, options.prices, recognize_layout(heading)
-        self._addons, self._is_known_product = options.addons, bool(layout.name)
+        self._addons = options.addons
+        self._is_known_product = bool(layout.name)
         questions = {question.key: question for question in options.questions}
         self._ticket_questions = {key for key, question in questions.items() if question.of_seats}
         self._answer_columns = {
@@ -185,7 +186,8 @@ class RowConverter:
                     or _is_unpaid(group[0]) != _is_unpaid(list_row)
                 )
             ):
-                group, group_tickets = [], 0
+                group = []
+                group_tickets = 0
                 groups.append(group)
             group.append(list_row)
             orders[key] = group, group_tickets + ticket_count

@@ -106,7 +106,8 @@ class SeatSheet:
         """The lines with seats. An empty section or row, as below a merged cell, repeats the one above."""
         entries: _Entries = {}
         section = row = ""
-        has_merged_rows, last_number = False, max(self._lines)
+        has_merged_rows = False
+        last_number = max(self._lines)
         for number, cells in self._lines.items():
             entry: dict[str, str] = defaultdict(str)
             for field, cell in zip(fields, cells, strict=False):
@@ -127,7 +128,8 @@ class SeatSheet:
             ):
                 self._mark_unused(number)
                 continue
-            section, row = entry["section"] or section, named_row or row
+            section = entry["section"] or section
+            row = named_row or row
             if entry["seat"] or entry["count"]:
                 entries[number] = entry | {"section": section, "row": row}
                 has_merged_rows |= not named_row
@@ -163,13 +165,16 @@ class SeatSheet:
 
         A line with a single cell names a section.
         """
-        rows, section, titles = list[FileRow](), "", dict[int, str]()
+        rows = list[FileRow]()
+        section = ""
+        titles = dict[int, str]()
         for number, cells in self._lines.items():
             first, *others = (index for index, cell in enumerate(cells) if cell)
             name = row_name(cells[first])
             # A line such as "A1 A2 A3" has no cell for the row name: its first cell is a seat too.
             if others and (letters := split_label(name)[0]) and letters == split_label(cells[others[0]])[0]:
-                name, others = letters, [first, *others]
+                name = letters
+                others = [first, *others]
             labels = [split_label(cell, name)[1] or AISLE for cell in cells]
             seat_columns = [index for index in others if labels[index][0].isdecimal()]
             is_column_header = fields_of([name]) == ["row"] or (

@@ -74,7 +74,8 @@ def sort_around_table(seats: list[FileSeat]) -> list[FileSeat] | None:
         return None
     centre = sum(seat.point for seat in seats) / len(seats)
     ring = sorted(seats, key=lambda seat: cmath.phase(seat.point - centre))
-    closed, first = [*ring, ring[0]], ring.index(seats[0])
+    closed = [*ring, ring[0]]
+    first = ring.index(seats[0])
     # The shoelace formula for the area of a polygon.
     area = sum(left.x * right.y - right.x * left.y for left, right in pairwise(closed)) / 2
     gaps = _gaps(closed)
@@ -87,7 +88,8 @@ def _gaps(seats: list[FileSeat]) -> list[float]:
 
 
 def _with_aisles(seats: list[FileSeat]) -> list[FileSeat]:
-    gaps, row = _gaps(seats), seats[:1]
+    gaps = _gaps(seats)
+    row = seats[:1]
     widest = _AISLE_WIDTH * median_low(gaps)
     for seat, gap in zip(seats[1:], gaps, strict=True):
         row += [seat._replace(text=AISLE), seat] if gap > widest else [seat]

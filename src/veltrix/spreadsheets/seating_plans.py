@@ -69,7 +69,8 @@ class _PretixPlan(msgspec.Struct):
 def read_seating_plan(source: BinaryIO, output: BinaryIO, folder: str) -> None:
     """Read a `ReadOptions` and the file after it; write a `FilePlan`."""
     options = msgspec.json.decode(source.readline(), type=ReadOptions)
-    raw, plan = source.read(), FilePlan()
+    raw = source.read()
+    plan = FilePlan()
     try:
         if not is_workbook(raw) and (text := decode(raw, "")[0]).lstrip().startswith("{"):
             with suppress(msgspec.DecodeError, RecursionError):
@@ -103,7 +104,8 @@ def _pretix_rows(zones: list[_PretixZone]) -> list[FileRow]:
             name = row_name(str(row.row_number))
             for seat in row.seats:
                 number = split_label(str(seat.seat_number).rpartition("-")[2], name)[1]
-                x, y = row.position.x + seat.position.x, row.position.y + seat.position.y
+                x = row.position.x + seat.position.x
+                y = row.position.y + seat.position.y
                 by_name[name].append(FileSeat(number, seat.category or "", x=x, y=y))
         for name, seats in sorted(by_name.items(), key=lambda row: fmean(seat.y for seat in row[1])):
             ring = sort_around_table(seats)

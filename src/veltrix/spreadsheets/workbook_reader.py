@@ -106,7 +106,8 @@ def _read_rows(sheet: CalamineSheet, rows_max: int) -> list[list[str]]:
     for row in sheet.iter_rows():
         rows.append(_row_texts(row))
         if rows[-1]:
-            filled_rows, last_filled = filled_rows + 1, len(rows)
+            filled_rows = filled_rows + 1
+            last_filled = len(rows)
             if filled_rows > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
                 raise UnreadableFile(ReaderFault("", "too_many", {"most": rows_max}))
             if max(map(len, rows[-1])) > limits.SPREADSHEET_CELL_MAX_CHARS:

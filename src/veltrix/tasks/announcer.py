@@ -109,7 +109,8 @@ class NewsAnnouncer:
             data = ChangeData(organizer, tasks=self._public_tasks(news.tasks, listing, _formatter(news)))
             await self.webhooks.queue(ChangeKind.TASKS_WAITING, organizer, str(news.at_ms), data)
         for subscriber in await self.team.subscribers(organizer):
-            fmt, key = _formatter(news, subscriber.language), subscriber.key
+            fmt = _formatter(news, subscriber.language)
+            key = subscriber.key
             if subscriber.wants_tasks and (tasks := _tasks_to_mail(news.tasks, key)):
                 mail = TasksMail(fmt.language, url, self._public_tasks(tasks, listing, fmt), len(tasks))
                 await self.team.send_mail(subscriber.member, mail, f"tasks {news.at_ms}")

@@ -59,7 +59,8 @@ class EventTaskFinder:
             totals = await index.totals(event.id)
             if not totals.complete:
                 return None
-            tasks, money = [await self._refunds(event, index)], totals.counted["money"]
+            tasks = [await self._refunds(event, index)]
+            money = totals.counted["money"]
             external_refunds = await index.find(
                 PeopleQuery(Filter(event.id), pending=Pending.REFUND_ELSEWHERE)
             )

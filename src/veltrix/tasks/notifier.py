@@ -53,7 +53,8 @@ class TaskNotifier:
         self._due_ms: dict[str, int] = {}
 
     async def run(self) -> None:
-        pending, has_started = self._tasks.changed_organizers, False
+        pending = self._tasks.changed_organizers
+        has_started = False
         while True:
             await asyncio.sleep(limits.TASK_POLL_S)
             try:
@@ -97,12 +98,15 @@ class TaskNotifier:
         return await self._reviews.change(record, record.value, due_ms=record.value.earliest_ms)
 
     async def _review(self, record: Record[_ReviewState]) -> None:
-        organizer, review, began_s = record.id, record.value, self._clock.monotonic_s()
+        organizer = record.id
+        review = record.value
+        began_s = self._clock.monotonic_s()
         has_audience = await self._announcer.has_recipients(organizer)
         if not has_audience and not await self._tasks.has_snapshots(organizer):
             return
         listing = await self._tasks.review(organizer, self._jobs.create_throttle())
-        now_ms, previous_state = self._clock.now_ms(), deepcopy(review.heard)
+        now_ms = self._clock.now_ms()
+        previous_state = deepcopy(review.heard)
         if has_audience and listing.views and review.unsent is None:
             newest_spec = max(listing.views.values(), key=lambda view: view.event.created_ms).event.spec
             tasks = review.heard.take_tasks(listing, now_ms)

@@ -116,7 +116,8 @@ class TaskOperations:
             listing = await self.tasks.of_event(view)
         else:
             listing = await self.tasks.of_organizer(key.organizer)
-        fmt, base_url = self._formatter(request), self.settings.current.base_url
+        fmt = self._formatter(request)
+        base_url = self.settings.current.base_url
         tasks = [
             public_task(task, listing.views.get(task.event or event), fmt, base_url)
             for task in listing.tasks
@@ -138,13 +139,13 @@ class TaskOperations:
         problems=("bad_cursor",),
     )
     async def search(self, request: HttpRequest, key: ApiKey, query: Query) -> SearchResult:
-        text, result, monotonic_s = query.get("q", ""), SearchResult([]), self.ports.clock.monotonic_s
+        text = query.get("q", "")
+        result = SearchResult([])
+        monotonic_s = self.ports.clock.monotonic_s
         if len(text) > limits.SEARCH_TEXT_MAX_CHARS:
             raise invalid_query("q", "too_long", most=limits.SEARCH_TEXT_MAX_CHARS)
-        cursor, deadline_s = (
-            parse_cursor(query, "search", key.organizer, str),
-            monotonic_s() + limits.SEARCH_ALL_S,
-        )
+        cursor = parse_cursor(query, "search", key.organizer, str)
+        deadline_s = monotonic_s() + limits.SEARCH_ALL_S
         if not search_words(text):
             return result
         events = {
@@ -184,7 +185,8 @@ class TaskOperations:
         self, event: Event, index: PeopleSearch, text: str
     ) -> list[FoundInvitation]:
         """Return the invitations that match the search text and have not been accepted."""
-        guests, matches = None, []
+        guests = None
+        matches = []
         async for block in self.invitations.blocks(event.organizer, event.id):
             for invitation in reversed(block.invitations):
                 if not matches_words(invitation, text):

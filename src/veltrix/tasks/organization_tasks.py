@@ -161,10 +161,8 @@ class OrganizationTaskFinder:
                     )
         specs = {view.event.id: view.event.spec for view in upcoming}
         for unmatched_payment in deduplicate_by_payment(await self.unmatched.list_open(organizer)):
-            event, lacks_reference = (
-                unmatched_payment.document.event,
-                unmatched_payment.value.reason is Reason.NO_REFERENCE,
-            )
+            event = unmatched_payment.document.event
+            lacks_reference = unmatched_payment.value.reason is Reason.NO_REFERENCE
             kind = TaskKind.NO_REFERENCE if lacks_reference else TaskKind.UNCLEAR_PAYMENTS
             deadlines[kind, event][unmatched_payment.id] = specs[event].starts_ms() if event in specs else 0
         for records in reversed(await self.unaccounted.unsettled(organizer)):
@@ -238,7 +236,9 @@ class OrganizationTaskFinder:
         An unsupported pair is two features that do not work together. The beacon is the public source of
         randomness for a draw, and is fetched through relays.
         """
-        event, spec, now_ms = view.event, view.event.spec, self.ports.clock.now_ms()
+        event = view.event
+        spec = view.event.spec
+        now_ms = self.ports.clock.now_ms()
         if event.status is EventStatus.OPEN:
             yield Task(TaskKind.TURNED_AWAY, event.id, view.counters.turned_away(now_ms))
             yield Task(TaskKind.UNSELLABLE_SLOTS, event.id, unsellable_slot_places(spec))

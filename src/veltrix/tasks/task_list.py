@@ -131,11 +131,10 @@ class TaskList:
 
         Changed events and events with polled tasks are refreshed only until `TASK_REQUEST_S` has passed.
         """
-        views, stored = (
-            [view async for view in all_events(self._queries, organizer)],
-            await self._load(organizer),
-        )
-        deadline_s, changes = self._clock.monotonic_s() + limits.TASK_REQUEST_S, {}
+        views = [view async for view in all_events(self._queries, organizer)]
+        stored = await self._load(organizer)
+        deadline_s = self._clock.monotonic_s() + limits.TASK_REQUEST_S
+        changes = {}
         for view in sorted(views, key=lambda view: stored.get(view.event.id, _EMPTY_SNAPSHOT).counted_ms):
             old = stored.get(view.event.id, _EMPTY_SNAPSHOT)
             recompute = self._is_outdated(view, old)
@@ -149,13 +148,13 @@ class TaskList:
         """List the tasks in the background: poll every event, and catch up on facts that this process
         missed.
         """
-        views, stored = (
-            [view async for view in all_events(self._queries, organizer)],
-            await self._load(organizer),
-        )
-        elapsed_s, changes = 0.0, {}
+        views = [view async for view in all_events(self._queries, organizer)]
+        stored = await self._load(organizer)
+        elapsed_s = 0.0
+        changes = {}
         for view in sorted(views, key=lambda view: view.event.status not in UPCOMING):
-            old, began_s = stored.get(view.event.id, _EMPTY_SNAPSHOT), self._clock.monotonic_s()
+            old = stored.get(view.event.id, _EMPTY_SNAPSHOT)
+            began_s = self._clock.monotonic_s()
             recompute = elapsed_s < limits.TASK_REVIEW_S and self._should_recompute(view, old)
             if (new := await self._refresh(view, old, recompute=recompute)) != old:
                 changes[view.event.id] = new

@@ -25,7 +25,8 @@ def public_task(task: Task, view: EventView | None, fmt: Formatter, base_url: st
 
     `view` is the task's event. For an organization-wide task, it is the event being viewed, if any.
     """
-    spec, words = task.kind.spec, texts(fmt.language, "console")["tasks"][task.kind]
+    spec = task.kind.spec
+    words = texts(fmt.language, "console")["tasks"][task.kind]
     event = view.event if view else None
     subject = event_label(event, fmt) if event and task.event else ""
     if event and (task.is_near_deadline(fmt.now_ms) or task.deadline_ms not in (0, event.spec.starts_ms())):

@@ -54,10 +54,8 @@ class ApplePasses:
                 "the certificate file lacks Apple's intermediate certificate (WWDR); add it at the end"
             )
         self._certificate, self._intermediates, self._key = certificate, intermediates, private_key
-        self.type, self._team = (
-            _subject_attribute(certificate, NameOID.USER_ID),
-            _subject_attribute(certificate, NameOID.ORGANIZATIONAL_UNIT_NAME),
-        )
+        self.type = _subject_attribute(certificate, NameOID.USER_ID)
+        self._team = _subject_attribute(certificate, NameOID.ORGANIZATIONAL_UNIT_NAME)
 
     def write(self, content: WalletPassContent, service: WalletUpdateService | None = None) -> bytes:
         """The signed .pkpass file. Without a ticket code, the wallet pass is marked as void."""

@@ -46,7 +46,9 @@ class GooglePasses:
             ) from None
         if not isinstance(key, rsa.RSAPrivateKey):
             raise InvalidWalletCredentials("the account file has no RSA key")
-        self._issuer, self._account, self._key = issuer, service_account.client_email, key
+        self._issuer = issuer
+        self._account = service_account.client_email
+        self._key = key
 
     def link(self, content: WalletPassContent, now_s: int) -> str:
         """A URL that contains the whole ticket. If the token is too long, venue and colour are dropped, then

@@ -19,11 +19,13 @@ _NUMERIC_PARAMS: Final = {"given", "least", "most"}
 
 def form_error(fault: FieldFault, language: str) -> str:
     """Return a message that says what is wrong with a field and how to fix it."""
-    words, params = texts(language, "form_errors"), format_params(fault, language)
+    words = texts(language, "form_errors")
+    params = format_params(fault, language)
     has_minor_units = _has_minor_units(fault)
     if fault.code in words["own"] and not has_minor_units:
         return str(words["own"][fault.code].format_map(params))
-    text, full_stop = fault_text(fault.code, language), words["full_stop"]
+    text = fault_text(fault.code, language)
+    full_stop = words["full_stop"]
     message, remedy = text.fault.format_map(params), text.remedy.format_map(params)
     if has_minor_units:
         # Omit a remedy that contains a non-zero number, because that number is in minor units.

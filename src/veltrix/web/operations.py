@@ -238,9 +238,11 @@ def html_page(method: str, path: str, name: str, open_to: Audience, *problems: s
 def declared_operations(handler: object) -> Iterator[tuple[Operation, TypedHandler]]:
     """The operations of an object or of a single bound method, in order, each with its bound method."""
     if inspect.ismethod(handler):
-        methods, owner = [(handler.__name__, handler.__func__)], handler.__self__
+        methods = [(handler.__name__, handler.__func__)]
+        owner = handler.__self__
     else:
-        methods, owner = list(vars(type(handler)).items()), handler
+        methods = list(vars(type(handler)).items())
+        owner = handler
     for name, method in methods:
         for operation in getattr(method, _OPERATIONS_ATTRIBUTE, ()):
             if operation.replay and isinstance(operation.replay, str):

@@ -48,7 +48,8 @@ class PublicPath:
         """The response with the prefix in its redirects, cookies and links."""
         if not self.path or isinstance(response, SharedResponse):
             return response
-        body, headers = response.body, []
+        body = response.body
+        headers = []
         for name, value in response.headers:
             if name == b"location" and value.startswith(b"/"):
                 if response.content_type == JSON:  # some bodies repeat the header

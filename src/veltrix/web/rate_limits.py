@@ -118,7 +118,8 @@ class RateLimiter:
         Each `resource` has a separate bucket. Repeated calls with the same `deduplication_key` take no token,
         for as long as an empty bucket needs to refill.
         """
-        now_s, key = self._clock.monotonic_s(), self._key(address, about)
+        now_s = self._clock.monotonic_s()
+        key = self._key(address, about)
         repeat_key = f"{key} {dedup_key}" if dedup_key else ""
         if repeat_key and self._buckets.get(repeat_key, now_s) > now_s:
             return 0

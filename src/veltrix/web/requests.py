@@ -385,7 +385,8 @@ class HttpRequest:
             raise Problem("request_timeout", headers=[(b"connection", b"close")]) from None
 
     async def _read_chunks(self, message: Message, max_bytes: int) -> bytes:
-        parts, size = [], 0
+        parts = []
+        size = 0
         while True:
             if message["type"] == "http.disconnect":
                 raise ClientDisconnected
@@ -563,7 +564,8 @@ def parse_msgspec_error(message: str) -> FieldFault:
     """A fault from msgspec's message, such as "Expected `str`, got `int` - at `$.seats[0].category`"."""
     match = _MSGSPEC_ERROR.fullmatch(message)
     assert match is not None
-    text, path = match.group(1), match.group(2) or ""
+    text = match.group(1)
+    path = match.group(2) or ""
     # msgspec does not name a key inside a dictionary, so the fault is at the dictionary.
     pointer = re.sub(r"\[(\d+)\]", r"/\1", path.partition("[...]")[0]).replace(".", "/")
     field_match = re.search(r"field `(.*)`", text)

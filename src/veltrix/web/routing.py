@@ -89,7 +89,8 @@ class Router:
             segment.route = route
 
     def _find(self, path: str) -> tuple[Route, Mapping[str, str]]:
-        segment, values = self._root, []
+        segment = self._root
+        values = []
         for part in path.split("/"):
             child = segment.literals.get(part)
             if child is None:

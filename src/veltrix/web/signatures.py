@@ -175,11 +175,13 @@ def _signature(method: TypedHandler) -> tuple[dict[str, Any], Any]:
 @cache
 def _function_signature(function: TypedHandler) -> tuple[dict[str, Any], Any]:
     hints = get_type_hints(function, include_extras=True)
-    method, names = function.__qualname__, (*inspect.signature(function).parameters, "return")
+    method = function.__qualname__
+    names = (*inspect.signature(function).parameters, "return")
     untyped = [name for name in names if name not in hints and name != "self"]
     assert not untyped, f"{method}: annotate the type of `{untyped[0]}`"
     assert inspect.iscoroutinefunction(function), f"{method}: declare it with `async def`"
-    result, keyword_only = hints.pop("return"), function.__kwdefaults__ or ()
+    result = hints.pop("return")
+    keyword_only = function.__kwdefaults__ or ()
     return {name.lstrip("_"): type_ for name, type_ in hints.items() if name not in keyword_only}, result
 
 

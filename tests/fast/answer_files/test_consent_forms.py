@@ -30,7 +30,8 @@ def test_confirmation_and_reminder_ask_whoever_can_upload_the_file():
     """
 
     async def collect_mails(transport):
-        client, day = Client(transport), (transport.now() + timedelta(days=3)).date()
+        client = Client(transport)
+        day = (transport.now() + timedelta(days=3)).date()
         body = EVENT | CAMP | {"starts_at": f"{day}T10:00", "ends_at": f"{day}T18:00", "reminders": [24]}
         path = "/v1/events/" + (await client.request("POST", "/v1/events", body)).json["id"]
         await client.request("POST", f"{path}/open")
@@ -49,7 +50,8 @@ def test_confirmation_and_reminder_ask_whoever_can_upload_the_file():
 async def test_a_blank_form_is_attached_downloaded_and_removed():
     """The form stays attached when its question is edited."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**CAMP), await sign_in()
+        event = await platform.open_event(**CAMP)
+        member = await sign_in()
         settings = f"/console/events/{event}/settings"
 
         async def upload_blank_form(content, **fields):

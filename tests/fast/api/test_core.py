@@ -79,7 +79,8 @@ class CoreWalk(Walk):
     """A scenario runner that compares each object in a core response with the same object fetched by id."""
 
     async def visit(self, step):
-        name, organizer = step.operation.name, self.platform.organizer
+        name = step.operation.name
+        organizer = self.platform.organizer
         if name not in CORE:
             return await step.send()
         step.client = organizer

@@ -127,7 +127,8 @@ class RepeatingWalk(Walk):
 
     async def _effects(self):
         """Return a snapshot of stored objects and record versions, ignoring those that may change anyway."""
-        platform, members = self.platform, self.platform.externals.console.members
+        platform = self.platform
+        members = self.platform.externals.console.members
         settings = platform.notification_settings
         ignored = (KIND, "turn", "audit", "file-part", "file-erasures")
         versions = {

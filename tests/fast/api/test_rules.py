@@ -57,10 +57,12 @@ class RuleWalk(Walk):
 
     async def _check_dry_run(self, step):
         """Assert that `dry_run` appends no command, and is accepted only where declared (query or body)."""
-        operation, appended = step.operation, await self.platform.log_length()
+        operation = step.operation
+        appended = await self.platform.log_length()
         attempts = [(await step.send({"dry_run": "true"}), [param.name for param in operation.query])]
         if step.body is None or isinstance(step.body, dict):
-            body, headers = (step.body or {}) | {"dry_run": True}, {"idempotency-key": new_idempotency_key()}
+            body = (step.body or {}) | {"dry_run": True}
+            headers = {"idempotency-key": new_idempotency_key()}
             response = await step.client.request(operation.method, step.path, json=body, headers=headers)
             attempts.append(
                 (response, operation.body and getattr(operation.body[0].type, "__struct_fields__", ()))
@@ -83,7 +85,9 @@ class RuleWalk(Walk):
 
     async def _read(self, step):
         """Assert that a strongly consistent read waits at the database's read barrier, and check paging."""
-        name, ledger, barriers = step.operation.name, self.platform.ledger, []
+        name = step.operation.name
+        ledger = self.platform.ledger
+        barriers = []
         assert (await step.send({"consistency": "weak"})).status_code == 400, name
 
         async def barrier():
@@ -99,7 +103,9 @@ class RuleWalk(Walk):
         return response
 
     async def _check_paging(self, step, full_list):
-        name, items, query = step.operation.name, [], {"limit": 1}
+        name = step.operation.name
+        items = []
+        query = {"limit": 1}
         assert {"limit", "cursor"} <= {param.name for param in step.operation.query}, name
         assert full_list["next_cursor"] is None, name
         assert (await step.send({"limit": 0})).status_code == 400, name

@@ -41,7 +41,10 @@ class AlertHarness:
     """Runs `OperatorAlerts` and records the subjects that each destination receives."""
 
     def __init__(self, store):
-        self.store, self.problems, self.failing, self.heartbeat = store, [], set(), AsyncMock()
+        self.store = store
+        self.problems = []
+        self.failing = set()
+        self.heartbeat = AsyncMock()
         self.received = {"chat": [], "mail": []}
         self.restart()
 
@@ -109,10 +112,8 @@ async def test_missed_alerts_are_resent_only_to_the_destination_that_failed(aler
     alert_harness.heartbeat.reset_mock()
     assert (await alert_harness.run_rounds(DISK_PROBLEM), alert_harness.heartbeat.called) == ([], False)
     alert_harness.failing = {"mail"}
-    assert (await alert_harness.run_rounds(DISK_PROBLEM), alert_harness.heartbeat.called) == (
-        [PROBLEM_SUBJECT],
-        True,
-    )
+    assert await alert_harness.run_rounds(DISK_PROBLEM) == [PROBLEM_SUBJECT]
+    assert alert_harness.heartbeat.called is True
     alert_harness.failing = set()
     await alert_harness.run_rounds()
     assert alert_harness.received == {
@@ -193,8 +194,10 @@ async def test_tickets_behind_the_daily_limit_are_a_problem_but_bulk_mail_is_not
 
     The last is for urgent mail.
     """
-    budget, now_ms = MailBudget(per_day=20), SystemClock().now_ms()
-    usage, deliveries = [(now_ms, sent)], AsyncMock()
+    budget = MailBudget(per_day=20)
+    now_ms = SystemClock().now_ms()
+    usage = [(now_ms, sent)]
+    deliveries = AsyncMock()
     deliveries.over_budget.return_value, deliveries.mail_usage.return_value = 10, (usage, 1)
     deliveries.targets.return_value = deliveries.backlog.return_value = []
     assert [problem.subject async for problem in check_mail(deliveries, SystemClock(), budget)] == subjects

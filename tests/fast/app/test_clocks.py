@@ -98,7 +98,9 @@ async def test_last_offset_is_kept_while_database_is_unavailable():
 async def test_clock_jump_is_logged_and_counted_unless_small(
     by_s: float, expected: int, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ):
-    readings, exhausted, jumps = iter([100.0, 100.0, 100.0 + by_s]), asyncio.Event(), list[bool]()
+    readings = iter([100.0, 100.0, 100.0 + by_s])
+    exhausted = asyncio.Event()
+    jumps = list[bool]()
 
     def offset_s() -> float:
         reading = next(readings, None)

@@ -168,7 +168,8 @@ async def test_endless_headers_are_refused():
 
 
 async def test_address_over_its_limit_gets_429_until_a_connection_is_idle():
-    called, release = asyncio.Semaphore(0), asyncio.Event()
+    called = asyncio.Semaphore(0)
+    release = asyncio.Event()
 
     async def blocking_app(scope, receive, send):
         if "refused" in scope["state"]:
@@ -230,7 +231,8 @@ def test_waiting_connections_are_accepted_together():
     """
 
     async def count_loop_iterations(count):
-        metrics, iterations = Metrics(), 0
+        metrics = Metrics()
+        iterations = 0
         connections = Connections(LONG_TIMEOUTS, metrics)
         with listen_on("http", "127.0.0.1", port=0, backlog=100) as listener, ExitStack() as clients:
             async with serve_http(PlainTextResponse(""), [listener], 100, metrics, connections):

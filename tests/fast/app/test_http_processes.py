@@ -178,7 +178,8 @@ def make_replies(facts: list[NumberedFact]) -> list[Reply]:
 
 def test_each_process_gets_every_fact_once():
     """Facts already sent with replies are referenced by number, yet every process decodes the same batch."""
-    encoder, facts = FactEncoder(), make_facts(1, 2, 3, 4)
+    encoder = FactEncoder()
+    facts = make_facts(1, 2, 3, 4)
     first, second = FactDecoder(), FactDecoder()
     assert first.decode_replies(encoder.encode_replies("a", make_replies(facts[:2]))) == make_replies(
         facts[:2]
@@ -201,7 +202,8 @@ def test_each_process_gets_every_fact_once():
 
 
 def test_lost_fact_leaves_visible_gap_and_buffer_is_bounded(monkeypatch: pytest.MonkeyPatch):
-    encoder, facts = FactEncoder(), make_facts(1, 2, 3)
+    encoder = FactEncoder()
+    facts = make_facts(1, 2, 3)
     lost = encoder.encode_replies("a", make_replies(facts[1:2]))
     assert (
         FactDecoder().decode_published(encoder.encode_published(FactBatch(0, facts, 9), ["a"])[0]).facts

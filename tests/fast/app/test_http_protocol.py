@@ -28,12 +28,14 @@ async def echo(scope, receive, send):
     The query parameters `status`, `stream` and `header` shape the response.
     """
     options = dict(pair.split("=") for pair in scope["query_string"].decode().split("&") if pair)
-    body, more_body = b"", True
+    body = b""
+    more_body = True
     while more_body:
         message = await receive()
         if message["type"] == "http.disconnect":
             return
-        body, more_body = body + message["body"], message["more_body"]
+        body = body + message["body"]
+        more_body = message["more_body"]
     received = {"method": scope["method"], "path": scope["path"], "body": body.decode()}
     content = json.dumps(received).encode()
     headers = [(b"x-more", options.get("header", "").replace("LF", "\n").encode())]
@@ -73,7 +75,8 @@ async def read_response(reader, *, bodiless=False) -> Response:
     """Return the status, headers and body of the next response."""
     head = (await reader.readuntil(b"\r\n\r\n")).decode().splitlines()
     headers = dict(line.lower().split(": ", 1) for line in head[1:] if line)
-    status, body = int(head[0].split()[1]), b""
+    status = int(head[0].split()[1])
+    body = b""
     if bodiless:
         pass
     elif "content-length" in headers:
@@ -264,7 +267,9 @@ async def test_line_break_in_response_header_gives_500():
     async with connected() as (reader, writer):
         writer.write(raw_request("/?header=aLFset-cookie:b"))
         status, headers, body = await read_response(reader)
-        assert (status, sorted(headers), body) == (500, ["connection", "content-length", "date"], "")
+        assert status == 500
+        assert sorted(headers) == ["connection", "content-length", "date"]
+        assert body == ""
 
 
 async def test_shutdown_completes_running_request_with_connection_close():
@@ -302,7 +307,9 @@ async def test_shutdown_completes_running_request_with_connection_close():
 
 async def test_cached_static_responses_equal_those_of_the_app():
     """Each response is counted and has its own trace id, even when pipelined."""
-    rng, paths_served_by_app, trace_ids = random.Random(77), [], set()
+    rng = random.Random(77)
+    paths_served_by_app = []
+    trace_ids = set()
     async with running_platform() as platform:
 
         async def app(scope, receive, send):

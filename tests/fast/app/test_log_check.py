@@ -109,7 +109,8 @@ async def test_mismatched_log_halts_partition_with_reason(
 ) -> None:
     monkeypatch.setattr("veltrix.app.log_check._RETRY_S", 0.0)
     queries: Any = harness_with_event.ledger
-    records, identity = list(harness_with_event.log._records[0]), harness_with_event.log.identity
+    records = list(harness_with_event.log._records[0])
+    identity = harness_with_event.log.identity
     corrupt(harness_with_event)
     corrupt_check = LogCheck(harness_with_event.log, queries)
     await corrupt_check.check()
@@ -123,7 +124,8 @@ async def test_mismatched_log_halts_partition_with_reason(
 async def test_server_with_outdated_log_refuses_registrations(tmp_path: Path):
     """Even the first request is refused, before processing has noticed the mismatch."""
     config = config_of(tmp_path)
-    log, older = config.data.directory / "log.db", tmp_path / "older"
+    log = config.data.directory / "log.db"
+    older = tmp_path / "older"
     headers = {"authorization": f"Bearer {await new_key(config, 'acme', FULL_SCOPES)}"}
     async with served(config) as connect:
         created = await connect(**headers).post("/v1/events", json=EVENT)

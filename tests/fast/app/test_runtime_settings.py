@@ -29,7 +29,8 @@ class ConfigRecorder:
 
 async def test_settings_are_applied_at_startup_and_on_each_change():
     store = MemorySettingsStore()
-    writer, applied = MemoryClusterSettings(store), ConfigRecorder()
+    writer = MemoryClusterSettings(store)
+    applied = ConfigRecorder()
     await writer.set(SettingsDocument(version=1, values={"http.rate_burst": 70_000}))
     async with following_settings(MemoryClusterSettings(store), CONFIG, applied):
         assert applied.configs.qsize() == 1
@@ -48,8 +49,10 @@ async def test_nothing_is_applied_without_cluster_settings():
 
 
 async def test_failed_update_and_unknown_key_do_not_block_other_settings():
-    store, fail = MemorySettingsStore(), True
-    writer, applied = MemoryClusterSettings(store), ConfigRecorder()
+    store = MemorySettingsStore()
+    fail = True
+    writer = MemoryClusterSettings(store)
+    applied = ConfigRecorder()
 
     def apply(config: Config) -> None:
         if fail:

@@ -42,7 +42,8 @@ async def _may_send(throttle: MailThrottle) -> bool:
 
 
 async def test_mail_waits_until_load_stays_below_threshold() -> None:
-    requests, clock = WaitingRequests(), ManualClock()
+    requests = WaitingRequests()
+    clock = ManualClock()
     throttle = MailThrottle(clock, requests.held)
     async with asyncio.timeout(2):
         await throttle.wait_while_busy()
@@ -55,7 +56,8 @@ async def test_mail_waits_until_load_stays_below_threshold() -> None:
 
 async def test_sustained_load_delays_mail_only_for_a_limited_time() -> None:
     """A later burst pauses mail again."""
-    requests, clock = WaitingRequests(), ManualClock()
+    requests = WaitingRequests()
+    clock = ManualClock()
     throttle = MailThrottle(clock, requests.held)
     assert not await _may_send(throttle)
     clock.ahead_s += limits.RUSH_DELAY_S

@@ -70,7 +70,8 @@ def test_the_winners_are_recomputed(verify):
         report = json.loads(verify("--entry", entry, "--json", **files, results=RESULTS_V2).stdout)
         assert (report["places"], report["outcomes"]) == ({entry: PLACES_V2[entry]}, {entry: outcome})
     assert (report["seed"], report["seats"], report["outside"]) == (SEED_V2, [4, 2], [1, 0])
-    with_results, order_only = verify(**files, results=RESULTS_V2).stdout, verify(**files).stdout
+    with_results = verify(**files, results=RESULTS_V2).stdout
+    order_only = verify(**files).stdout
     assert "withdrew 1 of the entries, and the organizer cancelled 0 and erased 0." in with_results
     assert "PASS: the winners follow" in with_results
     assert "winners were not checked" in order_only and "WEAKER: the order follows" in order_only
@@ -82,10 +83,8 @@ def test_entry_is_found_by_id_registration_or_short_code(verify):
         typed = vector.short.lower().replace("-", "").replace("0", "o").replace("1", "l")
         for name in (vector.entry, vector.entry.upper(), vector.registration, vector.short, f" {typed} "):
             report = json.loads(verify("--entry", name, "--json").stdout)
-            assert (report["places"], report["seed"]) == (
-                {vector.entry: vector.place},
-                EXPECTED_VALUES["seed"],
-            )
+            assert report["places"] == {vector.entry: vector.place}
+            assert report["seed"] == EXPECTED_VALUES["seed"]
     assert f"has place {ENTRIES[0].place} of 5" in verify("--entry", ENTRIES[0].short).stdout
     missing = verify("--entry", "ZZZZ-ZZZZ")
     assert missing.returncode == 1

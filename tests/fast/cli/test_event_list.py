@@ -6,7 +6,8 @@ from contextlib import nullcontext
 
 
 def test_events_of_every_organizer_are_read(run_in_process, monkeypatch, tmp_path):
-    names, queried = [f"club-{number}" for number in range(300)], []
+    names = [f"club-{number}" for number in range(300)]
+    queried = []
 
     class Queries:
         async def organizers(self, limit):

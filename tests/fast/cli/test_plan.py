@@ -104,10 +104,8 @@ def test_suggested_options_give_the_promised_wait_and_verdict(run_in_process, me
         changed_plan = json.loads(
             run_in_process(*PLAN_COMMAND, *base_options, *options.split(), "--json").stdout
         )
-        assert (changed_plan["longest_wait_s"]["likely"], changed_plan["verdict"]) == (
-            change["after_s"],
-            change["verdict"],
-        )
+        assert changed_plan["longest_wait_s"]["likely"] == change["after_s"]
+        assert changed_plan["verdict"] == change["verdict"]
 
 
 def test_too_many_processes_for_memory_suggests_fewer_processes_not_more_cores(run_in_process, measurements):
@@ -155,7 +153,9 @@ def test_cluster_options_are_extrapolated_and_not_saved(run_in_process, measurem
         for options in (cluster_options, ())
     )
     assert (larger["setup"]["http_processes"], larger["failure"]["node_s"]) == (16, 27.1)
-    assert (baseline["setup"]["cores"], baseline["is_extrapolated"], baseline["holds"]) == (2, False, True)
+    assert baseline["setup"]["cores"] == 2
+    assert baseline["is_extrapolated"] is False
+    assert baseline["holds"] is True
     assert larger["all_answered_s"]["high"] < baseline["all_answered_s"]["low"]
 
 

@@ -103,7 +103,8 @@ async def create_data_directory(directory) -> str:
     vault = await SqliteVault.open(directory / "vault.db")
     notices = await SqliteNotices.open(directory / "notices.db")
     await ledger.take_over(0, TERM, "test", LogIdentity("topic", partitions=1, generation=0))
-    state, event = PartitionState(0), ""
+    state = PartitionState(0)
+    event = ""
     [(key_id, key)] = await vault.reserve(1)
     registration = None
     for number in range(3):

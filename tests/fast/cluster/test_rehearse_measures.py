@@ -103,7 +103,9 @@ def test_metrics_sample_has_offsets_fenced_and_owned_counts():
         b'veltrix_next_offset{partition="3"} 17.0\nveltrix_next_offset{partition="11"} 1e3\n'
         b"veltrix_fenced_total 2.0\nveltrix_terms_held 4.0\nother 1.0\n"
     )
-    assert (dict(sample.offsets), sample.fenced_count, sample.owned_partitions) == ({3: 17, 11: 1000}, 2, 4)
+    assert dict(sample.offsets) == {3: 17, 11: 1000}
+    assert sample.fenced_count == 2
+    assert sample.owned_partitions == 4
 
 
 def make_watcher(**seen: list[tuple[float, dict[int, int]]]) -> OffsetWatcher:

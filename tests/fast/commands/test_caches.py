@@ -166,7 +166,8 @@ async def test_change_published_during_event_load_wins():
         event = await platform.open_event()
         base = platform.service.foundation
         base.event_cache._entries.clear()
-        release, read = asyncio.Event(), platform.ledger.event
+        release = asyncio.Event()
+        read = platform.ledger.event
 
         async def blocked_read(*arguments):
             view = await read(*arguments)

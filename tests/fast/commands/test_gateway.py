@@ -40,7 +40,8 @@ class LossyReplies(MemoryReplies):
 
 async def test_concurrent_requests_with_same_key_create_one_registration():
     async with running_platform() as platform:
-        event, key = await platform.open_event(), new_idempotency_key()
+        event = await platform.open_event()
+        key = new_idempotency_key()
         responses = await asyncio.gather(*(platform.register(event, idempotency_key=key) for _ in range(20)))
         assert len({response.text for response in responses}) == 1
         replayed = [response.headers.get("idempotent-replayed") for response in responses]
@@ -51,7 +52,8 @@ async def test_concurrent_requests_with_same_key_create_one_registration():
 
 async def test_concurrent_different_bodies_with_same_key_give_201_and_422():
     async with running_platform() as platform:
-        event, key = await platform.open_event(), new_idempotency_key()
+        event = await platform.open_event()
+        key = new_idempotency_key()
         responses = await asyncio.gather(
             *(platform.register(event, order_body(name), idempotency_key=key) for name in ("Ada", "Eve"))
         )
@@ -69,7 +71,8 @@ async def test_decision_is_read_from_ledger_when_reply_is_lost():
 
 async def test_original_decision_is_returned_when_reply_to_duplicate_is_lost():
     async with running_platform(fast_settings(wait_default_s=60.0), replies=LossyReplies()) as platform:
-        event, key = await platform.open_event(), new_idempotency_key()
+        event = await platform.open_event()
+        key = new_idempotency_key()
         first = await platform.register(event, idempotency_key=key)
         platform.replies.lost = True
         retry = await platform.register(event, idempotency_key=key)
@@ -122,7 +125,8 @@ async def test_request_succeeds_when_unknown_append_did_happen():
 
 async def test_unavailable_log_gives_503_and_retry_is_not_a_replay():
     async with running_platform() as platform:
-        event, key = await platform.open_event(), new_idempotency_key()
+        event = await platform.open_event()
+        key = new_idempotency_key()
         platform.log.fault = Unavailable("gone")
         response = await platform.register(event, idempotency_key=key)
         assert (response.status_code, response.headers["retry-after"]) == (503, "1")
@@ -190,7 +194,8 @@ async def test_requests_in_flight_count_as_undecided():
     async with running_platform(fast_settings(undecided_max=4)) as platform:
         event = await platform.open_event()
         await platform.stop_processing()
-        release, append = asyncio.Event(), platform.log.append
+        release = asyncio.Event()
+        append = platform.log.append
 
         async def blocked_append(*arguments):
             await release.wait()
@@ -273,7 +278,8 @@ async def test_registrations_use_cached_event_even_after_it_changes():
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 100}])
         await platform.register(event)
-        reads, read = [], platform.ledger.event
+        reads = []
+        read = platform.ledger.event
 
         async def recording_read(*arguments):
             reads.append(arguments)
@@ -316,7 +322,8 @@ async def test_receipt_poll_completes_when_partition_advances_despite_lost_reply
 
 
 async def test_sweep_drops_cancelled_waiters_and_wakes_passed_offsets():
-    waiters, futures = OffsetWaiters(), [asyncio.get_running_loop().create_future() for _ in range(9)]
+    waiters = OffsetWaiters()
+    futures = [asyncio.get_running_loop().create_future() for _ in range(9)]
     for offset, future in enumerate(futures):
         waiters.add(offset % 3, future)
     futures[0].cancel()
@@ -331,10 +338,14 @@ def test_progress_tracks_undecided_count_and_queue_positions():
     progress = PartitionProgress(partition=0)
     for offset in (3, 1, 2, 0):
         progress.record_append(offset, "a" if offset % 2 else "b")
-    assert (progress.undecided, progress.queue_position(3), progress.queue_position(9)) == (4, 3, 4)
+    assert progress.undecided == 4
+    assert progress.queue_position(3) == 3
+    assert progress.queue_position(9) == 4
     assert progress.record_decided(2)
     assert not progress.record_decided(1)
-    assert (progress.undecided, progress.queue_position(3), progress.queue_position(0)) == (2, 1, 0)
+    assert progress.undecided == 2
+    assert progress.queue_position(3) == 1
+    assert progress.queue_position(0) == 0
     progress.record_decided(4)
     assert progress.undecided_of("a") == progress.undecided_of("b") == progress.undecided_of("c") == 0
 
@@ -383,7 +394,8 @@ def test_the_estimated_wait_follows_a_machine_that_is_busier(previous_rate, curr
         """Process 6,000 commands at `per_s`, and yield (elapsed seconds, estimated wait) four times a
         second.
         """
-        begin, steps = progress.next_offset, 0
+        begin = progress.next_offset
+        steps = 0
         progress.record_append(begin + 5_999)
         while progress.undecided:
             progress.update_statistics(begins_s + steps / 4)

@@ -111,10 +111,8 @@ async def test_changes_beyond_limit_succeed_without_mail():
         platform,
         event,
     ):
-        first, link = (
-            await register_for_link(platform, event, "Bob"),
-            await register_for_link(platform, event),
-        )
+        first = await register_for_link(platform, event, "Bob")
+        link = await register_for_link(platform, event)
         path = f"/v1/registrations/{link}"
         changes = [
             await platform.public.patch(path, json={"contact": {"name": f"Ada {n}"}}) for n in range(12)
@@ -349,7 +347,8 @@ async def test_ticket_mails_for_date_changes_are_limited():
         series, _ = await create_pass_sale(platform)
         await platform.organizer.patch(f"/v1/series/{series}", json={"changeable_until": 1})
         events = [date["event"] for date in (await fetch_dates(platform, series))[:2]]
-        link, responses = await register_for_link(platform, events[0]), []
+        link = await register_for_link(platform, events[0])
+        responses = []
         for number in range(1, 2 * MAIL_LIMIT + 3):
             responses.append(await post_as_holder(platform, link, "other-dates", event=events[number % 2]))
             link = responses[-1].json().get("link")

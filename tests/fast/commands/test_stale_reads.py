@@ -50,13 +50,15 @@ class ManualStore:
 
     async def begin(self, coroutine):
         """Start a caller, and return its task and the read that it waits for."""
-        before, task = len(self.reads), asyncio.create_task(coroutine)
+        before = len(self.reads)
+        task = asyncio.create_task(coroutine)
         await until(lambda: len(self.reads) > before, timeout_s=5)
         return task, self.reads[-1]
 
 
 async def make_filled_cache(value):
-    store, clock = ManualStore(), ManualClock()
+    store = ManualStore()
+    clock = ManualClock()
     cache = RecordCache(store, clock, "")
     task, read = await store.begin(cache.get("acme", "id"))
     read.set_result(SimpleNamespace(value=value))
@@ -99,7 +101,9 @@ async def test_concurrent_callers_get_no_record_that_expired_long_ago():
     second = asyncio.create_task(cache.get("acme", "id"))
     await asyncio.sleep(0)
     read.set_result(SimpleNamespace(value="new"))
-    assert (await first, await second, len(store.reads)) == ("new", "new", 2)
+    assert await first == "new"
+    assert await second == "new"
+    assert len(store.reads) == 2
 
 
 async def test_a_read_in_progress_does_not_undo_an_invalidation():
@@ -129,7 +133,8 @@ async def test_only_one_caller_waits_for_a_store_that_is_failing():
 
 async def test_a_failed_read_does_not_restore_a_revoked_key():
     """Cached keys outlast a failure of the store, unless another read saw them revoked."""
-    store, clock = ManualStore(), ManualClock()
+    store = ManualStore()
+    clock = ManualClock()
     key, text = new_api_key("acme", [Scope.READ], SystemEntropy(), clock)
     authenticator = Authenticator(store, clock)
     request = SimpleNamespace(headers={b"authorization": f"Bearer {text}".encode()})
@@ -150,7 +155,8 @@ async def test_a_failed_read_does_not_restore_a_revoked_key():
 async def test_slow_read_does_not_overwrite_newer_event_in_notification_cache():
     async with running_platform() as platform:
         view = await platform.ledger.event(await platform.open_event())
-    store, newer = ManualStore(), replace(view.event, version=view.event.version + 1)
+    store = ManualStore()
+    newer = replace(view.event, version=view.event.version + 1)
     events = NoticeEvents(store, ManualClock())
     slow, read = await store.begin(events.get(newer.id))
     events.put(newer)
@@ -161,11 +167,9 @@ async def test_slow_read_does_not_overwrite_newer_event_in_notification_cache():
 async def test_an_event_stays_stale_if_facts_are_lost_during_its_read(monkeypatch):
     """The lost facts may be newer than what was read."""
     async with running_platform() as platform:
-        event, cache, read = (
-            await platform.open_event(),
-            platform.service.foundation.event_cache,
-            platform.ledger.event,
-        )
+        event = await platform.open_event()
+        cache = platform.service.foundation.event_cache
+        read = platform.ledger.event
         cache._entries.clear()
 
         async def read_before_a_gap(event_id):
@@ -208,7 +212,8 @@ async def test_registration_gets_503_while_its_series_cannot_be_read(monkeypatch
 
 async def test_a_repeated_registration_is_not_validated_against_a_newer_form():
     async with running_platform() as platform:
-        event, key = await platform.open_event(), new_idempotency_key()
+        event = await platform.open_event()
+        key = new_idempotency_key()
         first = await platform.register(event, idempotency_key=key)
         question = {"key": "size", "kind": "text", "label": "Size", "required": True}
         path = f"/v1/events/{event}"

@@ -43,7 +43,8 @@ def test_defaults_alone_give_a_complete_configuration():
 def test_every_default_passes_its_own_check(tmp_path):
     import json
 
-    lines, section = [], ""
+    lines = []
+    section = ""
     for setting in SETTINGS.values():
         if setting.default is None:
             continue

@@ -35,7 +35,8 @@ async def harness(request, tmp_path):
 
 async def fetch_all(fetch_page, *args):
     """Return all items of a paginated list."""
-    items, cursor = [], ""
+    items = []
+    cursor = ""
     while True:
         page = await fetch_page(*args, cursor)
         assert len(page.items) <= 8, "a page is small, however long the list is"

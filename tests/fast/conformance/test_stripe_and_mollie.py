@@ -192,7 +192,8 @@ async def test_without_methods_only_cards_are_offered(harness):
 async def test_unsuitable_payment_methods_are_dropped_with_cards_as_fallback(
     harness, methods, currency, offered
 ):
-    account, order = replace(harness.account, methods=methods), checkout_request(currency=currency)
+    account = replace(harness.account, methods=methods)
+    order = checkout_request(currency=currency)
     (page_id,) = {(await harness.adapter.open(account, order)).id for _ in range(2)}
     assert harness.double.methods(harness.double.payments[page_id]) == (
         offered or [CARD_METHOD_BY_PROVIDER[harness.double.name]]

@@ -154,7 +154,8 @@ def operations(platform: Platform) -> list[Operation]:
 
 async def call_operation(platform: Platform, visitor: Visitor, operation: Operation) -> httpx.Response:
     path = operation.path.format_map(PathParams(visitor.path_params))
-    client, method = visitor.client or platform.public, "HEAD" if operation.streams else operation.method
+    client = visitor.client or platform.public
+    method = "HEAD" if operation.streams else operation.method
     if method in ("GET", "HEAD"):
         return await client.request(method, path)
     if operation.page:
@@ -447,7 +448,8 @@ async def test_every_route_enforces_its_declared_access_and_leaks_no_names(creat
         violations = []
         for operation in operations(platform):
             response = await call_operation(platform, visitor, operation)
-            should_allow, was_denied = visitor.is_allowed(operation), is_access_denied(response)
+            should_allow = visitor.is_allowed(operation)
+            was_denied = is_access_denied(response)
             if operation.name in ("seatsRegistration", "companionForm") and create_visitor in (
                 contact,
                 contact_after_ticket_transfer,

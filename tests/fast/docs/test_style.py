@@ -81,7 +81,8 @@ def test_organizers_pages_have_no_internals(name):
 
 
 def test_line_check_reports_long_prose_but_not_unwrappable_lines():
-    word, link = "x" * LINE_MAX, f"[text](page.md#{'x' * LINE_MAX})"
+    word = "x" * LINE_MAX
+    link = f"[text](page.md#{'x' * LINE_MAX})"
     accepted = [word, f"| {word} |", f"- {link}.", "    ```sh", f"    {word}", "    ```"]
     assert long_lines("\n".join([f"{word}.", f"  {word}", f"See {link}", *accepted])) == [1, 2, 3]
 

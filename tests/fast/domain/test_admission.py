@@ -377,16 +377,15 @@ def test_an_added_ticket_earns_the_discount_for_the_whole_order(percent, price_m
     order = festival.order("first", "first")
     festival.submit(commands.RecordPayment(order, "ada", amount_minor=6000))
     festival.submit(commands.AddTicket(order, "first"))
-    assert (festival.granted_tickets(order), festival.stored(order).status) == (
-        [("first", price_minor)] * 3,
-        status,
-    )
+    assert festival.granted_tickets(order) == [("first", price_minor)] * 3
+    assert festival.stored(order).status == status
 
 
 def test_an_upgrade_costs_the_checkouts_total_as_its_preview_says():
     """The discount passes to the cheaper ticket."""
     festival = Festival(quantity_discounts=SECOND_AT_HALF_PRICE)
-    order, event = festival.stored(festival.order("first", "first")), festival.state.event
+    order = festival.stored(festival.order("first", "first"))
+    event = festival.state.event
     preview = if_moved(event, order, order.seats[1], event.spec.ticket_type("all"), festival.partition.now_ms)
     festival.submit(commands.Move(order.id, seat=2, category="all"))
     assert festival.granted_tickets(order.id) == festival.granted_tickets(festival.order("first", "all"))
@@ -443,7 +442,10 @@ def random_command(random, festival):
 
 def run_random_commands(seed, rules=limits.NEWEST_RULES, *, clear_caches=False):
     """Run 100 random commands, and return their facts and any invariant violations."""
-    random, facts, violations, orders = Random(seed), [], [], {}
+    random = Random(seed)
+    facts = []
+    violations = []
+    orders = {}
     festival = Festival(capacity=5, rules=rules, needs_approval=seed % 2 == 0, prorated=True)
     festival.set_date("04-19")
     for _ in range(100):
@@ -453,7 +455,8 @@ def run_random_commands(seed, rules=limits.NEWEST_RULES, *, clear_caches=False):
                 Lapses(festival.state.event.spec),
                 False,
             )
-        command, spec = random_command(random, festival), festival.state.event.spec
+        command = random_command(random, festival)
+        spec = festival.state.event.spec
         is_buyer = isinstance(command, commands.Register) and random.random() < 0.8
         for fact in festival.submit(command, Actor.REGISTRANT if is_buyer else Actor.ORGANIZER).facts:
             facts.append(fact)

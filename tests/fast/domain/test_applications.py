@@ -71,9 +71,13 @@ def test_application_has_no_seat_charge_or_invoice_but_blocks_a_duplicate():
     )
     judgement = partition.register(event, person="ann", invoice=InvoiceWish("A", "en", PAYLOAD))
     (fact,) = judgement.facts
-    assert (fact.kind, fact.charges, fact.registration.invoices) == (FactKind.REGISTRATION_APPLIED, (), UNSET)
+    assert fact.kind == FactKind.REGISTRATION_APPLIED
+    assert fact.charges == ()
+    assert fact.registration.invoices == UNSET
     state = partition.state_of(event)
-    assert (state.pools["main"].taken, len(state.waiting), state.counters.open_applications) == (0, 0, 1)
+    assert state.pools["main"].taken == 0
+    assert len(state.waiting) == 0
+    assert state.counters.open_applications == 1
     assert partition.register(event, person="ann").decision.refusal is Refusal.ALREADY_REGISTERED
     checkout = partition.submit(commands.OpenPayment(fact.registration.id, "pay_1"), event, **AS_REGISTRANT)
     assert checkout.decision.refusal is Refusal.PAYMENT_REFUSED
@@ -126,7 +130,8 @@ def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(term
 
 def test_payment_deadline_after_a_late_approval_is_the_event_start():
     partition, event = create_event_with_approval(categories=PRICED_TICKET_TYPES, payment=ONLINE)
-    applicant, starts_ms = partition.registered(event), partition.event(event).spec.starts_ms()
+    applicant = partition.registered(event)
+    starts_ms = partition.event(event).spec.starts_ms()
     partition.now_ms = starts_ms - limits.DAY_MS
     partition.submit(commands.Approve(applicant), event)
     assert partition.registration(applicant).hold_deadline_ms == starts_ms
@@ -255,7 +260,8 @@ def test_approval_is_invalid_for_addons_and_series_and_needs_rules_11():
 
 def random_command(random, partition, event):
     registration = random.choice(list(partition.state_of(event).registrations.values()))
-    registration_id, seat = registration.id, random.choice(registration.seats).number
+    registration_id = registration.id
+    seat = random.choice(registration.seats).number
     spec = with_capacity(partition.event(event).spec, main=random.randint(2, 9))
     return random.choice(
         [
@@ -276,7 +282,9 @@ def random_command(random, partition, event):
 @pytest.mark.parametrize("seed", range(40))
 def test_random_commands_keep_the_capacity_and_money_invariants(seed):
     """Only approval admits an applicant, and it neither oversells nor jumps the waitlist."""
-    random, partition, journal = Random(seed), partition_with_rules(), JournalSums()
+    random = Random(seed)
+    partition = partition_with_rules()
+    journal = JournalSums()
     ticket_types = (
         *PRICED_TICKET_TYPES,
         make_ticket_type("press", needs_approval=True, price_minor=random.choice([0, 900])),
@@ -293,10 +301,8 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
     state = partition.state_of(event)
     for step in range(120):
         partition.advance_time(random.choice([1, 60_000]))
-        before, previous_limits = (
-            dict(state.registrations),
-            {key: pool.ceiling for key, pool in state.pools.items()},
-        )
+        before = dict(state.registrations)
+        previous_limits = {key: pool.ceiling for key, pool in state.pools.items()}
         last_in_line = max(
             (order.arrival for order in before.values() if order.status == "waitlisted"), default=0
         )
@@ -314,7 +320,9 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
                 assert is_admitted == (fact.reason == "approved") == (after.approved is True)
                 assert after.status is not RegistrationStatus.WAITLISTED or after.arrival > last_in_line
             if after.status in (RegistrationStatus.APPLIED, RegistrationStatus.DECLINED):
-                assert (after.total_minor(), after.hold_deadline_ms, fact.charges) == (0, None, ())
+                assert after.total_minor() == 0
+                assert after.hold_deadline_ms is None
+                assert fact.charges == ()
         seated = [order for order in state.registrations.values() if order.status in SEATED]
         occupied_types = [ticket.category for order in seated for ticket in order.seats if ticket.has_place]
         for key, pool in state.pools.items():

@@ -39,7 +39,8 @@ def test_a_new_field_of_a_command_is_ignored_before_its_version(monkeypatch, ver
 def test_a_new_field_within_an_event_is_ignored_before_its_version(monkeypatch, version):
     """Only an event that sets the field (here the tax rate) needs version 12."""
     monkeypatch.setitem(NEW_FIELDS, TicketType, {"tax_bp": 12})
-    plain, partition = event_spec(), partition_with_rules(version)
+    plain = event_spec()
+    partition = partition_with_rules(version)
     taxed = replace(
         plain, categories=tuple(replace(ticket_type, tax_bp=700) for ticket_type in plain.categories)
     )

@@ -75,7 +75,8 @@ def test_failing_target_is_disabled_only_after_its_give_up_time():
 
 def test_mail_relay_is_probed_at_least_once_a_minute():
     """All mail depends on the relay, and one probe a minute is cheap."""
-    relay, now_ms = target_after_failures(limits.BREAKER_FAILURES), 1_000
+    relay = target_after_failures(limits.BREAKER_FAILURES)
+    now_ms = 1_000
     for _ in range(20):
         now_ms = relay.blocked_until_ms
         relay = after_failure(
@@ -109,7 +110,8 @@ def test_throttling_blocks_until_the_latest_requested_time_without_counting_as_f
 def test_a_rate_is_never_exceeded(rate: float, burst: int, asks: list[tuple[int, int]]):
     """Any interval allows at most the burst plus rate times duration, plus one for rounding."""
     # `paced_ms` is the rate limiter's state. Each item of `asks` is (wait in ms, messages to send).
-    now_ms, paced_ms = 1_000_000, 0.0
+    now_ms = 1_000_000
+    paced_ms = 0.0
     sent: list[tuple[int, int]] = []
     for wait_ms, requested in asks:
         now_ms += wait_ms

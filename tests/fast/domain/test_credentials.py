@@ -66,7 +66,8 @@ def test_receipt_round_trips_command_partition_and_offset(
 def test_token_is_valid_only_for_its_holder_version(
     registration: str, event: str, seat: int, old: int, new: int
 ):
-    link, ticket = SIGNER.link(registration, old), SIGNER.ticket(event, seat, old)
+    link = SIGNER.link(registration, old)
+    ticket = SIGNER.ticket(event, seat, old)
     assert (verify_link(SIGNER, link, new) is not None) == (old == new)
     assert (verify_ticket(SIGNER, ticket, event, new) is not None) == (old == new)
 
@@ -151,7 +152,8 @@ def test_non_ascii_case_variants_are_rejected():
 @given(registrations, events, numbers, holders)
 def test_tokens_are_case_insensitive(registration: str, event: str, seat: int, holder: int):
     """People read the codes aloud."""
-    link, ticket = SIGNER.link(registration, holder), SIGNER.ticket(event, seat, holder)
+    link = SIGNER.link(registration, holder)
+    ticket = SIGNER.ticket(event, seat, holder)
     for change in (str.upper, str.lower, str.swapcase):
         assert verify_link(SIGNER, change(link), holder) == registration
         assert verify_ticket(SIGNER, change(ticket), event, holder) == seat
@@ -180,12 +182,12 @@ def test_arbitrary_text_is_rejected_without_raising(text: str):
 
 
 def test_token_of_one_kind_cannot_be_read_as_another():
-    link, ticket, receipt = (
-        SIGNER.link(REGISTRATION_ID, holder=1),
-        SIGNER.ticket(EVENT_ID, seat=1, holder=1),
-        SIGNER.receipt(COMMAND_ID, partition=0, offset=1),
-    )
-    assert (link[:2], ticket[:2], receipt[:2]) == (LINK_PREFIX, TICKET_PREFIX, RECEIPT_PREFIX)
+    link = SIGNER.link(REGISTRATION_ID, holder=1)
+    ticket = SIGNER.ticket(EVENT_ID, seat=1, holder=1)
+    receipt = SIGNER.receipt(COMMAND_ID, partition=0, offset=1)
+    assert link[:2] == LINK_PREFIX
+    assert ticket[:2] == TICKET_PREFIX
+    assert receipt[:2] == RECEIPT_PREFIX
     assert SIGNER.read_ticket(link) is None
     assert SIGNER.read_link(receipt) is None
     assert SIGNER.read_receipt(ticket) is None

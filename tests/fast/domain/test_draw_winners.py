@@ -96,7 +96,8 @@ def audit_violations(draw):
 
 def retarget_command(draw, command, registration_id):
     """Return a copy of a sample command that refers to this registration."""
-    event, target = draw.partition.event(draw.event), draw.partition.registration(registration_id)
+    event = draw.partition.event(draw.event)
+    target = draw.partition.registration(registration_id)
     values = {
         "registration": registration_id,
         "person": target.person,
@@ -171,7 +172,8 @@ def test_seat_freed_after_closing_goes_to_the_next_entry_not_to_an_added_guest()
     guest, *_ = draw.request(actor=Actor.ORGANIZER), draw.enter(), draw.enter()
     draw.close()
     draw.submit(commands.Cancel(guest))
-    added, facts = draw.request(actor=Actor.ORGANIZER), draw.finish()
+    added = draw.request(actor=Actor.ORGANIZER)
+    facts = draw.finish()
     assert [fact.registration.status for fact in facts if fact.reason == DRAWN] == ["confirmed", "waitlisted"]
     assert (facts[-1].kind, facts[-1].registration.entry.place) == ("registration.promoted", 2)
     assert draw.partition.registration(added).status == "waitlisted"

@@ -71,14 +71,17 @@ def test_entries_are_seated_then_waitlisted_in_the_published_order(monkeypatch):
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
     draw = PartitionDraw(capacity=3)
     entries = [draw.enter() for _ in range(10)]
-    order, results = published_order(entries), drawn_registrations(draw.finish())
+    order = published_order(entries)
+    results = drawn_registrations(draw.finish())
     assert order != entries
     assert [(result.id, result.entry.place) for result in results] == list(
         zip(order, range(1, 11), strict=True)
     )
     assert [result.status for result in results] == ["confirmed"] * 3 + ["waitlisted"] * 7
     event = draw.partition.event(draw.event)
-    assert (event.draw_phase(0), event.draw.entries, event.draw.last_seated_place) == (DrawPhase.DONE, 10, 3)
+    assert event.draw_phase(0) == DrawPhase.DONE
+    assert event.draw.entries == 10
+    assert event.draw.last_seated_place == 3
     assert draw.submit(commands.Cancel(order[0])).facts[1].registration.id == order[3]
 
 
@@ -86,7 +89,9 @@ def test_entries_are_seated_then_waitlisted_in_the_published_order(monkeypatch):
 @pytest.mark.parametrize("seed", range(8))
 def test_an_entry_wins_exactly_if_it_fits_at_its_turn(seed, mode, monkeypatch):
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
-    random, free, winners = Random(seed), 5, {}
+    random = Random(seed)
+    free = 5
+    winners = {}
     draw = PartitionDraw(free, waitlist=Waitlist(size=9, mode=mode))
     sizes = {draw.enter(*["std"] * size): size for size in random.choices([1, 2, 4], k=8)}
     for place, entry in enumerate(published_order(sizes, seats=free, requests=sizes), start=1):
@@ -103,7 +108,8 @@ def test_an_entry_wins_exactly_if_it_fits_at_its_turn(seed, mode, monkeypatch):
 def test_unverified_entry_is_not_drawn_and_blocks_nobody():
     """A stranger can neither block an address nor learn that it has entered."""
     draw = PartitionDraw(one_per_email=True)
-    forged, own = draw.request(person="ann"), draw.enter(person="ann")
+    forged = draw.request(person="ann")
+    own = draw.enter(person="ann")
     assert fact_kinds(draw.partition.register(draw.event, person="ann")) == [FactKind.REGISTRATION_UNVERIFIED]
     assert [result.id for result in drawn_registrations(draw.finish())] == [own]
     assert draw.partition.registration(forged).status == "unverified"
@@ -397,14 +403,14 @@ def run_random_draw(seed, mode):
         one_per_email=random.random() < 0.5,
         unpaid_limit=UnpaidLimit(),
     )
-    partition, entries = draw.partition, [draw.request()]
+    partition = draw.partition
+    entries = [draw.request()]
 
     def register():
-        name, actor = (
-            f"p{random.randrange(30)}",
-            Actor.REGISTRANT if random.random() < 0.9 else Actor.ORGANIZER,
-        )
-        party, addons = ["std"] * random.randint(1, 3), ((0, "tea"),) * random.randint(0, 1)
+        name = f"p{random.randrange(30)}"
+        actor = Actor.REGISTRANT if random.random() < 0.9 else Actor.ORGANIZER
+        party = ["std"] * random.randint(1, 3)
+        addons = ((0, "tea"),) * random.randint(0, 1)
         judgement = partition.register(
             draw.event, *party, person=name, actor=actor, addons=addons, origin=Origin("network", name)
         )

@@ -95,8 +95,11 @@ def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     party = registration_after(partition.register(event, "std", "std", guests=(None, "ben")))
     body = commands.Transfer(party.id, "new", dummy_payload("cmd_" + "1" * 32), corrects=True)
     (fact,) = submit_as_buyer(partition, party, body).facts
-    corrected, ticket = fact.registration, fact.registration.seats[1]
-    assert (ticket.holder, ticket.link_holders()[-1], ticket.is_transferred) == (holder, 1, False)
+    corrected = fact.registration
+    ticket = fact.registration.seats[1]
+    assert ticket.holder == holder
+    assert ticket.link_holders()[-1] == 1
+    assert ticket.is_transferred is False
     notices = [(NoticeKind.CONFIRMED, "new"), (NoticeKind.TICKET, "ben")]
     # Ben is notified only if his code changed, that is, at holder version 2.
     assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == notices[:holder]

@@ -107,7 +107,8 @@ class RulesMachine(RuleBasedStateMachine):
         who corrects their address gets a new link, and payments for a cancelled event are handled
         differently.
         """
-        body, event = envelope.body, self.partition.state.events.get(envelope.event)
+        body = envelope.body
+        event = self.partition.state.events.get(envelope.event)
         registration = None if event is None else event.registrations.get(getattr(body, "registration", ""))
         if self.rules_version == self.model_version or registration is None:
             return True

@@ -233,7 +233,8 @@ def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
 
 def transfer_pass(partition, registration):
     """Transfer the first pass, and return the previous and the new holder's registrations."""
-    seat, payload = registration.tickets()[0].number, replace(registration.box, key_id="key_2")
+    seat = registration.tickets()[0].number
+    payload = replace(registration.box, key_id="key_2")
     judgement = partition.submit(
         commands.Transfer(registration.id, f"after {registration.person}", payload, seat), registration.event
     )
@@ -283,4 +284,6 @@ def test_a_withdrawal_does_not_count_a_transferred_pass(partition: Partition):
     statement = statement_of(
         event, registration_after(submit_as_buyer(partition, remaining, commands.Withdraw(two_passes.id)))
     )
-    assert (statement.fee_minor, statement.owed_minor, preview) == (2_700, 6_300, statement)
+    assert statement.fee_minor == 2_700
+    assert statement.owed_minor == 6_300
+    assert preview == statement

@@ -376,7 +376,8 @@ def pay(reasons: Reasons) -> Judgement:
 
 def refund(reasons: Reasons) -> Judgement:
     """Manually refund an overpayment, whose refund may already be in progress."""
-    order, source = TargetRegistration(reasons), MoneySource.TRANSFER
+    order = TargetRegistration(reasons)
+    source = MoneySource.TRANSFER
     order.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
     order.partition.submit(
         commands.RecordPayment(order.id, "we", amount_minor=1, payment="pay_1"), order.event
@@ -500,7 +501,8 @@ def check_in_on_list(reasons: Reasons) -> Judgement:
         partition.submit(commands.ChangeEvent(other, if_version=3), event)
     if R.LIST_NOT_OPEN in reasons:
         partition.advance_time(60)
-    holder, undo = 7 if R.TICKET_REPLACED in reasons else 1, R.NOT_CHECKED_IN in reasons
+    holder = 7 if R.TICKET_REPLACED in reasons else 1
+    undo = R.NOT_CHECKED_IN in reasons
     return order.send(lambda _, seat: commands.CheckIn(seat, holder, "scan-2", undo=undo, list_key="day"))
 
 

@@ -160,7 +160,9 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
 ):
     partition = partition_with_rules(rules)
     event = partition.create(spec_starting_in(50))
-    start_version, covered, last_ms = 0, set[tuple[int, int]](), -1
+    start_version = 0
+    covered = set[tuple[int, int]]()
+    last_ms = -1
     for action, value in [*steps, ("call-off", None) if cancels else ("remind", None), ("remind", None)]:
         spec = partition.event(event).spec
         if action == "wait":
@@ -202,7 +204,8 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
 @both_rules
 @given(st.lists(STEPS, max_size=25))
 def test_replica_built_from_facts_has_the_same_reminder_state(rules: int, steps: list[tuple[str, object]]):
-    partition, replica = Partition(), Partition().state
+    partition = Partition()
+    replica = Partition().state
     judgements = [partition.submit(commands.AdoptRules(rules), actor=Actor.SYSTEM)]
     judgements.append(partition.submit(commands.CreateEvent(spec_starting_in(50), "key_hash")))
     event = judgements[-1].decision.event

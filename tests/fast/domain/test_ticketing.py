@@ -518,10 +518,8 @@ def test_transferred_ticket_takes_its_share_of_the_payment(partition: Partition)
         )
     )
     for registration in (partition.registration(party.id), cleo):
-        assert (registration.payment.method, registration.payment.paid_minor) == (
-            PaymentMethod.TRANSFER,
-            35_000,
-        )
+        assert registration.payment.method == PaymentMethod.TRANSFER
+        assert registration.payment.paid_minor == 35_000
         assert registration.total_minor() == 35_000
 
 

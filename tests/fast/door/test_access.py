@@ -56,7 +56,8 @@ async def test_walk_in_sale_is_idempotent_and_respects_capacity():
     async with running_platform(fast_settings()) as platform:
         event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 1}])
         door = platform.client(await platform.new_key("door"))
-        path, body = f"/v1/events/{event}/walk-ins", {"category": "std", "scan_id": "a", "paid": True}
+        path = f"/v1/events/{event}/walk-ins"
+        body = {"category": "std", "scan_id": "a", "paid": True}
         first = await door.post(path, json=body)
         assert first.status_code == 200, first.text
         assert (first.json()["attendee"]["name"], first.json()["payment"]["due_minor"]) == ("Guest", 0)

@@ -31,7 +31,9 @@ class Till:
     """API client of one box office device."""
 
     def __init__(self, client, event):
-        self.client, self.event, self.path = client, event, f"/v1/events/{event}"
+        self.client = client
+        self.event = event
+        self.path = f"/v1/events/{event}"
 
     async def post(self, path, **body):
         """Post twice to check idempotency, and return the response body or its error code."""
@@ -97,7 +99,9 @@ async def test_sale_is_confirmed_and_paid_in_a_single_step():
         order = (await platform.organizer.get(f"/v1/registrations/{sale['registration']}")).json()[
             "registration"
         ]
-        assert (order["version"], order["status"], order["payment"]["method"]) == (1, "confirmed", "at_door")
+        assert order["version"] == 1
+        assert order["status"] == "confirmed"
+        assert order["payment"]["method"] == "at_door"
         assert [money["source"] for money in order["payment"]["money"]] == ["terminal"]
 
 
@@ -167,7 +171,8 @@ async def test_box_office_refund_matches_its_preview_and_an_online_cancellation(
     steps = [{"hours": 1, "percent": percent}] if percent else []
     settings = {"quantity_discounts": [discount], "refund_steps": steps, "returning": True}
     async with two_tills(payment={"at_door": True}, **settings) as (platform, till, _):
-        sale, refunded_minor = await till.sell(4), 0
+        sale = await till.sell(4)
+        refunded_minor = 0
         body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": [{"category": "std"}] * 4}
         online = (await platform.register(till.event, body)).json()
         order = online["registration"]

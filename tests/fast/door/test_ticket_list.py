@@ -28,7 +28,8 @@ async def sync_tickets(door, event, cursor=""):
 
     The tickets are keyed by number, or are None if the device must sync from scratch.
     """
-    tickets, complete = {}, False
+    tickets = {}
+    complete = False
     while not complete:
         query = {"cursor": cursor} if cursor else {}
         page = (await door.get(f"/v1/events/{event}/check-ins", params=query)).json()
@@ -50,10 +51,8 @@ async def test_scan_accepts_qr_url_or_code_and_explains_each_refusal():
         first = (await post_scan(door, event, "a", ticket=url, list="day-1")).json()
         assert [(check_in["list"], check_in["times"]) for check_in in first["check_ins"]] == [("day-1", 1)]
         again = (await post_scan(door, event, "b", ticket=code, list="day-1")).json()
-        assert (again["refusal"], again["checked_in"]["time"]) == (
-            "already_checked_in",
-            first["checked_in_at"],
-        )
+        assert again["refusal"] == "already_checked_in"
+        assert again["checked_in"]["time"] == first["checked_in_at"]
         assert (await post_scan(door, event, "c", ticket=code, list="vip")).json()["refusal"] == "not_on_list"
         unknown = (await post_scan(door, event, "d", ticket=code, list="day-3")).json()
         assert unknown["errors"][0]["field"] == "/list"
@@ -76,7 +75,8 @@ async def test_synced_list_contains_no_ticket_codes_or_email_addresses():
         expected = hmac.digest(bytes.fromhex(key), seat["ticket"].encode(), "sha256").hex()[:24]
         assert ticket["code"] == expected
         assert "example.org" not in str(tickets) and seat["ticket"] not in str(tickets)
-        number, link = seat["number"], (await platform.register(event, order_body("Eve"))).json()["link"]
+        number = seat["number"]
+        link = (await platform.register(event, order_body("Eve"))).json()["link"]
         await post_scan(door, event, "a", seat=number, holder=1)
         await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
         cached_list = platform.service.features.door_lists._by_event[event]

@@ -53,7 +53,8 @@ def strategy_for(hint: Any) -> st.SearchStrategy[Any]:
     """Return a strategy for any value of the annotated type, whether valid in the domain or not."""
     if hint in PRIMITIVE_STRATEGIES:
         return PRIMITIVE_STRATEGIES[hint]
-    origin, arguments = get_origin(hint), get_args(hint)
+    origin = get_origin(hint)
+    arguments = get_args(hint)
     if origin in (Union, UnionType):
         return st.one_of(*map(strategy_for, arguments))
     if origin is tuple and arguments[-1] is not Ellipsis:

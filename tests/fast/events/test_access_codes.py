@@ -44,7 +44,8 @@ async def test_a_code_is_never_stored_in_clear_text():
     """The test searches for "peaker", which also matches the code in lower case."""
     async with running_platform() as platform:
         event = await platform.open_event(access_codes=SPEAKER_CODES)
-        log, facts = await read_command_log(platform), await platform.organizer.get("/v1/facts")
+        log = await read_command_log(platform)
+        facts = await platform.organizer.get("/v1/facts")
         assert b'"encrypted"' in log
         assert facts.status_code == 200
         assert b"peaker" not in log + facts.content

@@ -146,7 +146,8 @@ async def test_earlier_rules_change_an_event_but_refuse_a_note():
 async def test_the_console_preselects_refunds_only_for_a_new_start():
     """The dialog shows the previous value, and takes a note or saves silently."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**PAID, venue="Room 1"), await sign_in()
+        event = await platform.open_event(**PAID, venue="Room 1")
+        member = await sign_in()
         await platform.register(event, order_body("Ada"))
         path = f"/console/events/{event}/settings"
         for part, fields in (("time", {"begins": "2030-01-01T10:00"}), ("venue", {"venue": "Room 2"})):

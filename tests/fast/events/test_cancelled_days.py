@@ -76,7 +76,8 @@ async def test_tickets_without_another_day_are_cancelled(refund, amount_field):
         await place_order(platform, event, "Bo", "sun", "sat")
         await place_order(platform, event, "Cy", "sun")
         assert (await place_order(platform, event, "Di", "sun"))["status"] == "waitlisted"
-        before, path = await notices_of(platform), f"/v1/events/{event}/days/day-2"
+        before = await notices_of(platform)
+        path = f"/v1/events/{event}/days/day-2"
         assert (await platform.organizer.get(f"{path}/impact")).json()["refund_minor"] == 3500
         await platform.organizer.post(f"{path}/cancel", json={"refund": refund})
         rows = await wait_for_orders(platform, event, "cancelled", "held", "cancelled", "cancelled")

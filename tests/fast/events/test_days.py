@@ -105,10 +105,8 @@ async def test_recurrence_rule_expands_to_days_with_the_same_local_times():
         event = (await platform.organizer.post("/v1/events", json=body)).json()
         assert [day["key"] for day in event["days"]] == [f"day-{number}" for number in range(1, 8)]
         assert event["days"][1] == evening("03-27", key="day-2", cancelled=False)
-        assert (event["start_time"], event["end_time"]) == (
-            "2031-03-13T18:00:00+01:00",
-            "2031-05-01T20:00:00+02:00",
-        )
+        assert event["start_time"] == "2031-03-13T18:00:00+01:00"
+        assert event["end_time"] == "2031-05-01T20:00:00+02:00"
         await change_day(platform, event["id"], "day-1", "cancel", {})
         event = (await platform.organizer.get(f"/v1/events/{event['id']}")).json()
         body = shift_event(copy_request_body(event), timedelta(days=7)) | {"slug": "again"}
@@ -198,7 +196,8 @@ async def test_moving_and_cancelling_days_update_event_times_and_calendar_feed()
         assert cancelled["full_refund_until"]
         late = await change_day(platform, event, "day-1", "cancel", {"refund": True})
         assert validation_errors(late) == [("/refund", "day_refund_decided")]
-        after, uid = await feed(), f"{event}.day-2"
+        after = await feed()
+        uid = f"{event}.day-2"
         assert after.keys() == before.keys()
         assert len(after) == 8
         assert after[uid].sequence > before[uid].sequence
@@ -233,17 +232,13 @@ async def test_attendance_is_listed_and_exported_by_day():
         second = (
             await platform.organizer.get(f"{path}/attendance", params={"cursor": first["next_cursor"]})
         ).json()
-        assert ([(row["name"], row["days"]) for row in second["items"]], second["next_cursor"]) == (
-            [("Bo", {})],
-            None,
-        )
+        assert [(row["name"], row["days"]) for row in second["items"]] == [("Bo", {})]
+        assert second["next_cursor"] is None
         export = await platform.organizer.get(f"{path}/export", params={"by": "seat", "format": "csv"})
         ada, bo = csv.DictReader(io.StringIO(export.text))
-        assert (ada["days.day-2"], ada["days.day-3"], bo["days.day-2"]) == (
-            first["items"][0]["days"]["day-2"],
-            "",
-            "",
-        )
+        assert ada["days.day-2"] == first["items"][0]["days"]["day-2"]
+        assert ada["days.day-3"] == ""
+        assert bo["days.day-2"] == ""
         for file_format in "xlsx", "readable":
             assert (
                 await platform.organizer.get(f"{path}/export", params={"by": "seat", "format": file_format})
@@ -258,7 +253,8 @@ async def test_a_bulk_check_in_counts_for_the_current_day():
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**COURSE)
-        path, check_in = f"/v1/events/{event}", {"action": "check_in", "at_once": True}
+        path = f"/v1/events/{event}"
+        check_in = {"action": "check_in", "at_once": True}
         await platform.register(event)
         set_clock("03-13")
         await platform.organizer.post(f"{path}/actions", json=check_in)
@@ -329,7 +325,8 @@ async def test_the_refund_job_is_not_misled_by_a_stale_read(monkeypatch):
     async with online_shop(**COURSE) as (platform, _, event):
         ada, _ = await create_held_order(platform, event, "Ada")
         queries = platform.service.foundation.ports.queries
-        stale, read_event = [await queries.event(event)], queries.event
+        stale = [await queries.event(event)]
+        read_event = queries.event
 
         async def read_stale_event(event):
             return stale[0] if stale else await read_event(event)

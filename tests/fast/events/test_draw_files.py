@@ -32,7 +32,8 @@ def non_null_fields(proof):
 
 async def verify_published_files(platform, event, directory, public_key=protocol.QUICKNET.public_key):
     """Download the draw's files and verify them as `veltrix draw verify` does."""
-    proof, entries = directory / "proof", directory / "entries"
+    proof = directory / "proof"
+    entries = directory / "entries"
     proof.write_bytes((await platform.public.get(f"/v1/events/{event}/draw")).content)
     entries.write_bytes((await platform.public.get(f"/v1/events/{event}/draw/entries")).content)
     results = (await platform.public.get(f"/v1/events/{event}/draw/results")).raise_for_status().text
@@ -46,7 +47,8 @@ async def verify_published_files(platform, event, directory, public_key=protocol
 
 def count_reads(platform):
     """Return a list that records the event id whenever an entry list is read from the database."""
-    reads, listed_entries = [], platform.ledger.listed_entries
+    reads = []
+    listed_entries = platform.ledger.listed_entries
 
     async def counted(event):
         reads.append(event)
@@ -73,10 +75,8 @@ async def test_each_phase_shows_only_what_is_known():
         assert response.headers["cache-control"] == "public, max-age=0, s-maxage=3"
         assert (early.status_code, early.headers["cache-control"]) == (404, "no-store")
         await draw.close()
-        closed, entries = (
-            (await platform.public.get(path)).json(),
-            await platform.public.get(f"{path}/entries"),
-        )
+        closed = (await platform.public.get(path)).json()
+        entries = await platform.public.get(f"{path}/entries")
         assert (await platform.public.get(f"{path}/results")).status_code == 404
         await draw.finish()
         done = (await platform.public.get(path)).json()
@@ -221,8 +221,10 @@ async def test_concurrent_requests_share_one_build_of_the_list():
         draw = await open_draw(platform)
         for name in NAMES:
             await draw.enter(name)
-        event, reads = await draw.close(), count_reads(platform)
-        path, codings = f"/v1/events/{draw.event}/draw/entries", 3 * ["br", "gzip", "identity"]
+        event = await draw.close()
+        reads = count_reads(platform)
+        path = f"/v1/events/{draw.event}/draw/entries"
+        codings = 3 * ["br", "gzip", "identity"]
         responses = await asyncio.gather(
             *(platform.public.get(path, headers={"accept-encoding": coding}) for coding in codings)
         )

@@ -73,10 +73,8 @@ async def test_entry_is_verified_only_with_the_mailed_code():
     async with running_platform() as platform:
         draw = await open_draw(platform)
         entry = await draw.request()
-        assert (entry["registration"]["status"], entry["registration"]["needs_mail_code"]) == (
-            "unverified",
-            True,
-        )
+        assert entry["registration"]["status"] == "unverified"
+        assert entry["registration"]["needs_mail_code"] is True
         assert await draw.mail_code(entry) not in str(entry)
         for body in {}, {"mail_code": "guess"}:
             assert (
@@ -167,7 +165,8 @@ async def test_erasing_an_entrant_cancels_the_entry_but_keeps_the_fixed_list():
 async def test_an_unverified_entry_is_exported_and_erased():
     async with running_platform() as platform:
         draw = await open_draw(platform)
-        entry, address = await draw.request("Ada"), {"email": "ada@example.org"}
+        entry = await draw.request("Ada")
+        address = {"email": "ada@example.org"}
         exported = await platform.organizer.get("/v1/people/export", params=address)
         assert entry["registration"]["id"] in exported.text
         assert (await platform.organizer.post(f"/v1/events/{draw.event}/erasures", json=address)).is_success

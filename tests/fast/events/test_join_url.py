@@ -56,7 +56,8 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
         platform, event = harness.platform, harness.event
 
         async def act(link, action, body):
-            path, headers = f"/v1/registrations/{link}/{action}", {"idempotency-key": new_idempotency_key()}
+            path = f"/v1/registrations/{link}/{action}"
+            headers = {"idempotency-key": new_idempotency_key()}
             assert (await platform.public.post(path, json=body, headers=headers)).status_code == 200
 
         seats_stream = StreamClient(platform, f"/v1/events/{event}/seats/stream")
@@ -231,7 +232,8 @@ async def test_the_console_says_why_a_webinar_cannot_be_paid_at_the_door():
 async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
     """The order stays confirmed, and its contact keeps the link."""
     async with message_harness(**ONLINE_EVENT) as harness:
-        platform, order = harness.platform, order_body("Ada", seats=2)
+        platform = harness.platform
+        order = order_body("Ada", seats=2)
         order["seats"] = [
             {"category": "std"},
             {"category": "std", "attendee": {"name": "Gus", "email": "gus@example.org"}},

@@ -108,7 +108,8 @@ async def test_helper_links_move_with_the_event_only_if_they_have_the_default_ex
     A revoked link stays revoked.
     """
     async with running_platform() as platform:
-        event_client, links = await open_event_client(platform), platform.service.features.door_access.links
+        event_client = await open_event_client(platform)
+        links = platform.service.features.door_access.links
         ids = {
             label: (await event_client.call("POST", "/doors", label=label))["id"]
             for label in ("new", "old", "revoked")
@@ -264,7 +265,8 @@ async def test_preview_and_rescheduling_reject_the_same_requests():
 async def test_rescheduling_conflicts_with_a_concurrent_edit_but_not_with_timers(moment, status, monkeypatch):
     """During the request, the reminder becomes due, the event ends, or (with None) the title is edited."""
     async with running_platform() as platform:
-        event_client, doors = await open_event_client(platform), platform.service.features.door_access
+        event_client = await open_event_client(platform)
+        doors = platform.service.features.door_access
         order = await event_client.buy()
         await event_client.scan(order)
 

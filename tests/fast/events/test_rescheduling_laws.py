@@ -66,7 +66,8 @@ class RescheduleScenario:
 
     def event(self, start):
         """Return the request body that creates the event at this start."""
-        last, ticket = self.last_day(start), {"key": "std", "closes_at": format_with_offset(start - HOUR)}
+        last = self.last_day(start)
+        ticket = {"key": "std", "closes_at": format_with_offset(start - HOUR)}
         body = EVENING | {
             "starts_at": format_local(start),
             "ends_at": format_local(last + 8 * HOUR),
@@ -167,7 +168,8 @@ async def test_every_medium_names_the_same_time_for_a_ticket(seed, wallets):
     scenario = RescheduleScenario.seeded(seed)
     wall_clock.move_to(NOW)
     async with event_with_mail(fast_settings(**wallets), **scenario.event(scenario.starts[0])) as harness:
-        platform, event_client = harness.platform, EventClient(harness.platform, harness.event)
+        platform = harness.platform
+        event_client = EventClient(harness.platform, harness.event)
         order = await event_client.order(seats=scenario.seats)
         link = f"/r/{order['link']}"
         for start in scenario.starts[1:]:

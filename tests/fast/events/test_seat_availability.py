@@ -26,7 +26,8 @@ async def test_buyer_of_taken_seats_gets_the_nearest_free_ones_and_can_change_th
     event = await platform.open_event(**THEATRE)
     await platform.register(event, party("Ada", "A/1", "A/2"))
     created = (await platform.register(event, party("Bo", "A/1", "A/2"))).json()
-    ticket, path = created["registration"]["seats"][0], f"/v1/registrations/{created['link']}"
+    ticket = created["registration"]["seats"][0]
+    path = f"/v1/registrations/{created['link']}"
     assert (ticket["spot"], ticket["wished_spot"]) == ("Stalls/A/3", "Stalls/A/1")
     assert (
         await platform.public.post(f"{path}/spots", json=seat_change_body("C/8", first=3))

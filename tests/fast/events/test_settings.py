@@ -32,7 +32,8 @@ def non_default_value(name):
 @every_setting
 async def test_a_setting_passes_through_the_api_the_form_and_a_copy(name):
     """A copy omits an unused setting that an earlier release would refuse, and is never archived."""
-    setting, value = SETTINGS[name], non_default_value(name)
+    setting = SETTINGS[name]
+    value = non_default_value(name)
     async with running_platform() as platform:
         default_event = (await platform.organizer.post("/v1/events", json=EVENT)).json()
         changed = (
@@ -60,11 +61,9 @@ async def test_a_number_outside_its_range_is_refused(name):
 @every_setting
 def test_a_setting_needs_its_rules_version(name):
     """Version 11 ignores later settings, as its release does."""
-    setting, spec, partition = (
-        SETTINGS[name],
-        event_spec(**{name: non_default_value(name)}),
-        partition_with_rules(11),
-    )
+    setting = SETTINGS[name]
+    spec = event_spec(**{name: non_default_value(name)})
+    partition = partition_with_rules(11)
     assert oldest_rules_for(CreateEvent(spec, "")) == setting.since
     stored = partition.event(partition.create(spec, opened=False)).spec
     assert stored == (event_spec() if setting.since > 11 else spec)

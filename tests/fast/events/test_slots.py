@@ -141,10 +141,8 @@ async def test_a_cancelled_slot_is_refunded_whatever_the_terms():
     async with running_platform() as platform:
         categories = [{"key": "std"}, {"key": "tour", "addon_to": [], "price": {"amount_minor": 500}}]
         event = await platform.open_event(**MUSEUM | {"categories": categories}, payment={"at_door": True})
-        ada, path = (
-            await book(platform, event, "Ada", "entry/1", "tour/1", "tour/2", "tour/3"),
-            f"/v1/events/{event}",
-        )
+        ada = await book(platform, event, "Ada", "entry/1", "tour/1", "tour/2", "tour/3")
+        path = f"/v1/events/{event}"
         await platform.organizer.post(
             f"/v1/registrations/{ada['registration']['id']}/payments", json={"amount_minor": 1500}
         )
@@ -293,7 +291,8 @@ async def test_invalid_slot_definition_is_rejected_at_its_field(row):
 @pytest.mark.parametrize("seed", range(3))
 async def test_slot_list_is_cached_but_never_stale(seed):
     async with running_platform() as platform:
-        random, orders = Random(seed), []
+        random = Random(seed)
+        orders = []
         events = [await platform.open_event(**MUSEUM) for _ in range(2)]
         for number, action in enumerate(["book", *random.sample(["book", "cancel", "change"] * 2, 6)]):
             event = random.choice(events)

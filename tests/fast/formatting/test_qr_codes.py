@@ -65,9 +65,11 @@ def test_ticket_code_matches_segno_at_every_size(host, seat, secret):
 
 @pytest.mark.parametrize("start", ["https://a", "https://a.example/t"])
 def test_ticket_fast_path_matches_the_general_encoder_at_every_alignment(start):
-    rng, signer = random.Random(77), Signer(b"s" * 32)
+    rng = random.Random(77)
+    signer = Signer(b"s" * 32)
     for length in range(40):
-        host, event = start + "x" * length, f"evt_{rng.getrandbits(128):032x}"
+        host = start + "x" * length
+        event = f"evt_{rng.getrandbits(128):032x}"
         for ticket in (
             "small letters",
             *(signer.ticket(event, rng.getrandbits(32), holder=1) for _ in range(5)),
@@ -91,11 +93,13 @@ def test_code_matches_segno_at_each_version_boundary(characters, longest):
 def test_png_has_segnos_modules_and_a_quiet_zone(length):
     text = "BCD\n002 ü"[:length].ljust(length, "x")
     modules = segno.make_qr(text, error="m", encoding="utf-8", mask=MASK, boost_error=False).matrix
-    side, pixels = len(modules), decode_png(qr_code(text).png())
+    side = len(modules)
+    pixels = decode_png(qr_code(text).png())
     assert len(pixels) == len(pixels[0]) == (side + 2 * QUIET_MODULES) * MODULE_PIXELS
     for y, row in enumerate(pixels):
         for x, pixel in enumerate(row):
-            module_x, module_y = x // MODULE_PIXELS - QUIET_MODULES, y // MODULE_PIXELS - QUIET_MODULES
+            module_x = x // MODULE_PIXELS - QUIET_MODULES
+            module_y = y // MODULE_PIXELS - QUIET_MODULES
             inside = 0 <= module_x < side and 0 <= module_y < side
             assert pixel == (not modules[module_y][module_x] if inside else True)
 
@@ -124,10 +128,8 @@ def test_a_bank_transfer_is_encoded_as_utf_8():
 )
 def test_a_scanner_reads_a_ticket_in_both_formats(base_url):
     """An independent renderer and scanner get the ticket's link back, whatever the public URL is."""
-    code, link = (
-        ticket_qr_code(base_url, EVENT, TICKET_CODE),
-        ticket_url(base_url, EVENT, TICKET_CODE).encode(),
-    )
+    code = ticket_qr_code(base_url, EVENT, TICKET_CODE)
+    link = ticket_url(base_url, EVENT, TICKET_CODE).encode()
     assert scan(code.png()) == link
     assert scan(render(code.svg())) == link
 
@@ -205,7 +207,9 @@ def scan(png: bytes) -> bytes:
 def decode_png(png: bytes) -> list[list[bool]]:
     """Validate a 1-bit greyscale PNG and return its pixels, with True for white."""
     assert png.startswith(b"\x89PNG\r\n\x1a\n")
-    offset, data, size = 8, b"", 0
+    offset = 8
+    data = b""
+    size = 0
     while offset < len(png):
         (length,) = struct.unpack(">I", png[offset : offset + 4])
         kind, body = png[offset + 4 : offset + 8], png[offset + 8 : offset + 8 + length]
@@ -217,7 +221,8 @@ def decode_png(png: bytes) -> list[list[bool]]:
             assert (height, depth, colour, rest) == (size, 1, 0, [0, 0, 0])
         data += body if kind == b"IDAT" else b""
         offset += 12 + length
-    raw, width = zlib.decompress(data), -(-size // 8)
+    raw = zlib.decompress(data)
+    width = -(-size // 8)
     rows: list[bytes] = []
     for start in range(0, len(raw), width + 1):
         line = raw[start + 1 : start + 1 + width]

@@ -88,10 +88,8 @@ async def test_reimport_adds_nobody_to_the_same_event_and_everybody_to_another(f
     async with running_platform() as platform:
         event = await create_populated_event(platform)
         path = f"/v1/events/{event}/export?format={file_format}&by={by}"
-        exported, media_type = (
-            (await platform.organizer.get(path)).content,
-            XLSX if file_format == "xlsx" else "text/csv",
-        )
+        exported = (await platform.organizer.get(path)).content
+        media_type = XLSX if file_format == "xlsx" else "text/csv"
         before = await confirmed_orders(platform, event)
         rows, last_line = await import_file(platform, event, exported, media_type)
         assert last_line.get("summary", last_line).get("accepted") == 0, (rows, last_line)

@@ -59,7 +59,8 @@ async def test_the_organizer_maps_statuses():
     """The form maps "Maybe" to attending and "Tier A" to paid. "Tier B" and the empty status are skipped."""
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event, member = await platform.open_event(**PAID_EVENT), await sign_in()
+        event = await platform.open_event(**PAID_EVENT)
+        member = await sign_in()
         content = build_csv("RSVP", "Accepted", "Maybe", "Tier A", "Tier B", "")
         upload = await platform.organizer.post(
             f"/v1/events/{event}/uploads", content=content, headers={"content-type": "text/csv"}

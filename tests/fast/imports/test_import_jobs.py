@@ -80,7 +80,8 @@ async def test_job_retried_after_a_crash_registers_nobody_twice(monkeypatch):
         response = await platform.organizer.post(
             f"/v1/events/{event}/uploads/{upload['id']}/import", json=body
         )
-        jobs, pending_crashes = platform.service.jobs, [True]
+        jobs = platform.service.jobs
+        pending_crashes = [True]
         kind = jobs.kinds["import"]
 
         async def crash_once(context):

@@ -240,10 +240,8 @@ async def test_one_organizer_cannot_occupy_all_import_slots():
     """Of three concurrent imports, one organizer may run two. Stopping the processor keeps them running."""
     async with running_platform(fast_settings(imports_at_once=3, wait_default_s=30.0)) as platform:
         other = platform.client(await platform.new_key("write", organizer="other"))
-        own_event, other_event = (
-            await platform.open_event(**THREE_SEATS),
-            (await other.post("/v1/events", json=EVENT)).json()["id"],
-        )
+        own_event = await platform.open_event(**THREE_SEATS)
+        other_event = (await other.post("/v1/events", json=EVENT)).json()["id"]
 
         async def start_import(client, event, name):
             """Start an import, and return its task once it is refused or its file is being read."""
@@ -253,7 +251,8 @@ async def test_one_organizer_cannot_occupy_all_import_slots():
                 started_or_refused.set()
                 yield ndjson(order_body(name)).encode()
 
-            path, headers = f"/v1/events/{event}/imports", {"content-type": "application/x-ndjson"}
+            path = f"/v1/events/{event}/imports"
+            headers = {"content-type": "application/x-ndjson"}
             request = asyncio.create_task(client.post(path, content=content(), headers=headers))
             request.add_done_callback(lambda _: started_or_refused.set())
             await started_or_refused.wait()

@@ -242,10 +242,8 @@ async def test_payment_arrangement_confirms_without_a_hold(arrangement, due_mino
         first, second = (f"/v1/registrations/{row['registration']}" for row in rows)
         await platform.organizer.post(f"{first}/cancel", json={})
         promoted = (await list_registrations(platform, event))[1]
-        assert (promoted["status"], promoted.get("payment", {}).get("due_minor", 0)) == (
-            "confirmed",
-            due_minor,
-        )
+        assert promoted["status"] == "confirmed"
+        assert promoted.get("payment", {}).get("due_minor", 0) == due_minor
         body = {"seat": promoted["seats"][0]["number"], "category": "vip"}
         await platform.organizer.post(f"{second}/move", json=body)
         assert (await list_registrations(platform, event))[1]["payment"]["due_minor"] == due_minor + 3500

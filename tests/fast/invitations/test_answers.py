@@ -40,7 +40,8 @@ async def test_invitee_can_change_answer_and_declining_cancels_the_registration(
 @in_simulated_time
 async def test_invitation_link_is_valid_only_for_its_address_and_event_until_revoked():
     async with inviting_organizer(invited_only=True) as inviter:
-        link, platform = await inviter.invite(), inviter.platform
+        link = await inviter.invite()
+        platform = inviter.platform
         assert (await inviter.accept(link, "Eve")).json()["errors"][0]["field"] == "/contact/email"
         assert problem_type(await inviter.accept(link, seats=2)) == "party_too_large"
         other = InvitingOrganizer(platform, await platform.open_event(slug="other"))
@@ -76,7 +77,8 @@ async def test_revoking_an_unknown_invitation_removes_no_other(number):
 async def test_registering_without_the_link_counts_as_yes_and_cancelling_as_no():
     async with inviting_organizer() as inviter:
         await inviter.invite(GRACE)
-        link, body = await inviter.invite(), order_body("Ada", seats=2)
+        link = await inviter.invite()
+        body = order_body("Ada", seats=2)
         body["seats"][1]["attendee"] = {"name": "Grace", "email": GRACE}
         order = (await inviter.platform.register(inviter.event, body)).json()
         assert await inviter.answers() == {"ada": "yes", "grace": "yes"}
@@ -205,7 +207,8 @@ async def test_periodic_review_sends_webhooks_for_changes_that_it_was_not_notifi
 async def test_application_is_not_an_answer_and_accepting_replaces_it(limit):
     """An application is a registration that awaits approval. Anybody can apply with an invitee's address."""
     async with inviting_organizer(needs_approval=True, **limit) as inviter:
-        link, platform = await inviter.invite(), inviter.platform
+        link = await inviter.invite()
+        platform = inviter.platform
         withdrawn = (await platform.register(inviter.event)).json()
         await platform.public.post(f"/v1/registrations/{withdrawn['link']}/cancel")
         application = (await platform.register(inviter.event)).json()["registration"]
@@ -219,7 +222,8 @@ async def test_application_is_not_an_answer_and_accepting_replaces_it(limit):
 @in_simulated_time
 async def test_accepting_for_a_full_event_fails_and_keeps_the_application():
     async with inviting_organizer(needs_approval=True, waitlist=None) as inviter:
-        link, platform = await inviter.invite(), inviter.platform
+        link = await inviter.invite()
+        platform = inviter.platform
         application = (await platform.register(inviter.event)).json()["registration"]["id"]
         await platform.organizer.post(f"{inviter.event_path}/registrations", json=order_body("Eve", seats=3))
         assert problem_type(await inviter.accept(link)) == "full"

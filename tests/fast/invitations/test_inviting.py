@@ -38,10 +38,8 @@ async def test_preview_lists_excluded_addresses_by_reason_and_sends_nothing():
             f"{ADA}, ADA+x@example.org, Grace@Example.org, alan@example.org, eve@example.org, bob@\nNiels"
         )
         preview = await inviter.preview(addresses)
-        assert (preview["people"], preview["first"]) == (
-            1,
-            [{"name": "Ada Lovelace", "email": "ada@example.org"}],
-        )
+        assert preview["people"] == 1
+        assert preview["first"] == [{"name": "Ada Lovelace", "email": "ada@example.org"}]
         assert excluded_by_reason(preview) == {
             "repeated": ["ADA+x@example.org"],
             "invited": ["Grace@Example.org"],
@@ -76,12 +74,11 @@ async def test_invitation_mail_has_message_answer_links_and_unsubscribe_headers(
 @in_simulated_time
 async def test_unsubscribing_stops_invitations_and_reminders_but_not_tickets():
     async with inviting_organizer() as inviter:
-        link, platform = await inviter.invite(), inviter.platform
+        link = await inviter.invite()
+        platform = inviter.platform
         url = str(inviter.invitations()[0].message["list-unsubscribe"]).strip("<> ")
-        path, other_inviter = (
-            url[url.index("/u/") :],
-            InvitingOrganizer(platform, await platform.open_event(slug="other")),
-        )
+        path = url[url.index("/u/") :]
+        other_inviter = InvitingOrganizer(platform, await platform.open_event(slug="other"))
         page = await platform.public.get(path)
         assert "Stop invitations" in page.text
         assert "Stop reminders" not in page.text
@@ -165,10 +162,8 @@ async def test_only_unanswered_invitations_are_reminded_at_most_twice(monkeypatc
 async def test_mails_beyond_the_daily_limit_wait_for_the_next_day(monkeypatch):
     async with inviting_organizer(fast_settings(invitations_per_day=2)) as inviter:
         assert (await inviter.preview(guest_addresses(3)))["left_today"] == 2
-        job, runner = (
-            await inviter.start_inviting(guest_addresses(3)),
-            inviter.platform.service.features.jobs.runner,
-        )
+        job = await inviter.start_inviting(guest_addresses(3))
+        runner = inviter.platform.service.features.jobs.runner
 
         async def is_waiting():
             state = await inviter.job(job)
@@ -189,7 +184,8 @@ async def test_mails_beyond_the_daily_limit_wait_for_the_next_day(monkeypatch):
 @in_simulated_time
 async def test_retried_job_step_sends_no_duplicate_mails(monkeypatch):
     """The step fails after queueing the mails, as if the process had been killed."""
-    update, failures = InvitationStore.update, [Unavailable("killed")]
+    update = InvitationStore.update
+    failures = [Unavailable("killed")]
 
     async def failing_once(*arguments):
         if failures:
@@ -289,10 +285,8 @@ async def test_unregistered_invitee_is_covered_by_data_export_and_erasure():
         export = (
             await platform.organizer.get("/v1/people/export", params={"email": "ada@example.org"})
         ).json()
-        assert (["invitation" in event_data for event_data in export["events"]], export["mails"]) == (
-            [False],
-            [],
-        )
+        assert ["invitation" in event_data for event_data in export["events"]] == [False]
+        assert export["mails"] == []
         assert (await platform.public.get(f"/v1/invitations/{link}")).status_code == 404
         assert await inviter.answers() == {"grace": "none"}
         assert "Countess" not in repr(
@@ -303,7 +297,8 @@ async def test_unregistered_invitee_is_covered_by_data_export_and_erasure():
 @in_simulated_time
 async def test_invitations_are_deleted_only_when_event_deletion_succeeds():
     async with inviting_organizer() as inviter:
-        platform, runner = inviter.platform, inviter.platform.service.features.jobs.runner
+        platform = inviter.platform
+        runner = inviter.platform.service.features.jobs.runner
         await inviter.invite()
         assert (await platform.organizer.delete(inviter.event_path)).status_code == 409
         (job, _) = await runner.records.page("acme", limit=5)
@@ -424,10 +419,8 @@ async def test_sending_pauses_during_a_registration_rush_for_another_event():
     """Jobs pause while many requests await a decision. Stopping the processor keeps the requests waiting."""
     async with inviting_organizer(sending=False) as inviter:
         platform = inviter.platform
-        gateway, other_event = (
-            platform.service.foundation.submitter.gateway,
-            await platform.open_event(slug="other"),
-        )
+        gateway = platform.service.foundation.submitter.gateway
+        other_event = await platform.open_event(slug="other")
         await platform.stop_processing()
         orders = [
             asyncio.create_task(platform.register(other_event, order_body(f"P{number}")))

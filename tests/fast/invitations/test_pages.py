@@ -33,17 +33,16 @@ async def submit_acceptance(inviter, link, **fields):
 async def test_opening_invitation_links_changes_nothing_and_is_not_cached(method):
     """Mail scanners open links automatically."""
     async with inviting_organizer(invited_only=True) as inviter:
-        link, platform = await inviter.invite(), inviter.platform
+        link = await inviter.invite()
+        platform = inviter.platform
         for answer in ("none", "yes"):
             command_count = await platform.log_length()
             for path in ("", "?answer=no", "/order", "/order?step=details&js=1"):
                 page = await platform.public.request(method, f"/i/{link}{path}")
                 assert page.status_code == 200
                 assert page.headers["cache-control"] == "no-store"
-                assert (page.headers["x-robots-tag"], page.headers["referrer-policy"]) == (
-                    "noindex",
-                    "no-referrer",
-                )
+                assert page.headers["x-robots-tag"] == "noindex"
+                assert page.headers["referrer-policy"] == "no-referrer"
             assert (await inviter.answers(), await platform.log_length()) == ({"ada": answer}, command_count)
             await inviter.accept(link)
         public_page = await platform.public.get(f"/e/{inviter.event}?step=details&js=1")
@@ -54,7 +53,8 @@ async def test_opening_invitation_links_changes_nothing_and_is_not_cached(method
 async def test_invitee_accepts_and_declines_without_exposing_the_order_link():
     """Only the browser that ordered gets the order's link; a forwarded invitation never shows it."""
     async with inviting_organizer(invited_only=True) as inviter:
-        link, public = await inviter.invite(message="Do <b>come</b>.", companions=1), inviter.platform.public
+        link = await inviter.invite(message="Do <b>come</b>.", companions=1)
+        public = inviter.platform.public
         page = await public.get(f"/i/{link}")
         assert heading(page) == "Will you join us, Ada Lovelace?"
         assert "Do &lt;b&gt;come" in page.text
@@ -91,7 +91,8 @@ async def test_invitee_without_a_name_must_enter_one():
 @in_simulated_time
 async def test_price_or_questions_lead_to_a_prefilled_checkout_with_fixed_address(changes, extra_fields):
     async with inviting_organizer(invited_only=True, **changes) as inviter:
-        link, public = await inviter.invite(), inviter.platform.public
+        link = await inviter.invite()
+        public = inviter.platform.public
         assert f'href="/i/{link}/order?lang=en"' in (await public.get(f"/i/{link}")).text
         form = await public.get(f"/i/{link}/order?step=details&n.std=1")
         assert 'value="Ada Lovelace"' in form.text
@@ -110,7 +111,8 @@ async def test_price_or_questions_lead_to_a_prefilled_checkout_with_fixed_addres
 @in_simulated_time
 async def test_full_event_offers_its_waitlist_if_any_and_allows_declining(waitlist):
     async with inviting_organizer(waitlist=waitlist) as inviter:
-        link, public = await inviter.invite(), inviter.platform.public
+        link = await inviter.invite()
+        public = inviter.platform.public
         await inviter.register("Bob", seats=3)
         page = await public.get(f"/i/{link}")
         assert ("/order" in page.text) == bool(waitlist)
@@ -147,7 +149,9 @@ async def test_invited_only_event_is_unlisted_and_rejects_public_registration():
 @in_simulated_time
 async def test_page_explains_a_revoked_invitation_or_cancelled_event():
     async with inviting_organizer() as inviter:
-        revoked_link, link, platform = await inviter.invite(GRACE), await inviter.invite(), inviter.platform
+        revoked_link = await inviter.invite(GRACE)
+        link = await inviter.invite()
+        platform = inviter.platform
         await platform.organizer.delete(f"{inviter.event_path}/invitations/1")
         page = await platform.public.get(f"/i/{revoked_link}")
         assert page.status_code == 404
@@ -161,7 +165,8 @@ async def test_page_explains_a_revoked_invitation_or_cancelled_event():
 @in_simulated_time
 async def test_invited_people_need_no_approval():
     async with inviting_organizer(needs_approval=True) as inviter:
-        link, public = await inviter.invite(), inviter.platform.public
+        link = await inviter.invite()
+        public = inviter.platform.public
         assert "Send application" in (await public.get(f"/e/{inviter.event}")).text
         assert "Send application" not in (await public.get(f"/i/{link}/order")).text
         await submit_acceptance(inviter, link)

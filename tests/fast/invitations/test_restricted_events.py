@@ -31,7 +31,8 @@ async def submit_application(platform, event, name="Ada", **order_fields):
 @in_simulated_time
 async def test_guest_can_add_companions_only_up_to_the_invitation_limit():
     async with inviting_organizer(invited_only=True) as inviter:
-        invitation, public = await inviter.invite(companions=1), inviter.platform.public
+        invitation = await inviter.invite(companions=1)
+        public = inviter.platform.public
         link = (await inviter.accept(invitation)).json()["link"]
         assert "You can add a companion" in (await public.get(f"/i/{invitation}")).text
         assert "Dinner" in (await public.get(f"/r/{link}/companion")).text
@@ -64,7 +65,8 @@ async def test_a_companion_needs_an_invitation_a_seat_and_an_open_sale():
 @pytest.mark.parametrize(("taken", "status"), [(1, "confirmed"), (3, "waitlisted")])
 async def test_a_declined_application_can_be_approved(taken, status):
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(needs_approval=True, categories=[FREE]), await sign_in()
+        event = await platform.open_event(needs_approval=True, categories=[FREE])
+        member = await sign_in()
         path = await submit_application(platform, event)
         await platform.organizer.post(f"{path}/decline", json={"note": "Sorry."})
         await platform.organizer.post(
@@ -109,7 +111,8 @@ async def test_erasure_cancels_open_applications_and_blocks_approval():
 
 async def test_console_shows_applicants_and_invite_link_before_any_ticket_exists():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(needs_approval=True), await sign_in()
+        event = await platform.open_event(needs_approval=True)
+        member = await sign_in()
         await submit_application(platform, event)
         assert "Nobody found" not in await member.open(f"/console/events/{event}/people")
         await platform.organizer.patch(f"/v1/events/{event}", json={"invited_only": True})
@@ -121,7 +124,9 @@ async def test_console_shows_applicants_and_invite_link_before_any_ticket_exists
 async def test_only_invited_people_read_hidden_details(hides):
     details = {"venue": "Secret Lane", "description": "Secret words"}
     async with inviting_organizer(invited_only=True, hides_details=hides, **details) as inviter:
-        link, event, public = await inviter.invite(), inviter.event, inviter.platform.public
+        link = await inviter.invite()
+        event = inviter.event
+        public = inviter.platform.public
         order_link = (await inviter.accept(link)).json()["link"]
         await inviter.platform.organizer.patch(inviter.event_path, json={"venue": "Secret Road"})
         for path in (

@@ -41,10 +41,8 @@ class RandomOrganizer:
 
     async def post(self, registration, action, **body):
         """Request an action on a registration, which may be rejected but must not cause a server error."""
-        path, headers = (
-            f"/v1/registrations/{registration.id}/{action}",
-            {"idempotency-key": new_idempotency_key()},
-        )
+        path = f"/v1/registrations/{registration.id}/{action}"
+        headers = {"idempotency-key": new_idempotency_key()}
         response = await self.platform.organizer.post(path, json=body, headers=headers)
         assert response.status_code < 500, response.text
 
@@ -58,10 +56,8 @@ class RandomOrganizer:
         """Apply a random action to a random registration."""
         random = self.random
         registration = random.choice(await self.registrations())
-        ticket_number, due_minor = (
-            random.choice(registration.seats).number,
-            await self.due_minor(registration),
-        )
+        ticket_number = random.choice(registration.seats).number
+        due_minor = await self.due_minor(registration)
         colleague = {"name": "Bo", "email": f"bo{number}@example.org"}
         action, body = random.choice(
             [

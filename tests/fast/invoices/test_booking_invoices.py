@@ -265,7 +265,8 @@ async def post_and_wait_for_deferred_check(platform, path):
         (check,) = await platform.documents.due("invoice_check", FAR_FUTURE_MS, limit=1) or [None]
         return check
 
-    previous_check, quiet_until_ms = await scheduled_check(), platform.clock.now_ms() + 60_000
+    previous_check = await scheduled_check()
+    quiet_until_ms = platform.clock.now_ms() + 60_000
     assert (await platform.organizer.post(path, json={})).status_code == 200
 
     async def is_deferred():

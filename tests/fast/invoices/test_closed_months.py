@@ -149,7 +149,8 @@ async def test_later_addon_counts_in_its_own_month_at_its_own_vat_rate(rules):
 
 async def test_instalments_with_one_reference_are_separate_payments():
     async with treasurer_in_february() as treasurer:
-        ada, transfer = await treasurer.order(), {"source": "transfer", "reference": "rent"}
+        ada = await treasurer.order()
+        transfer = {"source": "transfer", "reference": "rent"}
         await treasurer.pay(ada, 2000, **transfer)
         advance_clock_to(treasurer.platform, "2031-03-09T12:00")
         await treasurer.pay(ada, 1000, **transfer)
@@ -367,7 +368,8 @@ async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
     Its stale data would move a payment into closed March.
     """
     async with treasurer_in_february() as treasurer:
-        ada, foundation = await treasurer.order(), treasurer.platform.service.foundation
+        ada = await treasurer.order()
+        foundation = treasurer.platform.service.foundation
         advance_clock_to(treasurer.platform, "2031-04-02T12:00")
         reading, resumed = asyncio.Event(), asyncio.Event()
 

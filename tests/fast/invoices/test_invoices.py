@@ -63,11 +63,9 @@ async def test_company_invoice_is_available_as_pdf_and_xml():
     async with invoicing_platform() as (platform, event):
         registration, link = await register_buyer(platform, event, seats=2)
         [invoice] = (await request_invoice(platform, link))["items"]
-        assert (invoice["number"], invoice["total_minor"], invoice["electronic"]) == (
-            "PARTY-0001",
-            23800,
-            True,
-        )
+        assert invoice["number"] == "PARTY-0001"
+        assert invoice["total_minor"] == 23800
+        assert invoice["electronic"] is True
         assert invoice["kept_until"] == f"{local_today().year + 8}-12-31"
         path = f"/v1/registrations/{link}/invoices/{invoice['id']}"
         pdf = await platform.public.get(f"{path}/pdf")
@@ -227,11 +225,9 @@ async def test_erased_persons_invoices_are_kept_until_legal_retention_ends(monke
 
         await eventually(is_gone)
         [remaining] = (await platform.organizer.get(path)).json()["items"]
-        assert (remaining["number"], remaining["buyer"], remaining["unreadable"]) == (
-            "PARTY-0001",
-            None,
-            False,
-        )
+        assert remaining["number"] == "PARTY-0001"
+        assert remaining["buyer"] is None
+        assert remaining["unreadable"] is False
         assert (await platform.organizer.get(f"{path}/1/pdf")).status_code == 404
 
 
@@ -450,7 +446,8 @@ async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_up
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         registration, _ = await register_buyer(platform, await platform.open_event(**TAXED_EVENT))
         assert (await request_invoice(platform, registration))["items"][-1]["total_minor"] == 2 * 11900
-        foundation, now_ms = platform.service.foundation, platform.clock.now_ms
+        foundation = platform.service.foundation
+        now_ms = platform.clock.now_ms
         adopt = Envelope(
             id="cmd_" + "9" * 32,
             organizer="",
@@ -609,11 +606,10 @@ async def test_invoice_in_test_mode_is_a_marked_sample_and_uses_no_number(reques
             | ({"invoice": COMPANY} if requested_at_checkout else {})
         )
         created = (await platform.register(event, body)).json()
-        registration, link = created["registration"]["id"], created["link"]
-        path, payment = (
-            f"/v1/registrations/{registration}",
-            (await start_online_payment(platform, link))["id"],
-        )
+        registration = created["registration"]["id"]
+        link = created["link"]
+        path = f"/v1/registrations/{registration}"
+        payment = (await start_online_payment(platform, link))["id"]
         assert (await platform.organizer.get(f"{path}/invoices")).json()["items"] == []
         await platform.public.post(f"/practice-payments/{payment}", data={"do": "pay"}, follow_redirects=True)
         (sample,) = (await request_invoice(platform, registration))["items"]
@@ -718,7 +714,8 @@ async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
                 for row in sheets.get_sheet_by_index(TAX_SHEET).to_python()[1:]
             ]
 
-        with_invoice, total_at_19_percent = ("With", 19.0, 100.0, 19.0, 119.0), (19.0, 200.0, 38.0, 238.0)
+        with_invoice = ("With", 19.0, 100.0, 19.0, 119.0)
+        total_at_19_percent = (19.0, 200.0, 38.0, 238.0)
         assert await taxes() == [
             with_invoice,
             ("Without", 7.0, 100.0, 7.0, 107.0),
@@ -993,7 +990,9 @@ async def test_cancelled_order_offers_no_new_invoice():
         )
         assert "Change name or address" not in (await platform.public.get(f"/r/{link}/invoice?lang=en")).text
         listing = (await platform.organizer.get(f"/v1/registrations/{registration}/invoices")).json()
-        assert (len(listing["items"]), listing["total_minor"], listing["may_ask"]) == (2, 0, False)
+        assert len(listing["items"]) == 2
+        assert listing["total_minor"] == 0
+        assert listing["may_ask"] is False
 
 
 async def test_events_with_similar_long_slugs_get_distinct_prefixes(monkeypatch):
@@ -1017,7 +1016,8 @@ async def test_events_with_similar_long_slugs_get_distinct_prefixes(monkeypatch)
 async def test_only_the_organizer_can_reissue_an_invoice_with_a_new_tax_rate():
     async with invoicing_platform() as (platform, event):
         created = (await platform.register(event, order_body("Ada"))).json()
-        link, registration = created["link"], created["registration"]["id"]
+        link = created["link"]
+        registration = created["registration"]["id"]
         await request_invoice(platform, link)
         ticket_type = TAXED_EVENT["categories"][0] | {"tax_percent": 7}
         changed = await platform.organizer.patch(f"/v1/events/{event}", json={"categories": [ticket_type]})

@@ -129,7 +129,8 @@ async def place_fifteen_orders(bookkeeper, event, other_event):
 async def test_pdfs_xml_workbook_and_payments_agree_to_the_cent():
     """Hal's whole invoice (9999 cents) and 1234 cents of Ida's remain unpaid."""
     async with invoicing_platform(**EVENT_SETTINGS) as (platform, event):
-        bookkeeper, month = Bookkeeper(platform), local_today().strftime("%Y-%m")
+        bookkeeper = Bookkeeper(platform)
+        month = local_today().strftime("%Y-%m")
         other_event = await platform.open_event(**(TAXED_EVENT | EVENT_SETTINGS | {"slug": "ball"}))
         await place_fifteen_orders(bookkeeper, event, other_event)
         with zipfile.ZipFile(io.BytesIO(await export_accounting(platform, month))) as archive:
@@ -178,7 +179,8 @@ async def test_an_invoice_that_is_written_later_changes_no_closed_month():
     The invoice's month shows +99.99 with an invoice and -99.99 without one, so the sale is taxed once.
     """
     async with invoicing_platform(**EVENT_SETTINGS) as (platform, event):
-        bookkeeper, today = Bookkeeper(platform), local_today()
+        bookkeeper = Bookkeeper(platform)
+        today = local_today()
         last_month = today.replace(day=1) - timedelta(days=1)
 
         async def taxes_and_sums(day):

@@ -51,7 +51,8 @@ async def platform_with_series(details=SELLER, **platform_options):
 
 
 async def post(platform, registration, action, **body):
-    path, headers = f"/v1/registrations/{registration}/{action}", {"idempotency-key": new_idempotency_key()}
+    path = f"/v1/registrations/{registration}/{action}"
+    headers = {"idempotency-key": new_idempotency_key()}
     response = await platform.organizer.post(path, json=body, headers=headers)
     assert response.is_success, response.text
     return response.json()
@@ -108,10 +109,8 @@ async def documents(platform, registration):
     """Wait for pending corrections, and return each document's recipient and signed total."""
 
     async def are_correct():
-        stored, bills = (
-            await platform.ledger.registration(registration),
-            platform.service.foundation.billing.bills,
-        )
+        stored = await platform.ledger.registration(registration)
+        bills = platform.service.foundation.billing.bills
         return not any([(await bills.load(stored, order)).is_outdated() for order in orders_of(stored)])
 
     await eventually(are_correct)
@@ -161,10 +160,8 @@ async def test_buyer_and_new_holder_each_have_their_own_invoice():
         order = order_of(await platform.ledger.registration(registration))
         await post(platform, registration, "transfer", contact=BOB)
         await post(platform, registration, "seats", category="std")
-        link, order_link = (
-            await link_of(platform, registration),
-            platform.signer.order_link(registration, holder=1),
-        )
+        link = await link_of(platform, registration)
+        order_link = platform.signer.order_link(registration, holder=1)
         [holder_invoice] = (await request_invoice(platform, link, {}))["items"]
         assert (holder_invoice["buyer"]["name"], holder_invoice["total_minor"]) == ("Bob", PRICE_MINOR)
         for reader, statuses in ((link, [404, 200]), (order_link, [200, 404])):
@@ -197,7 +194,9 @@ async def test_a_new_holder_who_rebooks_leaves_the_invoice_with_its_buyer(monkey
             await platform.ledger.registration(registration)
         )
         [line], day = invoice.lines, (await platform.ledger.event(events[1])).event.spec.starts_local[:10]
-        assert (line.day, invoice.starts, invoice.paid_minor) == (day, day, PRICE_MINOR)
+        assert line.day == day
+        assert invoice.starts == day
+        assert invoice.paid_minor == PRICE_MINOR
         assert texts.names[line.seats[0]] == "Ada"
 
 
@@ -360,7 +359,8 @@ async def test_a_released_booking_does_not_wait_for_a_hold_that_was_never_decide
     """
     async with platform_with_series() as (platform, events):
         booked = (await book(platform, booking_body(events[:2], payment="at_door"))).json()
-        foundation, link = platform.service.foundation, booked["dates"][0]["link"]
+        foundation = platform.service.foundation
+        link = booked["dates"][0]["link"]
         first = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["id"]
         registration = await foundation.ports.queries.registration(first)
         records = booking_records(foundation.ports.documents, foundation.signer, foundation.ports.entropy)
@@ -426,10 +426,8 @@ async def test_buyer_can_rebook_the_remaining_ticket_after_transferring_another(
         days = [
             (await platform.ledger.event(event)).event.spec.starts_local[:10] for event in invoiced_events
         ]
-        assert (sorted(line.day for line in invoice.lines), invoice.paid_minor) == (
-            days,
-            len(days) * PRICE_MINOR,
-        )
+        assert sorted(line.day for line in invoice.lines) == days
+        assert invoice.paid_minor == len(days) * PRICE_MINOR
 
 
 @pytest.mark.parametrize("upgrades_rules", [False, True])

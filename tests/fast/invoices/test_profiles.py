@@ -136,7 +136,8 @@ async def test_a_french_invoice_stores_the_email_address_only_without_a_siren():
         await request_invoice(platform, registration, {})
         await request_invoice(platform, registration, FRENCH_COMPANY)
         private, credit_note, company = await xml_documents(platform, registration)
-        email, address = order_body()["contact"]["email"], "BuyerTradeParty/URIUniversalCommunication/URIID"
+        email = order_body()["contact"]["email"]
+        address = "BuyerTradeParty/URIUniversalCommunication/URIID"
         assert values(private, address) == [email]
         assert (
             values(company, address)

@@ -23,7 +23,8 @@ def entry(amount_minor, origin, target, kind=EntryKind.ALLOCATION):
 
 def sales_per_step(*steps):
     """Apply each list of rows in turn, and return the change in sales by VAT rate for each list."""
-    fold, changes = SalesAccumulator(), []
+    fold = SalesAccumulator()
+    changes = []
     for rows in steps:
         charges, entries = ([row for row in rows if isinstance(row, kind)] for kind in (Charge, Entry))
         changes.append({sale.tax_bp: sale.amount_minor for sale in fold.apply("reg_1", charges, entries)})

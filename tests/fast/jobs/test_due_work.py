@@ -62,7 +62,8 @@ async def test_failing_record_is_retried_with_backoff_without_blocking_others():
 @in_simulated_time
 async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
     """Ada's payment and Bob's refund each back off to fewer than 30 attempts in the five-minute outage."""
-    provider, failed_calls = SimulatedProvider(), []
+    provider = SimulatedProvider()
+    failed_calls = []
 
     def refuse():
         failed_calls.append(error)
@@ -77,10 +78,8 @@ async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
             await create_held_order(platform, event),
             await create_held_order(platform, event, "Bob"),
         )
-        ada_payment, bob_payment = (
-            (await start_online_payment(platform, ada_link))["id"],
-            (await start_online_payment(platform, bob_link))["id"],
-        )
+        ada_payment = (await start_online_payment(platform, ada_link))["id"]
+        bob_payment = (await start_online_payment(platform, bob_link))["id"]
         provider.pay(bob_payment)
         await send_payment_webhook(platform, bob_payment)
         await asyncio.sleep(2 * limits.STALLED_AFTER_S)
@@ -97,8 +96,6 @@ async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
 
         del provider._raise_if_busy
         await asyncio.sleep(RECOVERY_S)
-        assert (await fetch_status(platform, ada), provider.page_of(bob_payment).refunded_minor) == (
-            "confirmed",
-            2500,
-        )
+        assert await fetch_status(platform, ada) == "confirmed"
+        assert provider.page_of(bob_payment).refunded_minor == 2500
         assert await stalled_kinds(platform) == set()

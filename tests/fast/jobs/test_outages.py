@@ -141,8 +141,10 @@ async def export_case(platform):
 
 
 async def import_case(platform):
-    event, content = await platform.open_event(), "name,email\nAda,ada@example.org\nBob,bob@example.org\n"
-    uploads, body = f"/v1/events/{event}/uploads", {"columns": {"A": "name", "B": "email"}, "category": "std"}
+    event = await platform.open_event()
+    content = "name,email\nAda,ada@example.org\nBob,bob@example.org\n"
+    uploads = f"/v1/events/{event}/uploads"
+    body = {"columns": {"A": "name", "B": "email"}, "category": "std"}
     upload = (
         await platform.organizer.post(uploads, content=content, headers={"content-type": "text/csv"})
     ).json()
@@ -254,9 +256,12 @@ async def test_every_kind_of_job_outlasts_an_outage(name):
     # "series-date" is the rebooking job that is used up to version 10 of the business rules.
     rules_version = 10 if name == "series-date" else limits.NEWEST_RULES
     async with simulated_platform(rules_version=rules_version) as platform:
-        jobs, case, job_ids = platform.service.jobs, CASES_BY_JOB_KIND[name](platform), []
+        jobs = platform.service.jobs
+        case = CASES_BY_JOB_KIND[name](platform)
+        job_ids = []
         assert jobs.kinds.keys() == CASES_BY_JOB_KIND.keys()
-        request, kind = await anext(case), jobs.kinds[name]
+        request = await anext(case)
+        kind = jobs.kinds[name]
 
         async def interrupted_step(context):
             if not job_ids:
@@ -302,7 +307,8 @@ async def test_paid_course_is_fully_cancelled_after_an_outage(hours):
     """The refund is 64 of 80 euros, as at the time of the request, even if the cancellation deadline
     passes during the outage.
     """
-    provider, steps = SimulatedProvider(), [{"hours": 24, "percent": 80}]
+    provider = SimulatedProvider()
+    steps = [{"hours": 24, "percent": 80}]
     async with simulated_platform(partitions=3, payment_providers={"stripe": provider}) as platform:
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
@@ -332,7 +338,8 @@ async def test_interrupted_booking_cancellation_completes_after_the_deadline():
         assert (
             await platform.organizer.post(f"{path}/dates/payments", json={"amount_minor": 8000})
         ).is_success
-        append, appended = platform.log.append, []
+        append = platform.log.append
+        appended = []
 
         async def append_once(partition, record):
             if appended:
@@ -374,10 +381,8 @@ async def test_a_payment_that_is_entered_again_during_the_outage_is_refused():
         command_count = await platform.log_length()
         await advance_hours(hours=1)
         duplicate = await platform.organizer.post(paths[1], json={"amount_minor": 8000})
-        assert (duplicate.status_code, duplicate.json()["type"]) == (
-            409,
-            "urn:veltrix:problem:payment_being_recorded",
-        )
+        assert duplicate.status_code == 409
+        assert duplicate.json()["type"] == "urn:veltrix:problem:payment_being_recorded"
         (job,) = (await platform.organizer.get(f"/v1/jobs?event={events[0]}")).json()["items"]
         assert job["indivisible"]
         assert not (await platform.organizer.delete(f"/v1/jobs/{job['id']}")).json()["stopping"]
@@ -425,10 +430,8 @@ async def test_job_abandoned_by_release_0_7_resumes_only_when_the_request_is_ret
 async def test_series_is_completed_after_a_crash_before_its_job_starts():
     """Another process takes over when the lease expires."""
     async with simulated_platform() as platform:
-        jobs, body = (
-            platform.service.jobs,
-            {"event": await platform.open_event(**PAID_EVENING), "rule": "FREQ=WEEKLY;COUNT=3"},
-        )
+        jobs = platform.service.jobs
+        body = {"event": await platform.open_event(**PAID_EVENING), "rule": "FREQ=WEEKLY;COUNT=3"}
 
         async def die(*_arguments, **_options):
             del jobs.start

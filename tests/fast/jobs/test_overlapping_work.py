@@ -16,7 +16,8 @@ from veltrix.records.store import RecordStore
 async def test_slow_step_or_failed_poll_does_not_block_other_records():
     """A record's value is its duration. Record 5 never starts, because records 0 and 4 occupy both slots."""
     async with simulated_platform() as platform:
-        foundation, started = platform.service.foundation, []
+        foundation = platform.service.foundation
+        started = []
         records = RecordStore(
             foundation.ports.documents, foundation.signer, foundation.ports.entropy, "example", int
         )

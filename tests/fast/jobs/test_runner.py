@@ -70,25 +70,23 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
         return step
 
     async with running_platform(deciding=False) as platform:
-        first_runner, second_runner = (
-            JobRunner(
-                platform.service.foundation.ports.documents,
-                platform.service.foundation.ports.clock,
-                platform.service.foundation.ports.entropy,
-                platform.service.foundation.signer,
-                platform.service.foundation.submitter.gateway,
-                platform.service.foundation.stores.retries,
-                platform.service.foundation.meters,
-            ),
-            JobRunner(
-                platform.service.foundation.ports.documents,
-                platform.service.foundation.ports.clock,
-                platform.service.foundation.ports.entropy,
-                platform.service.foundation.signer,
-                platform.service.foundation.submitter.gateway,
-                platform.service.foundation.stores.retries,
-                platform.service.foundation.meters,
-            ),
+        first_runner = JobRunner(
+            platform.service.foundation.ports.documents,
+            platform.service.foundation.ports.clock,
+            platform.service.foundation.ports.entropy,
+            platform.service.foundation.signer,
+            platform.service.foundation.submitter.gateway,
+            platform.service.foundation.stores.retries,
+            platform.service.foundation.meters,
+        )
+        second_runner = JobRunner(
+            platform.service.foundation.ports.documents,
+            platform.service.foundation.ports.clock,
+            platform.service.foundation.ports.entropy,
+            platform.service.foundation.signer,
+            platform.service.foundation.submitter.gateway,
+            platform.service.foundation.stores.retries,
+            platform.service.foundation.meters,
         )
         first_runner.register(kind := job_kind_with_step(make_step("first", 2)))
         second_runner.register(job_kind_with_step(make_step("second", None)))
@@ -175,7 +173,8 @@ async def test_transient_errors_are_retried_and_a_client_error_fails_the_job(mon
 async def test_jobs_wait_while_many_requests_are_open():
     """Jobs pause once the number of pending requests reaches a limit, not counting the jobs' own five."""
     async with running_platform(deciding=False) as platform:
-        jobs, gateway = platform.service.jobs, platform.service.foundation.submitter.gateway
+        jobs = platform.service.jobs
+        gateway = platform.service.foundation.submitter.gateway
         throttle = jobs.create_throttle()
         jobs.open_requests = gateway.waiting_requests = 5
         await throttle()
@@ -224,7 +223,8 @@ async def test_failed_job_saves_progress_and_keeps_fields_from_newer_releases(mo
         raise Problem("unknown_event")
 
     async with running_platform(deciding=False) as platform:
-        jobs, order = platform.service.jobs, {"size": 1, "newer": True}
+        jobs = platform.service.jobs
+        order = {"size": 1, "newer": True}
         job_id = await store_raw_job(jobs, order=order, state={"next": 3, "newer": [1]})
         jobs.register(job_kind_with_step(step))
         job = await wait_for_job_end(jobs, job_id)
@@ -244,7 +244,9 @@ async def test_a_job_with_unreadable_params_is_stalled_until_it_is_stopped():
         jobs.register(job_kind_with_step(step))
         await advance_hours(hours=1)
         job = (await jobs.records.get("acme", job_id)).value
-        assert (job.status, job.problem, steps) == (JobStatus.WAITING, "internal", [])
+        assert job.status == JobStatus.WAITING
+        assert job.problem == "internal"
+        assert steps == []
         assert await stalled_kinds(platform) == {WorkKind.JOB}
         assert (await platform.organizer.delete(f"/v1/jobs/{job_id}")).json()["status"] == "stopped"
         assert await stalled_kinds(platform) == set()
@@ -270,11 +272,9 @@ async def test_job_failing_halfway_is_reported_as_stalled_and_later_resumes(erro
         (job,) = (await platform.organizer.get("/v1/jobs")).json()["items"]
         (stalled,) = (await platform.organizer.get("/v1/stalled-work")).json()["items"]
         assert (job["status"], job["done"]) == ("waiting", 1)
-        assert (stalled["id"], stalled["job_kind"], stalled["since"]) == (
-            job_id,
-            "test",
-            job["stalled_since"],
-        )
+        assert stalled["id"] == job_id
+        assert stalled["job_kind"] == "test"
+        assert stalled["since"] == job["stalled_since"]
         assert (await jobs.records.get("acme", job_id)).value.attempts == 0
         other_organizer = platform.client(await platform.new_key("read", organizer="other"))
         assert (await other_organizer.get("/v1/stalled-work")).json()["items"] == []

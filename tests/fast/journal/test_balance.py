@@ -46,7 +46,8 @@ class CheckedSale(Sale):
 
     def __init__(self, rules=limits.NEWEST_RULES):
         super().__init__(rules)
-        self.store, self.metrics = FaultyJournalStore(), Metrics()
+        self.store = FaultyJournalStore()
+        self.metrics = Metrics()
         self.balance = BalanceCheck(self.store, self.metrics)
         self.journal = create_journal(self.ledger, self.store, balance=self.balance)
 
@@ -100,7 +101,8 @@ async def test_money_in_transit_is_balanced():
     Release 0.7.0 could leave it there permanently, so an alert would never end.
     """
     sale = CheckedSale()
-    old, new = sale.sell(), sale.register("std")
+    old = sale.sell()
+    new = sale.register("std")
     sale.submit(LeaveOccurrence(old, sale.partition.registration(old).person, new, (1,)), actor=Actor.SYSTEM)
     assert await sale.run_checks() == [2, 0]
 
@@ -123,9 +125,12 @@ async def test_check_is_retried_after_an_outage_and_skipped_after_a_journal_rese
 
 async def test_lag_persists_across_retries_until_rows_are_stored(monkeypatch):
     monkeypatch.setattr(limits, "JOURNAL_DELAY_S", 0.001)
-    sale, clock, observer = Sale(), ManualClock(), Observer()
+    sale = Sale()
+    clock = ManualClock()
+    observer = Observer()
     sale.register("std")
-    journal, attempts = create_journal(sale.ledger, MemoryJournal(), observer=observer, clock=clock), []
+    journal = create_journal(sale.ledger, MemoryJournal(), observer=observer, clock=clock)
+    attempts = []
 
     async def count_attempt():
         attempts.append(clock.ms)

@@ -28,7 +28,8 @@ class FlakyJournalStore(MemoryJournal):
 
     def __init__(self, *, fails=False):
         super().__init__()
-        self.fails, self.writes = fails, 0
+        self.fails = fails
+        self.writes = 0
 
     async def append(self, *arguments):
         await asyncio.sleep(0)
@@ -71,7 +72,9 @@ async def rebuild_rows(sale):
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 async def test_journal_resumes_after_crashes_without_lost_or_duplicate_rows(rules):
-    sale, store, crashes = sell(Sale(rules), 5), FlakyJournalStore(fails=True), 0
+    sale = sell(Sale(rules), 5)
+    store = FlakyJournalStore(fails=True)
+    crashes = 0
     while True:
         try:
             rows = await all_rows(create_journal(sale.ledger, store))
@@ -84,17 +87,20 @@ async def test_journal_resumes_after_crashes_without_lost_or_duplicate_rows(rule
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 async def test_concurrent_processes_each_see_every_row_once(rules):
-    sale, store = sell(Sale(rules), 5), FlakyJournalStore()
+    sale = sell(Sale(rules), 5)
+    store = FlakyJournalStore()
     results = await asyncio.gather(*(all_rows(create_journal(sale.ledger, store)) for _ in range(3)))
     assert results == [await rebuild_rows(sale)] * 3
 
 
 async def test_delivered_facts_need_no_ledger_read_and_free_tickets_no_write():
-    sale, store = sell(Sale(), 2), FlakyJournalStore()
+    sale = sell(Sale(), 2)
+    store = FlakyJournalStore()
     journal = create_journal(sale.ledger, store)
     deliver_facts(journal, sale.ledger.all)
     assert len(await all_rows(journal)) == 6
-    writes, delivered = store.writes, len(sale.ledger.all)
+    writes = store.writes
+    delivered = len(sale.ledger.all)
     for _ in range(20):
         sale.partition.registered(sale.event, "free")
     deliver_facts(journal, sale.ledger.all[delivered:])
@@ -107,7 +113,8 @@ async def test_delivered_facts_need_no_ledger_read_and_free_tickets_no_write():
 async def test_missed_or_evicted_facts_are_read_from_the_ledger(lost, buffer_size, monkeypatch):
     monkeypatch.setattr(limits, "JOURNAL_BUFFERED_FACTS_MAX", buffer_size)
     sale = sell(Sale(), 4)
-    journal, delivered = create_journal(sale.ledger, MemoryJournal()), list(sale.ledger.all)
+    journal = create_journal(sale.ledger, MemoryJournal())
+    delivered = list(sale.ledger.all)
     del delivered[lost]
     deliver_facts(journal, delivered)
     assert await all_rows(journal) == await rebuild_rows(sale)
@@ -116,7 +123,8 @@ async def test_missed_or_evicted_facts_are_read_from_the_ledger(lost, buffer_siz
 @pytest.mark.parametrize("sold_since", [0, 6])
 async def test_journal_drops_rows_of_facts_lost_in_a_ledger_restore(sold_since):
     """The journal has seen three orders when the ledger is restored from a backup with only one."""
-    store, restored = MemoryJournal(), sell(Sale(), 1)
+    store = MemoryJournal()
+    restored = sell(Sale(), 1)
     original = sell(Sale(), 1)
     sell(original, 2)
     await all_rows(create_journal(original.ledger, store))
@@ -127,8 +135,11 @@ async def test_journal_drops_rows_of_facts_lost_in_a_ledger_restore(sold_since):
 
 async def test_observer_is_notified_of_charges_before_they_are_stored():
     """A failed notification is retried. Payments cause no notification."""
-    sale, store, observer = Sale(), MemoryJournal(), Observer()
-    journal, registration = create_journal(sale.ledger, store, observer=observer), sale.register("std")
+    sale = Sale()
+    store = MemoryJournal()
+    observer = Observer()
+    journal = create_journal(sale.ledger, store, observer=observer)
+    registration = sale.register("std")
     observer.error = Unavailable("away")
     with pytest.raises(Unavailable):
         await journal.catch_up()
@@ -141,7 +152,10 @@ async def test_observer_is_notified_of_charges_before_they_are_stored():
 
 
 async def test_background_task_stores_old_and_new_facts_with_retries_and_throttling():
-    sale, store, observer, throttle_calls = sell(Sale(), 2), FlakyJournalStore(fails=True), Observer(), []
+    sale = sell(Sale(), 2)
+    store = FlakyJournalStore(fails=True)
+    observer = Observer()
+    throttle_calls = []
 
     async def throttle():
         throttle_calls.append(None)
@@ -161,7 +175,9 @@ async def test_background_task_stores_old_and_new_facts_with_retries_and_throttl
 
 @in_simulated_time
 async def test_only_one_process_writes_and_another_takes_over_when_it_dies():
-    sale, store, clock = Sale(), FlakyJournalStore(), VirtualClock(asyncio.get_running_loop())
+    sale = Sale()
+    store = FlakyJournalStore()
+    clock = VirtualClock(asyncio.get_running_loop())
     observers = [Observer() for _ in range(3)]
     journals = {
         observer: create_journal(sale.ledger, store, observer=observer, clock=clock) for observer in observers

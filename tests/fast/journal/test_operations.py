@@ -52,7 +52,9 @@ async def test_order_shows_totals_and_journal_rows_right_after_a_payment(rules):
         charge, entry = await get_items(platform.organizer, f"/v1/orders/{purchase['order']}/journal")
         assert (charge["amount_minor"], charge["currency"], charge["entry"]) == (2500, "EUR", None)
         assert charge["charge"] == {"seat": 1, "category": "std", "pot": "price", "tax_bp": 0}
-        assert (entry["amount_minor"], entry["charge"], entry["entry"]["kind"]) == (1000, None, "payment")
+        assert entry["amount_minor"] == 1000
+        assert entry["charge"] is None
+        assert entry["entry"]["kind"] == "payment"
         assert entry["entry"]["payment"] == order["payments"][0]["id"]
 
 
@@ -72,7 +74,9 @@ async def test_an_order_keeps_a_transferred_ticket():
             await platform.organizer.post(f"/v1/registrations/{purchase['id']}/transfer", json=body)
         ).is_success
         order = (await platform.organizer.get(f"/v1/orders/{purchase['order']}")).json()
-        assert (order["total_minor"], order["paid_minor"], len(order["registrations"])) == (5000, 5000, 2)
+        assert order["total_minor"] == 5000
+        assert order["paid_minor"] == 5000
+        assert len(order["registrations"]) == 2
 
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
@@ -108,10 +112,8 @@ async def test_nothing_is_due_for_a_cancelled_event(rules):
 async def test_a_payment_is_listed_once_with_its_payer():
     """The payment covers two tickets that are later transferred. Paging must not split it."""
     async with running_platform() as platform:
-        purchase, _ = (
-            await register_and_pay(platform, 5000, seats=2),
-            await register_and_pay(platform, 4000, seats=2),
-        )
+        purchase = await register_and_pay(platform, 5000, seats=2)
+        _ = await register_and_pay(platform, 4000, seats=2)
         body = {"contact": {"name": "Bo", "email": "bo@example.org"}}
         assert (
             await platform.organizer.post(f"/v1/registrations/{purchase['id']}/transfer", json=body)
@@ -162,10 +164,8 @@ async def test_a_key_sees_only_its_organizer_and_events():
         visible, hidden = await register_and_pay(platform, 2500), await register_and_pay(platform, 2500)
         key, key_secret = new_api_key("acme", [Scope.READ], platform.entropy, platform.clock)
         await platform.access.add(replace(key, events=frozenset({visible["event"]})))
-        single_event_client, other_organizer = (
-            platform.client(key_secret),
-            platform.client(await platform.new_key("read", organizer="other")),
-        )
+        single_event_client = platform.client(key_secret)
+        other_organizer = platform.client(await platform.new_key("read", organizer="other"))
         assert {row["order"] for row in await get_items(single_event_client)} == {visible["order"]}
         assert (await single_event_client.get(f"/v1/orders/{visible['order']}")).status_code == 200
         (total,) = await get_items(single_event_client, "/v1/journal/totals")

@@ -30,7 +30,8 @@ from veltrix.web.authentication import new_api_key
 
 async def test_reader_misses_nothing_during_writes_and_a_partition_takeover():
     async with running_platform(partitions=3) as platform:
-        reader, events = ChangeReader(), [await platform.open_event(**AMPLE_CAPACITY) for _ in range(5)]
+        reader = ChangeReader()
+        events = [await platform.open_event(**AMPLE_CAPACITY) for _ in range(5)]
         await sell_while_reading(platform, reader, events, range(15))
         await platform.stop_processing()
         await asyncio.gather(
@@ -42,7 +43,8 @@ async def test_reader_misses_nothing_during_writes_and_a_partition_takeover():
 async def test_a_late_change_with_an_early_time_is_not_skipped():
     """An order is still unprocessed when the reader reads a later payment dispute."""
     async with running_platform() as platform:
-        reader, event = ChangeReader(), await platform.open_event()
+        reader = ChangeReader()
+        event = await platform.open_event()
         await platform.stop_processing()
         queued = await platform.register(event, prefer="respond-async")
         await asyncio.sleep(1)
@@ -87,7 +89,8 @@ async def test_expanded_registrations_equal_the_export():
 
 async def test_a_key_sees_only_the_changes_of_its_events():
     async with running_platform() as platform:
-        reader, events = ChangeReader(), [await platform.open_event() for _ in range(2)]
+        reader = ChangeReader()
+        events = [await platform.open_event() for _ in range(2)]
         await sell_while_reading(platform, reader, events, range(2))
         key, key_secret = new_api_key("acme", [Scope.READ], platform.entropy, platform.clock)
         await platform.access.add(replace(key, events=frozenset(events[:1])))
@@ -114,7 +117,9 @@ async def test_facts_read_per_page_do_not_grow_with_the_number_of_orders(monkeyp
     The SQLite and PostgreSQL tests cover the cost of each read.
     """
     async with running_platform() as platform:
-        event, facts_of, counts = await platform.open_event(**AMPLE_CAPACITY), platform.ledger.facts_of, []
+        event = await platform.open_event(**AMPLE_CAPACITY)
+        facts_of = platform.ledger.facts_of
+        counts = []
 
         async def counting_facts_of(*arguments):
             facts = await facts_of(*arguments)

@@ -96,7 +96,8 @@ async def deliver_webhooks(platform):
         await eventually(is_done)
     finally:
         await service.stop()
-    components, bodies = asyncapi_components(), {}
+    components = asyncapi_components()
+    bodies = {}
     listed = {change["id"]: change for change in await ChangeReader().catch_up(platform.organizer)}
     for post in poster.posts:
         body = json.loads(post.body)
@@ -157,10 +158,8 @@ async def test_invoice_and_refund_webhooks_go_once_to_explicit_subscribers(order
     """The partial refund credits the first invoice and issues a corrected one, so two invoices are issued."""
     async with online_shop() as (platform, provider, event):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        endpoint_id, default_endpoint = (
-            await subscribe(platform, ordered=ordered),
-            await subscribe(platform, ()),
-        )
+        endpoint_id = await subscribe(platform, ordered=ordered)
+        default_endpoint = await subscribe(platform, ())
         registration, payment = await register_and_pay_online(platform, provider, event, invoice=COMPANY)
         refund = await refund_payment(platform, registration, payment)
         bodies = await deliver_webhooks(platform)
@@ -194,10 +193,8 @@ async def test_refund_in_test_mode_is_reported_and_flagged():
     """Test refunds are missing from the accounting journal, but must still trigger a webhook."""
     async with online_shop() as (platform, _, event):
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        endpoint_id, confirmation_endpoint = (
-            await subscribe(platform),
-            await subscribe(platform, ["registration.confirmed"]),
-        )
+        endpoint_id = await subscribe(platform)
+        confirmation_endpoint = await subscribe(platform, ["registration.confirmed"])
         registration, *_ = await buy_in_test_mode(platform, event)
         (payment,) = (await platform.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
         await refund_payment(platform, registration, payment["id"])
@@ -234,7 +231,8 @@ async def test_refund_superseded_in_the_provider_dashboard_is_reported_as_failed
 
 def crash_once_after_queueing(platform):
     """Make the next webhook get queued and then raise, as if the process had crashed."""
-    settings, crashes = platform.notification_settings, []
+    settings = platform.notification_settings
+    crashes = []
     add_actions = settings.add_actions
 
     async def add_and_die(actions):
@@ -250,7 +248,8 @@ async def test_dispute_change_is_reported_once_despite_a_crash_and_repeated_webh
     async with online_shop() as (platform, provider, event):
         endpoint_id = await subscribe(platform)
         registration, payment = await register_and_pay_online(platform, provider, event)
-        checkout, crashes = provider.page_of(payment), crash_once_after_queueing(platform)
+        checkout = provider.page_of(payment)
+        crashes = crash_once_after_queueing(platform)
         advance_clock(platform, 10)
         for withdrawn_minor in (100, 0):
             checkout.disputed, checkout.withdrawn_minor = True, withdrawn_minor
@@ -261,11 +260,9 @@ async def test_dispute_change_is_reported_once_despite_a_crash_and_repeated_webh
         assert crashes
         assert kinds_of(bodies) == {"dispute.opened": 1, "dispute.changed": 1}
         dispute = data_of(bodies, "dispute.opened")[0]["dispute"]
-        assert (dispute["payment"], dispute["registration"], dispute["withdrawn_minor"]) == (
-            payment,
-            registration,
-            100,
-        )
+        assert dispute["payment"] == payment
+        assert dispute["registration"] == registration
+        assert dispute["withdrawn_minor"] == 100
 
 
 async def test_a_series_is_reported_from_its_creation_to_its_end():

@@ -79,7 +79,8 @@ async def other_organizers_event(platform) -> str:
 
 async def test_spooled_mail_is_never_shown_as_sent(tmp_path):
     async with mail_account_harness(tmp_path) as harness:
-        platform, event = harness.platform, await harness.platform.open_event()
+        platform = harness.platform
+        event = await harness.platform.open_event()
         registration = (await platform.register(event, order_body())).json()["registration"]["id"]
         await until(harness.files)
         path = f"/v1/events/{event}/messages"
@@ -129,7 +130,8 @@ async def test_new_account_sends_mail_and_catch_up_resends_spooled_tickets_once(
     Bo has cancelled, so only Ada's ticket is waiting.
     """
     async with mail_account_harness(tmp_path) as harness:
-        platform, event = harness.platform, await harness.platform.open_event()
+        platform = harness.platform
+        event = await harness.platform.open_event()
         await platform.organizer.put("/v1/branding", json={"name": "Töpferei", "contact": "hi@example.org"})
         await platform.register(event, order_body("Ada"))
         link = (await platform.register(event, order_body("Bo"))).json()["link"]
@@ -172,7 +174,8 @@ async def test_invalid_account_is_rejected_with_an_error_on_the_field(tmp_path):
             ({"port": plain.port}, "/security", "encryption"),
         ):
             error_field, text = field_error(await harness.save(**changes))
-            assert (error_field, expected_text in text) == (field, True), (changes, text)
+            assert error_field == field, (changes, text)
+            assert expected_text in text, (changes, text)
         assert (await harness.platform.organizer.get("/v1/mail-account")).status_code == 409
         await harness.save()
         harness.server.answers["MAIL"] = "553 5.7.1 not yours"
@@ -229,7 +232,8 @@ async def test_mail_accounts_can_reach_only_the_networks_allowed_for_webhooks(tm
 async def test_hanging_account_does_not_delay_other_organizers(tmp_path):
     """Twelve mails are more than the deployment may have in flight at once."""
     async with mail_account_harness(tmp_path) as harness:
-        platform, event = harness.platform, await harness.platform.open_event(**LARGE_CAPACITY)
+        platform = harness.platform
+        event = await harness.platform.open_event(**LARGE_CAPACITY)
         await harness.save()
         harness.server.hang = "MAIL"
         for number in range(12):
@@ -336,7 +340,8 @@ async def test_microsoft_oauth_reports_invalid_settings_and_reuses_its_token(tmp
         saved = await harness.save(microsoft=APP, password=SECRET)
         assert saved.json()["microsoft"] == APP
         assert SECRET not in saved.text
-        event, requests = await harness.platform.open_event(**LARGE_CAPACITY), harness.microsoft.requests
+        event = await harness.platform.open_event(**LARGE_CAPACITY)
+        requests = harness.microsoft.requests
         harness.server.closes = True
         await harness.invite(event, "ada@example.org", "bo@example.org")
         await harness.until_invitations(event, sent=2)
@@ -449,7 +454,8 @@ def test_limits_are_prefilled_for_known_providers():
 async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion(tmp_path):
     """Of ten mails a day, bulk mail may use eight and tickets nine. A forecast of None means no delay."""
     async with mail_account_harness(tmp_path) as harness:
-        platform, event = harness.platform, await harness.platform.open_event(**LARGE_CAPACITY)
+        platform = harness.platform
+        event = await harness.platform.open_event(**LARGE_CAPACITY)
         browser = await harness.sign_in()
         await harness.save(sending_limits={"per_day": 10})
 
@@ -503,7 +509,8 @@ async def test_a_refused_invitation_is_shown_and_not_reminded(tmp_path):
             "undeliverable"
             in (await harness.platform.organizer.get(f"/v1/events/{event}/invitation-export")).text
         )
-        browser, path = await harness.sign_in(), f"/console/events/{event}/invitations?delivery="
+        browser = await harness.sign_in()
+        path = f"/console/events/{event}/invitations?delivery="
         assert "gone@" in await browser.open(path + "undeliverable")
         assert "gone@" not in await browser.open(path + "sent")
 
@@ -519,7 +526,8 @@ async def test_a_refused_invitation_is_shown_and_not_reminded(tmp_path):
 )
 async def test_ticket_mail_deferred_by_a_provider_limit_is_shown_and_sent_later(tmp_path, step, smtp_reply):
     async with mail_account_harness(tmp_path) as harness:
-        event, browser = await harness.platform.open_event(), await harness.sign_in()
+        event = await harness.platform.open_event()
+        browser = await harness.sign_in()
         await harness.save()
         harness.server.answers[step] = smtp_reply
         await harness.platform.register(event, order_body("Ada"))

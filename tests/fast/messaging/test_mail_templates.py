@@ -57,10 +57,8 @@ async def test_a_template_is_saved_read_replaced_and_removed(platform: Platform)
         await platform.organizer.get(TEMPLATE_PATH),
         await platform.organizer.delete(TEMPLATE_PATH),
     ):
-        assert (response.status_code, response.json()["type"]) == (
-            404,
-            "urn:veltrix:problem:unknown_template",
-        )
+        assert response.status_code == 404
+        assert response.json()["type"] == "urn:veltrix:problem:unknown_template"
 
 
 async def test_template_locale_is_normalized(platform: Platform):

@@ -164,7 +164,8 @@ async def test_message_can_be_edited_until_it_is_sent():
         draft = await harness.create_message(to={"status": "waitlisted"})
         assert draft["message"]["status"] == "draft"
         path = f"{harness.path}/{draft['message']['id']}"
-        organizer, body = harness.platform.organizer, {"texts": MESSAGE_TEXTS, "send": SEND_NOW}
+        organizer = harness.platform.organizer
+        body = {"texts": MESSAGE_TEXTS, "send": SEND_NOW}
         stale = await organizer.put(path, json=body, headers={"if-match": '"7"'})
         assert stale.status_code == 412
         assert (await organizer.put(path, json=body, headers={"if-match": '"1"'})).status_code == 200
@@ -179,7 +180,8 @@ async def test_message_can_be_edited_until_it_is_sent():
 async def test_preview_counts_recipients_and_sample_mail_goes_only_to_the_organizer():
     async with message_harness() as harness:
         ada = await harness.register("Ada")
-        organizer, path = harness.platform.organizer, f"/v1/events/{harness.event}/message-preview"
+        organizer = harness.platform.organizer
+        path = f"/v1/events/{harness.event}/message-preview"
         assert (await organizer.put("/v1/branding", json={"name": "Tea & Co"})).status_code == 200
         preview = (await organizer.post(path, json={"texts": MESSAGE_TEXTS, "registration": ada})).json()
         assert (preview["subject"], preview["registrations"]) == ("News: Party", 1)
@@ -242,7 +244,8 @@ async def test_data_export_has_messages_and_erasure_deletes_those_with_the_addre
 async def test_retried_request_creates_one_message():
     async with message_harness() as harness:
         await harness.register("Ada")
-        organizer, headers = harness.platform.organizer, {"idempotency-key": "news-of-today"}
+        organizer = harness.platform.organizer
+        headers = {"idempotency-key": "news-of-today"}
         body = {"texts": MESSAGE_TEXTS, "send": SEND_NOW}
         responses = [await organizer.post(harness.path, json=body, headers=headers) for _ in range(2)]
         assert {response.json()["message"]["id"] for response in responses} == {
@@ -257,7 +260,8 @@ async def test_retried_request_creates_one_message():
 async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MIN", 1)
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MAX", 2)
-    save, unsaved_steps = JobRunner._save_step, []
+    save = JobRunner._save_step
+    unsaved_steps = []
 
     async def fail_save_once(self, record, running, due_ms, **options):
         if running.job.done == 3 and not unsaved_steps:

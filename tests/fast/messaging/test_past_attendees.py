@@ -25,7 +25,8 @@ async def create_earlier_events(harness):
 
     Bob consents at the first and declines at the second.
     """
-    platform, events = harness.platform, []
+    platform = harness.platform
+    events = []
     years = {
         "2029": {"Ada": True, "Bob": True, "Eve": False, "Kim": True},
         "2030": {"Ada": True, "Bob": False},
@@ -46,7 +47,8 @@ async def test_only_consenting_unregistered_people_get_the_message_until_they_un
     event.
     """
     async with message_harness() as harness:
-        platform, earlier = harness.platform, await create_earlier_events(harness)
+        platform = harness.platform
+        earlier = await create_earlier_events(harness)
         await harness.register("Kim")
         path = f"/v1/events/{harness.event}/earlier-people"
         audience = (await platform.organizer.get(f"{path}?events={','.join(earlier)}")).json()

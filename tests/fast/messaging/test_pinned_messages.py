@@ -30,7 +30,8 @@ async def test_only_recipients_see_a_pinned_message_until_it_is_deleted():
     Waitlisted people see it without the join link.
     """
     async with message_harness(join_url="https://meet.example.org/secret-room") as harness:
-        platform, group_order = harness.platform, order_body("Ada", seats=3)
+        platform = harness.platform
+        group_order = order_body("Ada", seats=3)
         group_order["contact"]["name"] = "Ada & *Co*"
         group_order["seats"][1]["attendee"] = {"name": "Grace", "email": "grace@example.org"}
         ada = (await platform.register(harness.event, group_order)).json()
@@ -93,10 +94,8 @@ async def test_console_counts_recipients_of_all_dates_and_saves_pin_and_date_opt
     The estimate counts Ada once per date.
     """
     async with running_console() as (platform, _, sign_in):
-        events, member = (
-            [date["event"] for date in await fetch_dates(platform, await create_weekly_series(platform))],
-            await sign_in(),
-        )
+        events = [date["event"] for date in await fetch_dates(platform, await create_weekly_series(platform))]
+        member = await sign_in()
         for event in events[1:3]:
             await platform.register(event, order_body("Ada"))
         await member.open(f"/console/events/{events[0]}/messages/new")

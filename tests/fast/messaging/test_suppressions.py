@@ -89,10 +89,8 @@ async def test_organizer_adds_finds_and_removes_suppressions_stored_as_hashes():
             await client.delete(f"/v1/suppressions/{address_hash(platform)}?category=reminder")
         ).status_code == 204
         deletion = await client.delete("/v1/suppressions/ada@example.org")
-        assert (deletion.status_code, deletion.json()["type"]) == (
-            404,
-            "urn:veltrix:problem:unknown_suppression",
-        )
+        assert deletion.status_code == 404
+        assert deletion.json()["type"] == "urn:veltrix:problem:unknown_suppression"
         assert len((await client.get("/v1/suppressions")).json()["items"]) == 1
 
 
@@ -102,7 +100,8 @@ async def test_paging_returns_each_suppression_once():
             for category in ("*", "reminder"):
                 body = {"email": f"p{number}@example.org", "category": category}
                 assert (await platform.organizer.post("/v1/suppressions", json=body)).status_code == 200
-        seen, cursor = [], None
+        seen = []
+        cursor = None
         while True:
             query = {"limit": 3} | ({"cursor": cursor} if cursor else {})
             page = (await platform.organizer.get("/v1/suppressions", params=query)).json()
@@ -133,7 +132,8 @@ OLD_SPELLING, NEW_SPELLING = "ada@strasse.de", "ada@xn--strae-oqa.de"
 async def test_unsubscribe_under_the_old_spelling_applies_but_a_bounce_does_not():
     """The bounce concerns a different mailbox, at strasse.de."""
     async with running_platform() as platform:
-        old_hash, query = address_hash(platform, OLD_SPELLING), {"email": "ada@straße.de"}
+        old_hash = address_hash(platform, OLD_SPELLING)
+        query = {"email": "ada@straße.de"}
         await platform.notification_settings.suppress(
             [
                 Suppression("acme", old_hash, "reminder", Reason.UNSUBSCRIBE, created_ms=1),
@@ -224,11 +224,9 @@ async def test_rfc_8058_one_click_post_unsubscribes_idempotently(content, conten
             response = await platform.public.post(path, content=content, headers=headers)
             assert response.status_code == 200
         [suppression] = await platform.notification_settings.suppressions("acme", after=None, limit=10)
-        assert (suppression.address, suppression.category, suppression.reason) == (
-            address_hash(platform),
-            "reminder",
-            Reason.UNSUBSCRIBE,
-        )
+        assert suppression.address == address_hash(platform)
+        assert suppression.category == "reminder"
+        assert suppression.reason == Reason.UNSUBSCRIBE
 
 
 async def test_get_and_head_never_unsubscribe():
@@ -344,11 +342,9 @@ async def test_hard_bounce_suppresses_the_address():
         )
         assert response.json() == {"notice": notice, "said": "hard", "status": "5.1.1", "suppressed": True}
         [suppression] = await platform.notification_settings.suppressions("acme", after=None, limit=10)
-        assert (suppression.address, suppression.category, suppression.reason) == (
-            address_hash(platform),
-            "*",
-            Reason.BOUNCE,
-        )
+        assert suppression.address == address_hash(platform)
+        assert suppression.category == "*"
+        assert suppression.reason == Reason.BOUNCE
         assert suppression.reported == ("5.1.1", notice)
         listed = (await platform.organizer.get("/v1/suppressions")).json()["items"]
         assert [item["detail"] for item in listed] == ["5.1.1"]
@@ -403,11 +399,9 @@ async def test_spam_complaint_suppresses_the_address():
         response = await platform.organizer.post("/v1/bounces", content=bounce_report(notice, raw=arf()))
         assert response.json()["said"] == "complaint"
         [suppression] = await platform.notification_settings.suppressions("acme", after=None, limit=10)
-        assert (suppression.address, suppression.category, suppression.reason) == (
-            address_hash(platform),
-            "*",
-            Reason.COMPLAINT,
-        )
+        assert suppression.address == address_hash(platform)
+        assert suppression.category == "*"
+        assert suppression.reason == Reason.COMPLAINT
 
 
 async def test_bounce_for_another_organizers_notice_returns_404():
@@ -442,7 +436,8 @@ async def test_unusable_report_is_rejected_with_a_localized_error(raw, status, m
         assert response.status_code == status
         if message:
             [error] = response.json()["errors"]
-            assert (error["fault"], bool(error["remedy"])) == (message, True)
+            assert error["fault"] == message
+            assert bool(error["remedy"])
             german = await platform.organizer.post(
                 "/v1/bounces", content=raw, headers={"accept-language": "de"}
             )
@@ -460,8 +455,6 @@ async def test_removing_a_suppression_queues_an_action_to_clear_smtp_bounces(mon
         assert (await platform.organizer.get("/v1/bounces")).json() == {"items": [], "next_cursor": None}
         assert (await platform.organizer.delete("/v1/suppressions/ada@example.org")).status_code == 204
         [action] = await platform.notification_settings.actions(after_seq=0, limit=10)
-        assert (action.kind, action.organizer, action.addresses) == (
-            AdminActionKind.UNBOUNCE,
-            "acme",
-            (address_hash(platform),),
-        )
+        assert action.kind == AdminActionKind.UNBOUNCE
+        assert action.organizer == "acme"
+        assert action.addresses == (address_hash(platform),)

@@ -38,7 +38,8 @@ class RecordingMetrics(NoMetrics):
 @pytest.mark.parametrize("held", [False, True])
 async def test_held_notices_are_queried_only_if_some_may_exist(held: bool) -> None:
     """The query scans every notice ever sent and blocks requests meanwhile."""
-    notices, metrics = CountingNotices(clock=ManualClock()), RecordingMetrics()
+    notices = CountingNotices(clock=ManualClock())
+    metrics = RecordingMetrics()
     notice = Notice(
         "ntc_1",
         "org_1",

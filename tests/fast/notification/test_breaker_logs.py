@@ -36,7 +36,9 @@ def breaker_log_lines(lines: list[dict[str, Any]]) -> list[tuple[str, str, str]]
 
 
 async def test_each_breaker_transition_is_logged_once_across_workers():
-    webhook, store, clock = await create_webhook_notice(), MemoryNotices(), ManualClock()
+    webhook = await create_webhook_notice()
+    store = MemoryNotices()
+    clock = ManualClock()
     workers = [CircuitBreakers(store, store, clock), CircuitBreakers(store, store, clock)]
     with captured() as lines:
         for _ in range(limits.BREAKER_FAILURES):

@@ -23,7 +23,9 @@ def max_in_window(times_ms: list[int], period_ms: int) -> int:
 
 def send_times_ms(budget: MailBudget, priority: Priority, gaps_ms: list[int]) -> list[int]:
     """Return the send times of mails that are each sent as soon as the budget allows."""
-    usage, times_ms, now_ms = [], [], 0
+    usage = []
+    times_ms = []
+    now_ms = 0
     for gap_ms in gaps_ms:
         now_ms = budget.due_ms(usage, priority, now_ms=now_ms + gap_ms)
         usage = compact_usage([*usage, (now_ms, 1)], now_ms)

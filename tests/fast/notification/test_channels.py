@@ -71,7 +71,8 @@ class SmsSender:
 
 
 async def test_adding_a_sender_sends_notices_on_its_channel_as_well():
-    harness, gateway = await NotificationHarness().begin(), FakeSmsGateway()
+    harness = await NotificationHarness().begin()
+    gateway = FakeSmsGateway()
     event = await harness.event()
     ada = await harness.register(event, "Ada", answers={"phone": "+49301234"})
     bob = await harness.register(event, "Bob")
@@ -86,7 +87,9 @@ async def test_adding_a_sender_sends_notices_on_its_channel_as_well():
 
 
 async def test_a_new_channel_has_retries_and_a_circuit_breaker():
-    store, settings, gateway = MemoryNotices(), MemoryNotificationSettings(), FakeSmsGateway(down=True)
+    store = MemoryNotices()
+    settings = MemoryNotificationSettings()
+    gateway = FakeSmsGateway(down=True)
     harness = await NotificationHarness(notices=store).begin()
     event = await harness.event()
     people = limits.BREAKER_FAILURES + 2

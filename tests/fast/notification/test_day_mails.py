@@ -262,10 +262,8 @@ async def test_day_refund_is_the_days_share_of_the_price_at_purchase():
 @pytest.mark.parametrize("actor", [Actor.REGISTRANT, Actor.ORGANIZER])
 async def test_cancelling_before_or_after_the_refund_job_gives_the_same_totals(actor, tickets):
     harness, event = await create_course(payment=PAY_BY_TRANSFER, refund_steps=HALF_REFUND_POLICY)
-    ada, bo = (
-        await register_and_pay(harness, event, "Ada", tickets),
-        await register_and_pay(harness, event, "Bo", tickets),
-    )
+    ada = await register_and_pay(harness, event, "Ada", tickets)
+    bo = await register_and_pay(harness, event, "Bo", tickets)
     await refund_day(harness, event, "day-2", ada)
     view = await harness.view(event)
     preview = preview_cancellation(
@@ -304,7 +302,8 @@ async def test_changing_ticket_type_before_or_after_the_refund_job_costs_the_sam
     for registration, name in (ada, "Ada"), (bo, "Bo"):
         await harness.submit(RecordPayment(registration.id, person_of(name), paid_minor), event)
     await refund_day(harness, event, "day-2", ada)
-    view, sums = await harness.view(event), []
+    view = await harness.view(event)
+    sums = []
     for registration in ada, bo:
         for ticket_type in new_ticket_types:
             move = Move(registration.id, registration.seats[0].number, ticket_type)
@@ -378,7 +377,8 @@ async def test_pending_refund_appears_in_the_cancellation_preview_but_not_in_lat
     await harness.submit(CancelDay("day-3"), event)
     ((_, _, body, _),) = await new_mails(harness)
     assert "€" not in body and "refund" not in body
-    view, now_ms = await harness.view(event), harness.clock.ms
+    view = await harness.view(event)
+    now_ms = harness.clock.ms
     preview = preview_cancellation(view, latest_version(harness, ada), {ada.seats[0].number}, now_ms, {})
     description = " ".join(describe_cancellation(preview, "EUR", "", Formatter("en", now_ms)))
     assert "no further refund" in description and "€25" in description

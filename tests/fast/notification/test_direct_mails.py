@@ -34,10 +34,8 @@ async def test_mail_queued_by_release_0_1_is_sent_to_the_ascii_domain():
     """Release 0.1 stored the address as it was typed."""
     content = msgspec.msgpack.encode(("me@straße.de", b"Subject: x\r\n\r\n"))
     payload = encrypt_secret(content, ENCRYPTION_KEY, b"n" * 12, "acme", AdminActionKind.DIRECT_MAIL)
-    notification_settings, action = (
-        MemoryNotificationSettings(),
-        AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1, payload=payload),
-    )
+    notification_settings = MemoryNotificationSettings()
+    action = AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1, payload=payload)
     notice = notice_for_direct_mail(
         replace(action, seq=await notification_settings.add_action(action)), "email"
     )
@@ -47,10 +45,8 @@ async def test_mail_queued_by_release_0_1_is_sent_to_the_ascii_domain():
 
 async def test_a_withdrawn_mail_is_suppressed_and_a_damaged_one_fails():
     """Revoking an invitation removes its queued mail, which must not show up as a failure."""
-    settings, action = (
-        MemoryNotificationSettings(),
-        AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1, payload=b"x" * 40),
-    )
+    settings = MemoryNotificationSettings()
+    action = AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1, payload=b"x" * 40)
     notice = notice_for_direct_mail(replace(action, seq=await settings.add_action(action)), "email")
     assert (
         await open_direct_mail(settings, ENCRYPTION_KEY, notice, "acme@example.org")

@@ -75,7 +75,9 @@ async def test_mail_is_sent_in_the_recipients_language_and_measured(harness):
     parsed = parse_mail(mail.content)
     assert parsed.message["subject"] == "Sie sind angemeldet: Herbsttagung & Messe"
     notice, status, attempts, _ = await harness.only_notice(jo)
-    assert (notice.id, status, attempts) == (mail.notice, NoticeStatus.ACCEPTED, 1)
+    assert notice.id == mail.notice
+    assert status == NoticeStatus.ACCEPTED
+    assert attempts == 1
     assert meters.outcomes == ["accepted"]
     assert meters.delays_s == [1.5]
 
@@ -211,7 +213,9 @@ async def test_notice_for_a_later_booking_date_is_suppressed_as_booked_together(
     await process.plan()
     await process.dispatch()
     _, status, _, detail = await harness.only_notice(ada)
-    assert (status, detail, harness.mails()) == (NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, [])
+    assert status == NoticeStatus.SUPPRESSED
+    assert detail == BOOKED_TOGETHER
+    assert harness.mails() == []
 
 
 async def test_undecryptable_payload_fails_only_its_own_notice(harness):
@@ -253,11 +257,9 @@ async def test_rendering_error_fails_only_its_own_notice_and_is_logged(harness, 
     with captured() as lines:
         await process.run()
     _, status, attempts, detail = await harness.only_notice(ada)
-    assert (status, attempts, detail) == (
-        NoticeStatus.DEAD,
-        0,
-        "no mail can be written: ZeroDivisionError",
-    )
+    assert status == NoticeStatus.DEAD
+    assert attempts == 0
+    assert detail == "no mail can be written: ZeroDivisionError"
     assert await notice_status(harness, bob) is NoticeStatus.ACCEPTED
     assert "rendering_failed" in [line["message"] for line in lines]
 
@@ -388,7 +390,8 @@ async def test_mail_is_rendered_again_if_a_guest_is_erased_during_preparation(ha
     process = harness.new_process()
     await process.plan()
     notice, *_ = await harness.only_notice(ada)
-    original_keys, reads = harness.vault.keys, list[int]()
+    original_keys = harness.vault.keys
+    reads = list[int]()
 
     async def keys(key_ids):
         loaded_keys = await original_keys(key_ids)
@@ -730,7 +733,8 @@ class SlowClaimNotices(MemoryNotices):
 
 async def test_notice_planned_during_a_claim_is_sent_without_waiting_for_a_poll(monkeypatch):
     monkeypatch.setattr(limits, "NOTICE_POLL_S", 60.0)
-    store, mailbox = SlowClaimNotices(), MemoryMailbox()
+    store = SlowClaimNotices()
+    mailbox = MemoryMailbox()
     harness = await NotificationHarness(notices=store, mailbox=mailbox).begin()
     event = await harness.event()
     process = harness.new_process()

@@ -246,11 +246,10 @@ async def test_venue_change_mail_to_an_unpaid_winner_has_both_venues_and_payment
 async def test_verified_entrants_get_mail_despite_a_manual_suppression_but_no_other(reason):
     """An organizer must not be able to hide a removal or a result. Cyd never verifies the address."""
     harness, event_id = await create_draw()
-    removed, _ = (
-        await enter_and_verify(harness, event_id, "Ada"),
-        await enter_and_verify(harness, event_id, "Bob"),
-    )
-    sent_before, stores = len(await new_mails(harness)), stores_of(harness.notices)
+    removed = await enter_and_verify(harness, event_id, "Ada")
+    _ = await enter_and_verify(harness, event_id, "Bob")
+    sent_before = len(await new_mails(harness))
+    stores = stores_of(harness.notices)
     for name in "Ada", "Bob", "Cyd":
         address = AddressHashes.from_secret(SIGNER.secret).of("org_1", address_of(name))
         await stores.notification_settings.suppress([Suppression("org_1", address, "*", reason, NOW_MS)])

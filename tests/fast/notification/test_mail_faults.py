@@ -82,7 +82,9 @@ async def test_unknown_outcome_is_not_retried_in_hold_mode():
         server.drop = ""
         await run_retries(harness, process)
         _, status, attempts, _ = await harness.only_notice(ada)
-        assert (status, attempts, len(server.accepted)) == (NoticeStatus.UNKNOWN, 1, 1)
+        assert status == NoticeStatus.UNKNOWN
+        assert attempts == 1
+        assert len(server.accepted) == 1
 
 
 async def test_suppression_added_after_planning_still_applies():

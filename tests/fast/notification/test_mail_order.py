@@ -55,7 +55,8 @@ async def test_a_held_mail_is_dropped_if_a_later_one_has_overtaken_it():
     The confirmation must not arrive after the cancellation.
     """
     harness = await NotificationHarness().begin()
-    event, process = await harness.event(), harness.new_process()
+    event = await harness.event()
+    process = harness.new_process()
     cancelled, kept = await harness.register(event), await harness.register(event, "Bo")
     await harness.publish()
     await process.plan()
@@ -75,7 +76,8 @@ async def test_a_held_mail_is_dropped_if_a_later_one_has_overtaken_it():
 
 async def plan_direct_mail_before_confirmation():
     """Plan a direct mail while the order's earlier confirmation is neither published nor planned."""
-    harness, actions = await NotificationHarness().begin(), MemoryNotificationSettings()
+    harness = await NotificationHarness().begin()
+    actions = MemoryNotificationSettings()
     process = harness.new_process(
         NotificationStores(
             actions, harness.notices, harness.notices, webhook_transport=None, secret_key=b"k" * 32

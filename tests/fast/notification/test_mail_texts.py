@@ -152,9 +152,8 @@ def test_confirmation_has_tickets_prices_total_and_calendar_invitation():
     person = replace_attendees(ADA, None, "Grace Hopper")
     parsed = render_notice(notice_data(NoticeKind.CONFIRMED, person))
     assert parsed.message["subject"] == "You are registered: Autumn Conference & Fair"
-    assert ("€49.00" in parsed.text, "€49.00" in parsed.visible_text) == (False, True), (
-        "only HTML has columns"
-    )
+    assert "€49.00" not in parsed.text, "only HTML has columns"
+    assert "€49.00" in parsed.visible_text, "only HTML has columns"
     for body in (parsed.text, parsed.visible_text):
         for expected in ("Standard", "€49", "Student", "€19.50", "Grace Hopper"):
             assert expected in body
@@ -303,10 +302,8 @@ def test_mail_identifies_a_moved_series_date_by_its_previous_time(language):
 )
 def test_cancelled_date_mail_says_that_the_visit_returns_to_the_pass(language, expected, unexpected):
     order = registration(visit=PassVisit("vis_1", "reg_card"))
-    recipient, mail_event = (
-        Person("Ada", "ada@example.org", language),
-        event(series=SeriesMembership("srs_1")),
-    )
+    recipient = Person("Ada", "ada@example.org", language)
+    mail_event = event(series=SeriesMembership("srs_1"))
     body = " ".join(
         render_notice(notice_data(NoticeKind.EVENT_CANCELLED, recipient, order, of=mail_event)).text.split()
     )
@@ -762,7 +759,8 @@ def test_an_online_event_has_its_time_zone_and_a_link():
 
 
 def test_year_is_shown_based_on_the_notice_date_despite_the_render_cache():
-    renderer, recent = Renderer(SENDER, SIGNER, TEXTS), notice_data(NoticeKind.CONFIRMED)
+    renderer = Renderer(SENDER, SIGNER, TEXTS)
+    recent = notice_data(NoticeKind.CONFIRMED)
     early = replace(recent, notice=replace(recent.notice, created_ms=NOW_MS - 200 * 24 * 3_600_000))
     assert "1 October 2027, 10:00" in render_notice(early, renderer).text
     assert render_notice(recent, renderer).raw == render_notice(recent).raw

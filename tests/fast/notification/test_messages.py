@@ -135,10 +135,8 @@ async def test_each_person_gets_a_message_once_in_their_language(harness):
 
 async def test_stopped_or_expired_message_is_suppressed(harness):
     ada = await harness.notifications.register(harness.event, "Ada")
-    stopped, expired = (
-        await harness.create_message(),
-        await harness.create_message(expires_ms=harness.notifications.clock.ms),
-    )
+    stopped = await harness.create_message()
+    expired = await harness.create_message(expires_ms=harness.notifications.clock.ms)
     for message_number in (stopped, expired):
         await harness.plan(message_number, {"Ada": ada.id})
     await harness.settings.forget_payload(stopped)

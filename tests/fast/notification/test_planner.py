@@ -285,7 +285,8 @@ async def test_a_guests_pending_mail_outlives_the_deletion_of_answers(harness, i
     facts = await harness.submit(
         Register(ADA, old_payloads["Ada"], ("std", "std"), form_version=1, guests=guests), event
     )
-    ada, process = facts[0].fact.registration, harness.new_process()
+    ada = facts[0].fact.registration
+    process = harness.new_process()
     await harness.publish()
     await process.plan()
     await harness.submit(RemoveAttendee(ada.id, ADA, new_payloads["Ada"]), event, actor=Actor.SYSTEM)

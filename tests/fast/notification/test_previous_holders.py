@@ -48,7 +48,8 @@ async def test_payer_is_notified_of_cancellation_refund_and_rebooking(way):
         assert (await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")).is_success
         assert "A date you paid for is cancelled" in await mail_to_ada(harness, ada_link)
         body = {"action": "return_money", "at_once": True}
-        path, headers = f"/v1/events/{harness.event}/actions", {"idempotency-key": new_idempotency_key()}
+        path = f"/v1/events/{harness.event}/actions"
+        headers = {"idempotency-key": new_idempotency_key()}
         assert (await harness.platform.organizer.post(path, json=body, headers=headers)).is_success
 
         async def is_owed():

@@ -126,7 +126,8 @@ async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeyp
     harness = await NotificationHarness(mailbox=mailbox).begin()
     event = await harness.event()
     await harness.publish()
-    polled, is_busy = asyncio.Event(), True
+    polled = asyncio.Event()
+    is_busy = True
 
     def requests_first() -> bool:
         polled.set()

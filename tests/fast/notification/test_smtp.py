@@ -334,7 +334,8 @@ async def test_lost_connection_gives_unknown_only_after_the_final_dot(step, sent
 async def test_tls_connection_lost_after_the_whole_message_gives_unknown(tmp_path, monkeypatch, implicit):
     server_tls, client_tls = certificate(tmp_path)
     security = Security.TLS if implicit else Security.STARTTLS
-    data_received, receive = asyncio.Event(), Conversation.data_received
+    data_received = asyncio.Event()
+    receive = Conversation.data_received
 
     def receive_and_signal(conversation: Conversation, data: bytes) -> None:
         receive(conversation, data)

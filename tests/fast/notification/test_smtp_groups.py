@@ -112,11 +112,9 @@ async def test_354_after_a_rejected_recipient_gets_an_empty_message():
 
     async with scripted_channel(script, connections=1) as channel:
         attempt = await channel.send(plain_mail())
-        assert (attempt.sent, attempt.detail, attempt.bounced) == (
-            SendOutcome.REFUSED,
-            "RCPT: 550 5.1.1",
-            True,
-        )
+        assert attempt.sent == SendOutcome.REFUSED
+        assert attempt.detail == "RCPT: 550 5.1.1"
+        assert attempt.bounced is True
         assert await channel.send(plain_mail()) == ACCEPTED
 
 

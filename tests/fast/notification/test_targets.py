@@ -274,7 +274,8 @@ async def test_fast_mail_relay_gets_larger_claims(latency_s: float, hold: bool, 
 
 
 async def test_failure_counts_of_two_workers_are_merged():
-    store, clock = MemoryNotices(), ManualClock()
+    store = MemoryNotices()
+    clock = ManualClock()
     webhooks = await WebhookHarness.build(lambda post: OK, endpoint())
     await webhooks.register(1)
     [hook] = await webhooks.hooks()

@@ -427,7 +427,8 @@ async def test_an_online_refund_is_announced_to_its_payer_alone(transfers_whole_
     harness = await NotificationHarness().begin()
     await harness.submit(AdoptRules(NEWEST_RULES))
     mailer = MailHarness(harness, await harness.event(CONFERENCE_SPEC))
-    order, payment = await mailer.register("Ada"), "pay_" + "1" * 32
+    order = await mailer.register("Ada")
+    payment = "pay_" + "1" * 32
     await mailer.mails()
     await mailer.submit(
         RecordPayment(
@@ -523,7 +524,8 @@ async def test_refund_mail_after_cancellation_links_to_the_order_instead_of_tick
 
 
 async def test_date_listed_in_a_booking_mail_gets_no_confirmation_but_later_mails(mailer):
-    harness, name = mailer.notifications, "Ada"
+    harness = mailer.notifications
+    name = "Ada"
     encrypted_person = await harness.encrypt_person(mailer.event, Person(name, address_of(name), listed=True))
     command = Register(
         person_of(name), encrypted_person, ("std",), form_version=1, payment=PaymentMethod.AT_DOOR

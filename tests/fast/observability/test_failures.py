@@ -307,7 +307,8 @@ async def get_readyz(failure: Failure) -> tuple[int, dict[str, Any]]:
         ready_checks={"reply_slot_held": lambda: not failure.no_reply_partition},
     )
     async with running_platform(settings) as platform:
-        gateway, clock = platform.service.foundation.submitter.gateway, ManualClock()
+        gateway = platform.service.foundation.submitter.gateway
+        clock = ManualClock()
         gateway.append_health.clock = clock
         gateway.append_health.record_check(problem)
         clock.ms += round(limits.APPENDS_FAIL_S * 1000)

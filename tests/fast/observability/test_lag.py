@@ -39,7 +39,9 @@ def test_stale_end_offset_does_not_affect_the_lag():
 
 @given(st.lists(st.tuples(st.integers(0, 3), st.integers(0, 4)), max_size=80))
 def test_lag_counts_from_the_first_sample_that_saw_the_command(steps):
-    lag, first_seen, decided = Lag(), [], 0
+    lag = Lag()
+    first_seen = []
+    decided = 0
     for now, (appended, done) in enumerate(steps):
         first_seen += [now] * appended
         decided = min(len(first_seen), decided + done)

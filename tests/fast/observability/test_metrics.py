@@ -257,7 +257,8 @@ def test_every_metric_group_is_exposed_by_some_process():
 
 
 def test_removed_engine_disappears_from_the_page():
-    metrics, up = Metrics(), {"log": True, "ledger": True}
+    metrics = Metrics()
+    up = {"log": True, "ledger": True}
     metrics.engines_up(lambda: up)
     assert value(metrics, "veltrix_engine_up", engine="ledger") == 1
     del up["ledger"]
@@ -265,7 +266,8 @@ def test_removed_engine_disappears_from_the_page():
 
 
 def test_failing_callback_keeps_its_last_value():
-    metrics, closed = Metrics(), [False]
+    metrics = Metrics()
+    closed = [False]
 
     def read() -> float:
         if closed[0]:

@@ -111,7 +111,8 @@ class Shop:
 
 @asynccontextmanager
 async def running_shop():
-    stripe, metrics = FaultyStripe(), Metrics()
+    stripe = FaultyStripe()
+    metrics = Metrics()
     provider = Stripe(stripe.url, metrics)
     with closing(stripe):
         async with running_platform(payment_providers={"stripe": provider}, meters=metrics) as platform:
@@ -278,7 +279,8 @@ async def test_a_refused_job_counts_as_failed_and_a_retried_one_as_stalled():
         raise Unavailable("the disk")
 
     async with running_shop() as shop:
-        runner, key = shop.platform.service.jobs, ApiKey("key_1", "acme", frozenset(), "", created_ms=0)
+        runner = shop.platform.service.jobs
+        key = ApiKey("key_1", "acme", frozenset(), "", created_ms=0)
         kinds = [JobKind(step.__name__, NoProgress, NoProgress, step) for step in (refuse, fail)]
         runner.register(*kinds)
         _, retried = [await runner.start(key, kind, NoProgress()) for kind in kinds]

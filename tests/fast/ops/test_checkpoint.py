@@ -24,7 +24,9 @@ TERM = Term(epoch=1, revision=1)
 
 async def replay_across_logs(recorded, lengths):
     """Process a recording in consecutive logs of these lengths, and return the last log and the ledger."""
-    ledger, partition, steps = MemoryLedger(), recorded.partition, iter(recorded.steps)
+    ledger = MemoryLedger()
+    partition = recorded.partition
+    steps = iter(recorded.steps)
     state = PartitionState(partition)
     for generation, length in enumerate(lengths):
         log = MemoryLog(partition + 1, topic_id=f"log-{generation}", generation=generation)

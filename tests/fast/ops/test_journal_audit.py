@@ -53,7 +53,8 @@ async def problems_with(sale, documents):
 async def test_a_fact_without_its_entry_is_found():
     sale, registration = paid_sale()
     sale.ledger.all[-1].fact.entries = ()
-    problems, report = await audit_problems(sale.ledger), AuditReport()
+    problems = await audit_problems(sale.ledger)
+    report = AuditReport()
     assert problems == [f"the rows of {registration} do not add up to its account"]
     report.add_journal(JournalReport(problems=problems))
     assert not report.passed

@@ -34,7 +34,8 @@ async def test_erased_and_expired_keys_are_neither_lost_nor_recoverable():
     The invoice's key is destroyed later, as if it had expired.
     """
     async with invoicing_platform() as (platform, event):
-        ada, audit = await register_with_invoice(platform, event, "Ada"), vault_audit(platform)
+        ada = await register_with_invoice(platform, event, "Ada")
+        audit = vault_audit(platform)
         backup = deepcopy(platform.vault)
         assert await audit.run() == VaultReport(decrypted=2)
         await erase(platform, event, "ada@example.org")
@@ -50,7 +51,8 @@ async def test_lost_keys_are_listed_and_only_those_of_retained_invoices_are_reco
     async with invoicing_platform() as (platform, event):
         await register_buyer(platform, event, "Ada")
         await erase(platform, event, "ada@example.org")  # does not excuse the loss of her later data
-        ada, audit = await register_with_invoice(platform, event, "Ada"), vault_audit(platform)
+        ada = await register_with_invoice(platform, event, "Ada")
+        audit = vault_audit(platform)
         [invoice], backup = ada.invoices, deepcopy(platform.vault)
         await platform.vault.destroy([ada.box.key_id, invoice.box.key_id])
         assert (await audit.run()).losses == [

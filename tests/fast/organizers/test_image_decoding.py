@@ -90,10 +90,12 @@ def test_cmyk_is_converted_with_its_profile(image_format):
 @pytest.mark.parametrize("image_format", ["JPEG", "PNG", "WEBP", "AVIF", "TIFF"])
 @pytest.mark.parametrize("orientation", range(1, 9))
 def test_every_orientation_is_applied_once(image_format, orientation):
-    photo, exif = Image.new("L", (64, 32), 255), Image.Exif()
+    photo = Image.new("L", (64, 32), 255)
+    exif = Image.Exif()
     photo.paste(0, (0, 0, 16, 16))
     exif[0x0112] = photo.getexif()[0x0112] = orientation  # the Orientation tag
-    picture, expected = reencode(image_bytes(photo, image_format, exif=exif)), ImageOps.exif_transpose(photo)
+    picture = reencode(image_bytes(photo, image_format, exif=exif))
+    expected = ImageOps.exif_transpose(photo)
     assert picture.size == expected.size
     for corner in ((4, 4), (-4, 4), (4, -4), (-4, -4)):
         assert picture.getpixel(corner)[0] == pytest.approx(expected.getpixel(corner), abs=20)

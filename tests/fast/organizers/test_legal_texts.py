@@ -18,7 +18,8 @@ LEGAL_TEXTS_PATH = "/v1/legal-texts"
 async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
     """The text is Markdown without HTML. It must survive a client that reads and saves the branding."""
     async with mail_account_harness(tmp_path) as harness:
-        platform, event = harness.platform, await harness.platform.open_event()
+        platform = harness.platform
+        event = await harness.platform.open_event()
         typed = {
             "imprint": {"text": "# Us\n\n**Pottery** <script>x</script>"},
             "terms": {"url": "https://a.example/t"},
@@ -62,7 +63,8 @@ async def test_invalid_or_overlong_legal_text_is_refused():
 async def test_branding_and_invoice_details_share_contact_and_address():
     """A brand name or public address that differs from the invoice details is kept."""
     async with running_platform() as platform:
-        client, seller = platform.organizer, SELLER | {"email": "one@example.org"}
+        client = platform.organizer
+        seller = SELLER | {"email": "one@example.org"}
 
         async def public_details() -> tuple[str, str, str]:
             branding = await platform.service.foundation.stores.brandings.find("acme")

@@ -30,7 +30,8 @@ from veltrix.ports.payment_provider import ProviderAccount
 @pytest.fixture
 async def network(tmp_path, monkeypatch):
     """A TLS server with a private authority, and a proxy that refuses the addresses in `refused`."""
-    authority, tls = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority = Authority(tmp_path)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(*authority.issue("server", "hooks.example"))
     monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
     state = SimpleNamespace(requests=[], tunnels=[], refused=())
@@ -77,7 +78,8 @@ async def test_payments_webhooks_alerts_and_sign_in_take_the_same_route(
         **({"OUTBOUND_PROXY": network.proxy} if has_proxy else {}),
     }
     config = load(environ={f"VELTRIX_{name}": value for name, value in settings.items()}).config
-    stripe, poster = payment_providers_of(config)["stripe"], poster_of(config)
+    stripe = payment_providers_of(config)["stripe"]
+    poster = poster_of(config)
     await stripe.balances(ProviderAccount("key"))
     await poster._client.request("POST", url, {}, b"")
     await send_heartbeat(config)

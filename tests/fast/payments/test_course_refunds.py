@@ -25,7 +25,8 @@ COURSE = {
 
 async def _open_cancel_dialog(shop):
     """Open the console's dialog for cancelling the event, and return the session."""
-    owner, path = await member(shop), f"/console/events/{shop.event}"
+    owner = await member(shop)
+    path = f"/console/events/{shop.event}"
     await owner.open(path)
     owner.page = await owner.client.post(
         path, data={"csrf": owner.hidden_fields()["csrf"], "action": "cancel"}

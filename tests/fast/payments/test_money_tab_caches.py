@@ -29,7 +29,8 @@ STALE_CACHES = {
 @asynccontextmanager
 async def without_caches():
     """Read directly from the ledger and the journal, leaving the caches untouched."""
-    new_indexes, updated_index = {}, PeopleIndex._updated_index
+    new_indexes = {}
+    updated_index = PeopleIndex._updated_index
 
     def from_new_index(index, event):
         return updated_index(new_indexes.setdefault(index, PeopleIndex(index._queries, index._vault)), event)
@@ -57,7 +58,8 @@ async def read_money_tab(player: Player, event: str) -> dict:
 
 def play_and_compare(seed: int):
     """Return the story, and each of its Money tabs with and without caches."""
-    tabs, observe = [], Player.refresh_snapshot
+    tabs = []
+    observe = Player.refresh_snapshot
 
     async def observe_money_tabs(player):
         snapshot = await observe(player)

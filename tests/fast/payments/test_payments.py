@@ -44,11 +44,9 @@ async def test_full_payment_confirms_and_overpayment_is_owed_back():
         sums = (await platform.organizer.get(f"/v1/events/{registration['event']}/summary")).json()[
             "payments"
         ]
-        assert (sums["paid_minor"], sums["received"], sums["returned_minor"]) == (
-            2500,
-            {"by_hand": 3000},
-            500,
-        )
+        assert sums["paid_minor"] == 2500
+        assert sums["received"] == {"by_hand": 3000}
+        assert sums["returned_minor"] == 500
         listed = (await platform.organizer.get(f"/v1/events/{registration['event']}/payments")).json()[
             "items"
         ]
@@ -70,26 +68,23 @@ async def test_pay_at_door_and_free_orders_are_confirmed_immediately():
         created = (
             await platform.register(event, order_body("Bo", category="free", payment="transfer"))
         ).json()
-        assert (created["registration"]["status"], created["registration"]["payment"]["due_minor"]) == (
-            "confirmed",
-            0,
-        )
+        assert created["registration"]["status"] == "confirmed"
+        assert created["registration"]["payment"]["due_minor"] == 0
 
 
 async def test_statement_is_matched_by_mangled_references_and_recorded_once():
     async with running_platform() as platform:
         event = await platform.open_event(**TRANSFER_PAYMENT)
-        ada, bo = (
-            await order_by_transfer(platform, event, "Ada"),
-            await order_by_transfer(platform, event, "Bo", seats=2),
-        )
+        ada = await order_by_transfer(platform, event, "Ada")
+        bo = await order_by_transfer(platform, event, "Bo", seats=2)
         broken = bo["payment"]["reference"].lower().replace("-", " ")
         text = GERMAN_STATEMENT.format(
             first=ada["payment"]["reference"],
             second=bo["payment"]["reference"],
             broken=f"{broken[:4]} {broken[4:]}",
         )
-        path, headers = f"/v1/events/{event}/payments", {"content-type": "text/csv"}
+        path = f"/v1/events/{event}/payments"
+        headers = {"content-type": "text/csv"}
 
         async def results(query=""):
             response = await platform.organizer.post(

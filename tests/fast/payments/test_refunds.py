@@ -242,7 +242,8 @@ async def test_failed_refund_stays_listed_until_returned_in_another_way():
     async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         registration, link, payment = await buy_online(platform, provider, event)
         payments = platform.service.features.online_payments
-        submit, webhooks = payments.refunds._submit, []
+        submit = payments.refunds._submit
+        webhooks = []
 
         async def submit_with_webhook(record, command, part):
             settled = await submit(record, command, part)
@@ -311,7 +312,8 @@ async def test_refund_is_scheduled_even_if_the_fact_listener_misses_it(cause):
             return (await records.get("acme", payment)).document.due_ms > platform.clock.now_ms() + 3_600_000
 
         await eventually(is_idle)
-        follower, learn = platform.service._facts, platform.service.features.online_payments.on_fact
+        follower = platform.service._facts
+        learn = platform.service.features.online_payments.on_fact
         assert learn in follower._on_fact
         follower._on_fact = [listener for listener in follower._on_fact if listener != learn]
         if cause == "given back":

@@ -155,7 +155,8 @@ async def test_releasing_one_suspicious_group_notifies_it_and_spares_others():
 async def test_count_of_refused_orders_survives_a_restart():
     """Without a mail server, orders beyond the allowance are refused."""
     async with running_console(NO_MAIL) as (platform, _, sign_in):
-        event, member = await platform.open_event(**SIXTEEN_SEATS), await sign_in()
+        event = await platform.open_event(**SIXTEEN_SEATS)
+        member = await sign_in()
         for name in ("Ada", "Bo"):
             await order(platform, event, name)
         await platform.stop_processing()
@@ -181,7 +182,8 @@ async def order_as_class(harness, method):
 async def test_orders_asked_to_confirm_expire_unless_confirmed(method, status, days):
     """Buyers have one day, or four if they pay by bank transfer."""
     async with inviting_organizer(**TWENTY_SEATS) as harness:
-        platform, body = harness.platform, await order_as_class(harness, method)
+        platform = harness.platform
+        body = await order_as_class(harness, method)
         await harness.wait_for_job(
             (await platform.organizer.post(f"{harness.event_path}/actions", json=body)).json()["id"]
         )
@@ -200,7 +202,8 @@ async def test_orders_asked_to_confirm_expire_unless_confirmed(method, status, d
 async def test_a_buyer_who_has_transferred_is_warned_and_keeps_the_order():
     """The page still shows the account, and money that was sent before a weekend arrives in time."""
     async with inviting_organizer(**TWENTY_SEATS) as harness:
-        platform, body = harness.platform, await order_as_class(harness, "transfer")
+        platform = harness.platform
+        body = await order_as_class(harness, "transfer")
         await harness.wait_for_job(
             (await platform.organizer.post(f"{harness.event_path}/actions", json=body)).json()["id"]
         )
@@ -222,14 +225,16 @@ async def test_a_wrong_code_is_pointed_out():
         responses = [
             await order(harness.platform, harness.event, name, payment="transfer") for name in ("Ada", "Bo")
         ]
-        path, public = f"/r/{responses[1].json()['link']}", harness.platform.public
+        path = f"/r/{responses[1].json()['link']}"
+        public = harness.platform.public
         assert "link in the latest e-mail" in (await public.get(f"{path}?code=wrong")).text
         assert "link in the latest e-mail" not in (await public.get(path)).text
 
 
 async def test_console_marks_unconfirmed_orders_and_offers_to_request_confirmation():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**TWENTY_SEATS), await sign_in()
+        event = await platform.open_event(**TWENTY_SEATS)
+        member = await sign_in()
         for number in range(7):
             await order(platform, event, f"S{number}", seats=1, payment="transfer")
         people = f"/console/events/{event}/people"
@@ -244,7 +249,8 @@ async def test_console_marks_unconfirmed_orders_and_offers_to_request_confirmati
 async def test_requesting_confirmation_needs_a_mail_account_and_an_organizer():
     async with running_console(NO_MAIL) as (platform, _, _):
         created = (await order(platform, await platform.open_event(**TWENTY_SEATS), "Ada")).json()
-        body, path = {"unless_confirmed": True}, f"/v1/registrations/{created['registration']['id']}/cancel"
+        body = {"unless_confirmed": True}
+        path = f"/v1/registrations/{created['registration']['id']}/cancel"
         assert result(await platform.organizer.post(path, json=body)) == "no_mail_account"
         assert (
             result(await post(platform, f"/v1/registrations/{created['link']}/cancel", body))

@@ -130,7 +130,8 @@ async def test_organizer_keeps_or_refunds_the_price_difference(action, expected,
         event = await open_event(platform)
         ada, link = await create_order(platform, event, category="vip")
         await post_action(platform, link, "move", seat=1, category="kid")
-        owner, path = await sign_in(), f"/console/events/{event}/people/{ada}"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people/{ada}"
         text = await owner.open(path)
         assert "Refund €50, or keep it?" in text
         assert "Grant refund" in text
@@ -158,7 +159,9 @@ async def test_a_transferred_ticket_takes_only_its_own_money():
         rows = await get_items(platform, f"/v1/events/{event}/payments")
         assert [(row["name"], row["amount_minor"]) for row in rows] == [("Ada", 8000)]
         (money,) = (await get_registration(platform, people[1]["id"]))["payment"]["money"]
-        assert (money["id"], money["amount_minor"], money["paid_by"]["name"]) == (rows[0]["id"], 4000, "Ada")
+        assert money["id"] == rows[0]["id"]
+        assert money["amount_minor"] == 4000
+        assert money["paid_by"]["name"] == "Ada"
 
 
 async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():

@@ -89,7 +89,8 @@ async def test_network_hash_differs_by_event_and_honours_only_trusted_proxies():
         origins = [(await platform.ledger.registration(registration_id)).origin for registration_id in ids]
         assert origins[0].network != origins[1].network
         assert origins[0].mailbox != origins[1].mailbox
-        path, header = f"/v1/events/{events[0]}/registrations", {"x-forwarded-for": "198.51.100.1"}
+        path = f"/v1/events/{events[0]}/registrations"
+        header = {"x-forwarded-for": "198.51.100.1"}
         assert result(await post(platform, path, order_body("Bo", 4), **header)) == "network_unpaid"
         assert result(await post(platform, path, order_body("Bo", 4), "10.0.0.1", **header)) == "accepted"
 
@@ -165,10 +166,8 @@ async def test_bookings_and_rebooking_count_at_each_date():
 async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names, orders):
     """Orders are grouped by network, or by mailbox if the event has no limit."""
     async with running_console() as (platform, _, sign_in):
-        event, member = (
-            await platform.open_event(**UNPAID_LIMIT_EVENT | {"unpaid_limit": limit}),
-            await sign_in(),
-        )
+        event = await platform.open_event(**UNPAID_LIMIT_EVENT | {"unpaid_limit": limit})
+        member = await sign_in()
         honest = await order(platform, event, "Ada", "198.51.100.1")
         assert "suspicious" not in await member.open(f"/console/events/{event}")
         held = [await order(platform, event, names.format(n)) for n in range(orders)]
@@ -234,7 +233,9 @@ async def test_reloading_the_return_page_asks_the_provider_once(monkeypatch):
     """The requests share one poll, and a payment after it is still seen on return."""
     async with online_shop() as (platform, provider, event):
         _, link = await create_held_order(platform, event)
-        payment, polls, look = (await start_online_payment(platform, link))["id"], [], provider.look
+        payment = (await start_online_payment(platform, link))["id"]
+        polls = []
+        look = provider.look
         may_respond = asyncio.Event()
 
         async def slow_look(*arguments):
@@ -242,7 +243,8 @@ async def test_reloading_the_return_page_asks_the_provider_once(monkeypatch):
             await may_respond.wait()
             return await look(*arguments)
 
-        arrived, poll = asyncio.Queue(), RequestedPolls.poll
+        arrived = asyncio.Queue()
+        poll = RequestedPolls.poll
 
         async def counted_poll(*arguments):
             arrived.put_nowait(None)

@@ -19,7 +19,8 @@ CALM, ORDER_RUSH, PAGE_VIEW_RUSH = (3, 0.05), (500, 0.0), (0, 0.9)
 
 def activity_reader(*samples):
     """Return a reader that reports one (commands, CPU seconds) sample per call, and then `CALM`."""
-    totals, upcoming = [Activity(at_s=0, commands=0, cpu_s=0)], [(0, 0), *samples]
+    totals = [Activity(at_s=0, commands=0, cpu_s=0)]
+    upcoming = [(0, 0), *samples]
 
     async def read():
         commands, cpu_s = upcoming.pop(0) if upcoming else CALM

@@ -149,10 +149,8 @@ def test_visits_that_have_begun_go_before_new_ones(typing_s, sold_out_s, answere
 @pytest.mark.parametrize(("events", "partitions", "expected_s"), [(1, 12, 10), (11, 12, 14), (11, 1, 10)])
 def test_partitions_split_the_batches(events, partitions, expected_s):
     """Eleven partitions need ten extra batches for every 50 orders."""
-    situation, costs = (
-        Situation(people=10_000, seats=10**6, events=events),
-        costs_with_only(free_order=Cost(0.001), batch=Cost(0.002)),
-    )
+    situation = Situation(people=10_000, seats=10**6, events=events)
+    costs = costs_with_only(free_order=Cost(0.001), batch=Cost(0.002))
     outcome = simulate(situation, replace(EIGHT_CORES_NO_TLS, partitions=partitions), costs)
     assert outcome.all_answered_s == pytest.approx(expected_s)
 
@@ -161,10 +159,8 @@ def test_partitions_split_the_batches(events, partitions, expected_s):
 def test_all_deciders_share_one_database(events, expected_s):
     """The database has four cores, and one event uses only one of them."""
     cluster = replace(EIGHT_CORES_NO_TLS, is_cluster=True, cores=1_000, deciders=100)
-    situation, costs = (
-        Situation(people=100_000, seats=10**6, events=events),
-        costs_with_only(stored_order=Cost(database_s=0.001)),
-    )
+    situation = Situation(people=100_000, seats=10**6, events=events)
+    costs = costs_with_only(stored_order=Cost(database_s=0.001))
     assert simulate(situation, cluster, costs).all_answered_s == pytest.approx(expected_s)
 
 
@@ -213,10 +209,8 @@ def test_time_of_one_busy_process_is_orders_times_cost():
 
 
 def test_more_deciders_help_only_with_several_events():
-    costs, cluster = (
-        costs_with_only(free_order=Cost(decider_s=0.001)),
-        replace(EIGHT_CORES_NO_TLS, is_cluster=True, deciders=4),
-    )
+    costs = costs_with_only(free_order=Cost(decider_s=0.001))
+    cluster = replace(EIGHT_CORES_NO_TLS, is_cluster=True, deciders=4)
     times_s = [
         simulate(Situation(people=12_000, seats=10**6, events=events), cluster, costs).all_answered_s
         for events in (1, 2, 4, 6)
@@ -233,7 +227,8 @@ def test_latecomers_read_sold_out_and_do_not_order():
 
 def test_pages_do_not_wait_for_the_decider():
     """The seats last for 10 s, in which 2,000 people get the form and order."""
-    order, situation = Cost(decider_s=0.01), Situation(people=4_000, seats=2_000, arrival=Arrival(20))
+    order = Cost(decider_s=0.01)
+    situation = Situation(people=4_000, seats=2_000, arrival=Arrival(20))
     outcome = simulate(situation, EIGHT_CORES_NO_TLS, costs_with_only(free_order=order, refusal=order * 2))
     assert outcome.sold_out_s == pytest.approx(10)
     assert 26 - 1e-6 <= outcome.all_answered_s <= 30  # arrivals in second 10 may see "sold out"
@@ -241,10 +236,8 @@ def test_pages_do_not_wait_for_the_decider():
 
 def test_payments_and_mails_keep_to_their_limits():
     """There are 1,000 orders, and each mail follows its payment."""
-    situation, setup = (
-        Situation(people=1_000, seats=2_000),
-        replace(EIGHT_CORES_NO_TLS, mails_per_s=2, payments_per_s=10),
-    )
+    situation = Situation(people=1_000, seats=2_000)
+    setup = replace(EIGHT_CORES_NO_TLS, mails_per_s=2, payments_per_s=10)
     online = replace(situation, payment=Payment.ONLINE)
     free, paid = (simulate(sale, setup, costs_with_only()) for sale in (situation, online))
     assert (free.paid_s, free.mailed_s) == (None, pytest.approx(500))
@@ -270,10 +263,8 @@ def test_invalid_situation_raises_with_the_field_name(invalid):
 
 def test_only_a_very_slow_disk_limits_payments():
     """Payments share their commits, so the provider stays the limit until all workers wait for the disk."""
-    sale, setup = (
-        Situation(people=1_000, seats=2_000, payment=Payment.ONLINE),
-        replace(EIGHT_CORES_NO_TLS, http_processes=1),
-    )
+    sale = Situation(people=1_000, seats=2_000, payment=Payment.ONLINE)
+    setup = replace(EIGHT_CORES_NO_TLS, http_processes=1)
     fast, network, slow = (
         simulate(sale, setup, costs_with_only(fsync_s=fsync_s)).paid_s for fsync_s in (0, 0.01, 2)
     )

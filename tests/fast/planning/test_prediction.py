@@ -187,7 +187,8 @@ def test_the_pattern_of_an_earlier_sale_is_that_of_its_busiest_hour():
 
 
 async def test_latest_calibration_is_loaded_and_an_unknown_format_is_ignored():
-    documents, newer = MemoryDocuments(), replace(CALIBRATION, machine="another")
+    documents = MemoryDocuments()
+    newer = replace(CALIBRATION, machine="another")
     assert await load_calibration(documents) is None
     for calibration in (CALIBRATION, newer):
         await save_calibration(documents, calibration)

@@ -115,7 +115,8 @@ async def test_badges_follow_the_design_and_are_sorted_by_last_name():
         for name in ("Ludwig van Beethoven", "Zoë Adler", "Wolf, Sarah"):
             contact = {"name": name, "email": f"{name[:2]}@example.org".replace("ë", "e")}
             await platform.register(event, order_body() | {"contact": contact})
-        path, design = f"/v1/events/{event}/print-design", {"labels": "L7160", "question": "company"}
+        path = f"/v1/events/{event}/print-design"
+        design = {"labels": "L7160", "question": "company"}
         saved = await platform.organizer.put(path, json={"badges": design | {"colours": {"std": "#c2410c"}}})
         assert saved.status_code == 200, saved.text
         (page,) = pages_of(await platform.organizer.get(f"/v1/events/{event}/badges"))

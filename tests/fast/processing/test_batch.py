@@ -53,7 +53,8 @@ async def test_ledger_is_independent_of_batch_and_cache_sizes(seed: int, sizes: 
 @given(seed=seeds, sizes=sizes)
 async def test_batch_decisions_match_a_fully_loaded_partition(seed: int, sizes: list[int]):
     records = random_log(Random(seed), length=60)
-    replay, partition = Replay(), Partition()
+    replay = Replay()
+    partition = Partition()
     outcomes = [outcome for batch in split_batches(records, sizes) for outcome in await replay.decide(batch)]
     decisions = iter(decision for outcome in outcomes for decision in outcome.changes.decisions)
     for entry in (entry for log_record in records for entry in read_entries([log_record])):
@@ -85,11 +86,9 @@ async def test_duplicate_within_a_batch_refers_to_the_original(partition: Partit
     values = [*partition.log, (envelope, NOW_MS), (replace(envelope, fingerprint="other"), NOW_MS)]
     [outcome] = await Replay().decide(records_of(values))
     first, again, other = outcome.changes.decisions[2:]
-    assert (first.outcome, again.outcome, other.outcome) == (
-        Outcome.ACCEPTED,
-        Outcome.DUPLICATE,
-        Outcome.KEY_REUSED,
-    )
+    assert first.outcome == Outcome.ACCEPTED
+    assert again.outcome == Outcome.DUPLICATE
+    assert other.outcome == Outcome.KEY_REUSED
     assert (again.original, other.original) == (2, 2)
     assert len(outcome.changes.facts) == 3
 
@@ -181,7 +180,8 @@ async def test_replay_with_the_quarantine_list_makes_the_same_ledger(
     for person in ("ann", "bob", "cyd"):
         partition.register(event, person=person)
     partition.judge(partition.log[3][0])  # bob tries again
-    records, quarantined = submitted_records(partition), {3: "ZeroDivisionError: a defect"}
+    records = submitted_records(partition)
+    quarantined = {3: "ZeroDivisionError: a defect"}
     make_decision_raise(monkeypatch, "bob")
     live = Replay(quarantined)
     for log_record in records:
@@ -191,7 +191,8 @@ async def test_replay_with_the_quarantine_list_makes_the_same_ledger(
     assert rows == await replayed(records, [len(records)], quarantined)
     assert rows == await replayed(records, [2, 2, 2], await live.ledger.quarantined(0))
     decisions = [(await live.ledger.decision(envelope.id)) for envelope, _ in partition.log]
-    outcome, ledger = decisions[3], live.ledger
+    outcome = decisions[3]
+    ledger = live.ledger
     assert outcome is not None
     assert (outcome[0].outcome, outcome[0].detail) == (Outcome.QUARANTINED, quarantined[3])
     assert outcome[0].key_id is not None

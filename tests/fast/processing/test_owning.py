@@ -58,7 +58,8 @@ async def test_failed_acquisition_is_retried() -> None:
     """Even an invalid record advances the ledger's offset, which shows that the partition is being
     processed.
     """
-    log, coordinator = MemoryLog(), FlakyCoordinator()
+    log = MemoryLog()
+    coordinator = FlakyCoordinator()
     processing = memory_service(log, coordinator)
     await processing.start()
     await coordinator.failed.wait()

@@ -148,7 +148,8 @@ async def test_ledger_stores_a_bounded_number_of_publication_times(
     harness = ProcessingHarness()
     processor = await decide_registrations(harness)
     began_ms = harness.clock.ms
-    publish, relayed = harness.feed.publish, harness.ledger.relayed
+    publish = harness.feed.publish
+    relayed = harness.ledger.relayed
 
     async def publish_slowly(*arguments: Any) -> None:
         await publish(*arguments)
@@ -252,7 +253,8 @@ async def test_erasure_is_published_only_after_the_vault_recovers():
     harness = ProcessingHarness()
 
     def fail_three_times(harness: ProcessingHarness, _: Relay) -> None:
-        original, failures_left = harness.vault.destroy, [3]
+        original = harness.vault.destroy
+        failures_left = [3]
 
         async def destroy(key_ids: Any) -> None:
             if failures_left[0]:

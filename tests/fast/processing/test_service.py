@@ -113,7 +113,9 @@ async def test_concurrent_stops_both_return():
 async def test_stop_during_takeover_decides_nothing(monkeypatch: pytest.MonkeyPatch):
     harness = ProcessingHarness()
     await append_registrations(harness)
-    entered, proceed, original = asyncio.Event(), asyncio.Event(), harness.ledger.take_over
+    entered = asyncio.Event()
+    proceed = asyncio.Event()
+    original = harness.ledger.take_over
 
     async def slow_take_over(*arguments: Any) -> Any:
         entered.set()
@@ -269,10 +271,8 @@ async def test_transient_mismatch_is_cleared_while_another_process_owns_the_part
     await service.start()
     await harness.wait_until_decided(await append_registrations(harness))
     await stop_promptly(service)
-    bounds, stale = (
-        harness.log.bounds,
-        MemoryLog(1, topic_id=harness.log.identity.topic_id, clock=harness.clock),
-    )
+    bounds = harness.log.bounds
+    stale = MemoryLog(1, topic_id=harness.log.identity.topic_id, clock=harness.clock)
     reconnected = harness.service(MemoryCoordinator(harness.cluster), log=stale, ticks=False)
     await reconnected.start()
     await harness.metrics.until(lambda: bool(reconnected.failed))
@@ -494,7 +494,9 @@ async def test_drained_waits_for_the_end_of_the_log():
 
 
 async def test_service_reports_the_usage_of_the_fullest_relay_buffer(monkeypatch: pytest.MonkeyPatch):
-    harness, publishing, proceed = ProcessingHarness(partitions=2), asyncio.Event(), asyncio.Event()
+    harness = ProcessingHarness(partitions=2)
+    publishing = asyncio.Event()
+    proceed = asyncio.Event()
     original = harness.feed.publish
 
     async def publish(partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:

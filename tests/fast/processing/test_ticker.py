@@ -259,7 +259,9 @@ async def test_due_commands_are_appended_concurrently(monkeypatch: pytest.Monkey
         return dues
 
     monkeypatch.setattr(harness.ledger, "due", due)
-    waiting, all_started, original = [0], asyncio.Event(), harness.log.append
+    waiting = [0]
+    all_started = asyncio.Event()
+    original = harness.log.append
 
     async def append(partition: int, record: object) -> object:
         waiting[0] += 1
@@ -415,7 +417,8 @@ async def test_sweep_destroys_only_the_keys_of_old_refusals(monkeypatch: pytest.
 
 async def test_a_standby_ticker_extends_a_hold_once_after_an_outage(monkeypatch):
     """The outage has cost the active ticker its grant, so its successor must have noticed the outage too."""
-    database, harness = FailingDatabase(monkeypatch), ProcessingHarness()
+    database = FailingDatabase(monkeypatch)
+    harness = ProcessingHarness()
     await create_hold(harness)
     _, offset = await harness.log.bounds(0)
     monkeypatch.setattr(harness.coordinator, "acquire", lambda _: asyncio.Event().wait())

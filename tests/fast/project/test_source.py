@@ -83,10 +83,12 @@ def findings_by_rule(pytestconfig: pytest.Config) -> Mapping[str, list[str]]:
     """
     checker_source = b"".join(Path(module).read_bytes() for module in (__file__, rules.__file__))
     checker_hash = blake2b(checker_source)
-    old_cache, new_cache = pytestconfig.cache.get("veltrix/project", {}), {}
+    old_cache = pytestconfig.cache.get("veltrix/project", {})
+    new_cache = {}
     findings = defaultdict(list)
     for path in python_files("src", "benchmarks", "tests"):
-        name, digest = below_root(path), checker_hash.copy()
+        name = below_root(path)
+        digest = checker_hash.copy()
         digest.update(path.read_bytes())
         cached = old_cache.get(name)
         if cached is None or cached[0] != digest.hexdigest():

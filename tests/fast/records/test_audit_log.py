@@ -11,7 +11,8 @@ from veltrix.ports.errors import Unavailable
 
 async def audit_entries(platform, **query):
     """Return the entries that match a query, from all pages."""
-    entries, cursor = [], ""
+    entries = []
+    cursor = ""
     while cursor is not None:
         params = query | ({"cursor": cursor} if cursor else {})
         body = (await platform.organizer.get("/v1/audit-log", params=params)).json()
@@ -82,7 +83,8 @@ async def test_entries_name_the_member_and_are_hidden_from_readers_and_other_org
 
 async def test_newest_entries_are_buffered_during_a_store_outage_and_stored_once(monkeypatch):
     async with running_platform() as platform:
-        log, add = platform.service.foundation.audit_log, platform.documents.add
+        log = platform.service.foundation.audit_log
+        add = platform.documents.add
         await log.flush()
 
         async def add_then_fail(documents):

@@ -59,7 +59,8 @@ async def test_a_second_refund_under_one_key_is_refused():
 async def test_bookings_and_series_of_the_last_release_are_found_by_their_keys():
     """Booking and series ids are derived from the idempotency key alone."""
     async with simulated_platform() as platform:
-        events, key = await open_dates(platform, [5, 5, 5]), new_idempotency_key()
+        events = await open_dates(platform, [5, 5, 5])
+        key = new_idempotency_key()
         series = {"event": events[2], "rule": "FREQ=WEEKLY;COUNT=2"}
         booked = (await book(platform, booking_body(events[:2]), key)).json()["id"]
         created = (
@@ -77,7 +78,8 @@ async def test_bookings_and_series_of_the_last_release_are_found_by_their_keys()
 async def test_a_concurrent_repetition_waits_for_the_first_request():
     """A retry that waits too long gets a 503, even if the first request outlasts its lease."""
     async with simulated_platform() as platform:
-        add, calls = platform.access.add, []
+        add = platform.access.add
+        calls = []
 
         async def add_slowly(key):
             calls.append(key)
@@ -170,7 +172,8 @@ async def test_idempotency_key_is_scoped_to_its_caller():
         event = await platform.open_event()
         for name in "Ada", "Bo":
             link = (await platform.register(event, order_body(name))).json()["link"]
-            path, body = f"/v1/registrations/{link}/address", {"email": f"{name}@example.net"}
+            path = f"/v1/registrations/{link}/address"
+            body = {"email": f"{name}@example.net"}
             assert outcome(await platform.public.post(path, json=body, headers=IDEMPOTENCY_HEADER)) == (
                 204,
                 "",

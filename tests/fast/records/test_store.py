@@ -23,7 +23,8 @@ async def test_the_latest_records_are_read_in_bounded_pages(monkeypatch):
                     for subject in subjects
                 )
             )
-        sizes, read = [], platform.documents.latest
+        sizes = []
+        read = platform.documents.latest
         monkeypatch.setattr(
             platform.documents, "latest", lambda *args: sizes.append(len(args[2])) or read(*args)
         )

@@ -85,7 +85,8 @@ async def test_search_is_paginated_in_arrival_order(platform: Platform):
         (await platform.register(event, party(GINA, name=name))).json()["registration"]["id"]
         for name in ("Ada", "Eve", "Ida")
     ]
-    listed_ids, query = [], {"email": GINA["email"], "limit": "2"}
+    listed_ids = []
+    query = {"email": GINA["email"], "limit": "2"}
     while True:
         response = await platform.organizer.get(f"/v1/events/{event}/registrations", params=query)
         listed_ids += [row["id"] for row in response.json()["items"]]
@@ -101,10 +102,8 @@ async def test_guests_export_has_no_data_of_others(platform: Platform):
     export = await export_person(platform, GINA["email"])
     [event_data] = export["events"]
     [ticket] = event_data["seats"]
-    assert (ticket["number"], ticket["ticket"]) == (
-        created["seats"][1]["number"],
-        created["seats"][1]["ticket"],
-    )
+    assert ticket["number"] == created["seats"][1]["number"]
+    assert ticket["ticket"] == created["seats"][1]["ticket"]
     assert (ticket["name"], ticket["email"]) == (GINA["name"], GINA["email"])
     assert ticket["answers"] == {"diet": GINA["name"]}
     assert "Ada" not in str(export) and "ada@" not in str(export) and "Hugo" not in str(export)

@@ -38,7 +38,8 @@ async def test_attendee_gives_and_withdraws_consents_on_their_page():
         assert "checked" not in page.split('id="q.photos"')[1].split(">")[0]
         body = order_body("Ada", answers={"photos": True, "rules": True})
         created = (await platform.register(event, body)).json()
-        link, registration_id = created["link"], created["registration"]["id"]
+        link = created["link"]
+        registration_id = created["registration"]["id"]
         assert await answers_and_consents(platform, registration_id) == (
             {"photos": True, "rules": True},
             {"photos": True},

@@ -56,12 +56,10 @@ async def test_workbook_cells_have_the_right_types():
 
 def test_amounts_are_decimal():
     """0.07 as a float would be 0.07000000000000001 in the file."""
-    spec, written = (
-        SheetSpec(
-            [Column("price", ColumnType.PRICE), Column("rate", ColumnType.NUMBER)], "UTC", currency="EUR"
-        ),
-        io.BytesIO(),
+    spec = SheetSpec(
+        [Column("price", ColumnType.PRICE), Column("rate", ColumnType.NUMBER)], "UTC", currency="EUR"
     )
+    written = io.BytesIO()
     rows = [spec, *([cents, cents / 100] for cents in range(1000))]
     write_export(io.BytesIO(b"\n".join(msgspec.json.encode(row) for row in rows)), written, "")
     with zipfile.ZipFile(written) as archive:

@@ -134,7 +134,8 @@ async def test_older_rules_refuse_groups():
 async def test_tables_and_donations_created_in_the_console_can_be_bought():
     """The quantity counts tables, and a group gets a table of its own."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**GALA | {"categories": [SINGLE]}), await sign_in()
+        event = await platform.open_event(**GALA | {"categories": [SINGLE]})
+        member = await sign_in()
         for page, fields in (
             ("seating/rows", {"rows": "1-3", "seats": "4", "tables": "1"}),
             ("tickets?add=t", {"t1.title": "Table", "t1.price": "100", "t1.admits": "4", "t1.seats": "1"}),

@@ -81,7 +81,8 @@ async def test_ticket_split_off_again_after_a_restore_gets_a_new_link():
         await simulate_restore(platform)
         path = f"/v1/registrations/{platform.signer.link(ada, 1)}/offers"
         offer = (await platform.public.post(path, json={"seat": 2})).json()["offer"]
-        headers, links = {"idempotency-key": new_idempotency_key()}, set()
+        headers = {"idempotency-key": new_idempotency_key()}
+        links = set()
         for _ in range(2):
             accepted = await platform.public.post(f"/v1/offers/{offer}/accept", json=CY, headers=headers)
             links.add(accepted.json()["link"])
@@ -133,7 +134,8 @@ async def test_a_registration_that_reappears_during_a_read_is_not_reported_as_de
     """A failover has lost the commit, and the command is decided again."""
     async with running_console() as (platform, _, _):
         _, ada = await create_registration(platform)
-        read, misses = platform.ledger.registration, [None] * missed_reads
+        read = platform.ledger.registration
+        misses = [None] * missed_reads
 
         async def reappearing(*args, **kwargs):
             return misses.pop() if misses else await read(*args, **kwargs)

@@ -61,10 +61,8 @@ async def test_the_address_is_corrected_while_a_refund_is_owed(rules_version):
     async with running_platform(rules_version=rules_version) as platform:
         refund_client, path, link = await cancel_as_stranger(platform)
         assert (await platform.organizer.patch(path, json=CORRECTION)).status_code == 200
-        assert (await status_of(platform, link), await status_of(platform, mailed_link(platform))) == (
-            410,
-            200,
-        )
+        assert await status_of(platform, link) == 410
+        assert await status_of(platform, mailed_link(platform)) == 200
         assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None)]
         await platform.organizer.post(
             f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}/sent"
@@ -79,7 +77,8 @@ async def test_the_address_is_corrected_while_a_fee_is_retained():
     """Otherwise money that arrives later would be refunded to the stranger's account."""
     async with running_console() as (platform, _, sign_in):
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
-        ada, member = await refund_client.create_paid_order("Ada", IBAN), await sign_in()
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        member = await sign_in()
         await refund_client.cancel(ada)
         assert await enter_account(platform, platform.signer.link(ada["id"], 1)) == 204
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/money-returns", json={"keep": True})
@@ -104,7 +103,8 @@ async def test_a_file_with_the_strangers_account_cannot_be_downloaded():
 async def test_console_corrects_the_address_for_a_cancelled_event(rules_version):
     async with running_console(rules_version=rules_version) as (platform, _, sign_in):
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
-        ada, member = await refund_client.create_paid_order("Ada", IBAN), await sign_in()
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        member = await sign_in()
         await platform.organizer.post(f"{refund_client.path}/cancel")
         assert "Correct e-mail address" in await member.open(
             f"/console/events/{refund_client.event}/people/{ada['id']}"
@@ -172,8 +172,10 @@ async def test_correcting_a_former_holder_revokes_their_order_link_and_account()
     """The new holder is unaffected, and an erasure also removes the data from before the correction."""
     async with running_console() as (platform, _, sign_in):
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
-        ada, member = await refund_client.create_paid_order("Ada", IBAN), await sign_in()
-        path, old_link = f"/v1/registrations/{ada['id']}", platform.signer.order_link(ada["id"], 1)
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        member = await sign_in()
+        path = f"/v1/registrations/{ada['id']}"
+        old_link = platform.signer.order_link(ada["id"], 1)
         mistyped_key_id = (await platform.ledger.registration(ada["id"])).box.key_id
         await platform.organizer.post(f"{path}/transfer", json={"contact": order_body("Bo")["contact"]})
         await refund_client.refund(ada)
@@ -197,13 +199,8 @@ async def test_correcting_a_former_holder_revokes_their_order_link_and_account()
         )
         await member.send({"action": "address", "order": former["order"], "address": CORRECT_EMAIL})
         assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None)]
-        assert (
-            await enter_account(platform, old_link),
-            await enter_account(platform, mailed_link(platform)),
-        ) == (
-            404,
-            204,
-        )
+        assert await enter_account(platform, old_link) == 404
+        assert await enter_account(platform, mailed_link(platform)) == 204
         assert (await status_of(platform, new_holder_link), await notices_of(platform)) == (200, notices)
         await platform.organizer.post(f"{refund_client.path}/erasures", json={"email": CORRECT_EMAIL})
 
@@ -229,10 +226,8 @@ async def test_correction_revokes_the_order_link_of_a_transferred_occurrence():
         await platform.organizer.patch(f"/v1/registrations/{kept}", json=CORRECTION)
         assert await enter_account(platform, platform.signer.order_link(transferred, 1)) == 404
         view = (await platform.organizer.get(f"/v1/registrations/{transferred}")).json()
-        assert (view["contact"]["email"], view["former_holders"][0]["email"]) == (
-            "bo@example.org",
-            CORRECT_EMAIL,
-        )
+        assert view["contact"]["email"] == "bo@example.org"
+        assert view["former_holders"][0]["email"] == CORRECT_EMAIL
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])

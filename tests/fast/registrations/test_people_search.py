@@ -92,7 +92,9 @@ async def test_search_results_are_paginated():
         event = await platform.open_event(waitlist={"size": 50})
         for number in range(5):
             await platform.register(event, order_body(f"Ada{number}"))
-        path, names, cursor = f"/v1/events/{event}/registrations", [], ""
+        path = f"/v1/events/{event}/registrations"
+        names = []
+        cursor = ""
         while cursor is not None:
             query = {"q": "ada", "limit": 2} | ({"cursor": cursor} if cursor else {})
             body = (await platform.organizer.get(path, params=query)).json()
@@ -231,10 +233,8 @@ async def test_invalid_filter_returns_400(query):
     async with running_platform() as platform:
         event = await platform.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
         response = await platform.organizer.get(f"/v1/events/{event}/registrations", params=query)
-        assert (response.status_code, response.json()["errors"][0]["field"]) == (
-            400,
-            f"query:{next(iter(query))}",
-        )
+        assert response.status_code == 400
+        assert response.json()["errors"][0]["field"] == f"query:{next(iter(query))}"
 
 
 async def test_duplicates_filter_matches_until_one_registration_is_cancelled():

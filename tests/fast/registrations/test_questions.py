@@ -117,7 +117,8 @@ async def test_yes_no_questions_and_age_limits_are_refused_under_rules_version_1
 async def test_editing_a_question_in_the_console_drops_empty_and_inapplicable_options():
     """Other questions are unchanged, and a question that another depends on cannot be removed."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**CAMP), await sign_in()
+        event = await platform.open_event(**CAMP)
+        member = await sign_in()
         base = f"/console/events/{event}/settings"
 
         async def questions():

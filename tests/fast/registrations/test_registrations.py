@@ -192,17 +192,16 @@ async def test_transfer_revokes_the_old_link_and_hides_the_new_holder():
         view = (await platform.public.get(f"/v1/registrations/{new_link}")).json()
         assert view["contact"]["name"] == "Mary"
         assert view["metadata"] == {"k": "v"}
-        old, new = created["registration"]["seats"][0]["ticket"], view["registration"]["seats"][0]["ticket"]
+        old = created["registration"]["seats"][0]["ticket"]
+        new = view["registration"]["seats"][0]["ticket"]
         assert old != new
 
 
 async def test_retried_transfer_is_replayed_although_its_link_is_revoked():
     async with running_platform() as platform:
         created = await create_registration(platform, await platform.open_event())
-        path, key = (
-            f"/v1/registrations/{created['link']}/transfer",
-            {"idempotency-key": new_idempotency_key()},
-        )
+        path = f"/v1/registrations/{created['link']}/transfer"
+        key = {"idempotency-key": new_idempotency_key()}
         body = {"contact": {"name": "Mary", "email": "mary@example.org"}}
         first = await platform.public.post(path, json=body, headers=key)
         repeated = await platform.public.post(path, json=body, headers=key)
@@ -411,10 +410,8 @@ async def test_patch_racing_with_a_transfer_gets_a_version_conflict():
         wall_clock.freeze()
         event = await platform.open_event()
         created = (await platform.register(event)).json()
-        path, async_headers = (
-            f"/v1/registrations/{created['registration']['id']}",
-            {"prefer": "respond-async"},
-        )
+        path = f"/v1/registrations/{created['registration']['id']}"
+        async_headers = {"prefer": "respond-async"}
         await platform.stop_processing()
         contact = {"name": "Mary", "email": "mary@example.org"}
         pending = [
@@ -435,7 +432,8 @@ async def test_patch_racing_with_a_transfer_gets_a_version_conflict():
 async def test_only_the_first_concurrent_request_with_the_same_if_match_succeeds():
     async with running_platform() as platform:
         created = (await platform.register(await platform.open_event(), order_body("Ada", 3))).json()
-        path, seats = f"/v1/registrations/{created['link']}/cancel", created["registration"]["seats"]
+        path = f"/v1/registrations/{created['link']}/cancel"
+        seats = created["registration"]["seats"]
         headers = {"prefer": "respond-async", "if-match": '"1"'}
         await platform.stop_processing()
         pending = [
@@ -452,10 +450,8 @@ async def test_patch_racing_with_an_erasure_does_not_restore_personal_data():
     async with running_platform() as platform:
         event = await platform.open_event()
         created = (await platform.register(event)).json()
-        path, async_headers = (
-            f"/v1/registrations/{created['registration']['id']}",
-            {"prefer": "respond-async"},
-        )
+        path = f"/v1/registrations/{created['registration']['id']}"
+        async_headers = {"prefer": "respond-async"}
         other = (await platform.register(event, order_body("Eve"))).json()["registration"]["id"]
         await platform.organizer.patch(f"/v1/registrations/{other}", json={"metadata": {"table": "1"}})
         await platform.stop_processing()

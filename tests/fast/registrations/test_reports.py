@@ -59,10 +59,8 @@ async def test_answer_counts_separate_unpaid_and_waitlisted_and_omit_cancelled()
         body = await fetch_report(platform, event, "de")
         assert answer_counts(body, "diet") == {"all": (2, 2, 0), "vegan": (1, 0, 0)}
         diet = body["questions"][0]
-        assert (diet["label"], [item["label"] for item in diet["answers"]]) == (
-            "Essen",
-            ["Everything", "Vegan!"],
-        )
+        assert diet["label"] == "Essen"
+        assert [item["label"] for item in diet["answers"]] == ["Everything", "Vegan!"]
 
 
 async def test_report_sums_the_tax_of_ticket_parts_with_different_rates():

@@ -68,7 +68,8 @@ def test_recorded_money_keeps_its_balance_across_an_update(version: int):
     """
     accounts = 0
     for log in recorded_logs(version):
-        state, journal = PartitionState(log.partition), JournalSums()
+        state = PartitionState(log.partition)
+        journal = JournalSums()
         for offset, (append_ms, value) in enumerate(log.records):
             if offset == len(log.records) // 2:
                 state.rules_version = NEWEST_RULES

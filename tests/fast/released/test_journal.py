@@ -57,7 +57,8 @@ async def test_rebuilt_journal_matches_the_recorded_balances(release, tmp_path, 
     """The background balance check and the audit also accept the journal. The audit detects a deleted row."""
     monkeypatch.setattr(limits, "JOURNAL_PAGE_FACTS", 5)  # so that past states are checked too
     monkeypatch.setattr(limits, "JOURNAL_CHECKS_AT_ONCE", limits.JOURNAL_UNCHECKED_MAX)
-    config, data = config_of(tmp_path), tmp_path / "data"
+    config = config_of(tmp_path)
+    data = tmp_path / "data"
     release.unpack_embedded(data)
     (data / "journal.db").unlink(missing_ok=True)  # newer releases have one; here it is built
     async with AsyncExitStack() as stack:
@@ -80,7 +81,9 @@ async def test_rebuilt_journal_matches_the_recorded_balances(release, tmp_path, 
             assert connection.execute("DELETE FROM journal_rows WHERE rowid = 1").rowcount == 1
         assert (await audit_journal(config, ledger, PARTITIONS, lambda *_: None)).problems
 
-    totals, paid, external_pots = Counter(), Counter(), (Pot.OUTSIDE, Pot.TRANSIT)
+    totals = Counter()
+    paid = Counter()
+    external_pots = (Pot.OUTSIDE, Pot.TRANSIT)
     for stored in rows:
         row = stored.row
         if isinstance(row, Charge):

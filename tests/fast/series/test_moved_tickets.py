@@ -47,7 +47,8 @@ async def move(platform, link, event):
 
 async def cancel_tickets_in_turn(platform, link, indexes):
     """Cancel the tickets at `indexes` in turn. Return (refund, remaining total) in cents after each."""
-    tickets, amounts = (await fetch_registration(platform, link))["seats"], []
+    tickets = (await fetch_registration(platform, link))["seats"]
+    amounts = []
     for index in indexes:
         returned = accepted(await post_as_holder(platform, link, "cancel", seat=tickets[index]["number"]))
         payment = returned["registration"]["payment"]
@@ -79,7 +80,8 @@ async def test_moved_and_unmoved_orders_get_the_same_refunds(seed):
     async with running_platform() as platform:
         _, events = await priced_series(platform, access_codes=[HALF_PRICE_CODE], **random_terms(random))
         origin, *targets = random.sample(events, random.randint(2, 3))
-        count, code = random.randint(1, 3), random.choice([None, "HALF"])
+        count = random.randint(1, 3)
+        code = random.choice([None, "HALF"])
         unmoved_link, moved_link = [
             await paid_order(platform, origin, name, count, access_code=code) for name in ("Ada", "Bo")
         ]
@@ -115,7 +117,8 @@ async def test_a_moved_ticket_keeps_its_codes_use_on_the_original_date(seed):
     random = Random(seed)
     async with running_platform() as platform:
         _, events = await priced_series(platform, access_codes=[HALF_PRICE_CODE | {"uses": 2}])
-        uses, orders = dict.fromkeys(events[:3], 0), []
+        uses = dict.fromkeys(events[:3], 0)
+        orders = []
         for step in range(16):
             event = random.choice(list(uses))
             if not orders or random.random() < 0.4:
@@ -259,7 +262,8 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
         await process.service.start()
 
     async def scenario(simulation):
-        platform, interrupted_states = simulation.platform, set()
+        platform = simulation.platform
+        interrupted_states = set()
         _, (origin, target, *_) = await priced_series(platform, access_codes=[HALF_PRICE_CODE])
         writes = 1
         for order_count in range(1, 40):

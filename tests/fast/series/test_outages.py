@@ -87,11 +87,9 @@ def test_booking_stays_atomic_after_a_kill_at_any_step():
         platform = simulation.platform
         events = await open_dates(platform, [50] * 3)
         for writes in range(1, 40):
-            process, key, body = (
-                await simulation.start_process(),
-                new_idempotency_key(),
-                booking_body(events, f"P{writes}"),
-            )
+            process = await simulation.start_process()
+            key = new_idempotency_key()
+            body = booking_body(events, f"P{writes}")
             process.writes_left = writes
             if await book(process, body, key) is not None:
                 return writes
@@ -110,14 +108,13 @@ def test_a_booking_that_began_in_an_outage_leaves_no_hold(part):
     """The request has ended by the time the first hold is decided. A retry starts a new booking."""
 
     async def scenario(simulation):
-        platform, key = simulation.platform, new_idempotency_key()
+        platform = simulation.platform
+        key = new_idempotency_key()
         events = await open_dates(platform, [1] * 3)
         async with Outage(simulation, part):
             assert (await book(platform, booking_body(events), key)).json()["state"] == "taking"
-        assert (await simulation.taken(events), await booking_stages(platform)) == (
-            [0] * 3,
-            {BookingStage.RELEASED},
-        )
+        assert await simulation.taken(events) == [0] * 3
+        assert await booking_stages(platform) == {BookingStage.RELEASED}
         assert (await book(platform, booking_body(events), key)).json()["state"] == "confirmed"
         assert await simulation.taken(events) == [1] * 3
 
@@ -133,11 +130,10 @@ def test_a_booking_of_release_0_7_0_is_finished(stage, delayed_holds, taken):
 
     async def scenario(simulation):
         platform = simulation.platform
-        events, coordinator = (
-            await open_dates(platform, [1] * 3),
-            platform.service.features.bookings.coordinator,
-        )
-        gateway, in_transit = platform.service.foundation.submitter.gateway, []
+        events = await open_dates(platform, [1] * 3)
+        coordinator = platform.service.features.bookings.coordinator
+        gateway = platform.service.foundation.submitter.gateway
+        in_transit = []
 
         async def append(envelope):
             await gateway.append_and_wait(
@@ -168,7 +164,8 @@ def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monk
     """The occurrence that was confirmed is cancelled again, and no confirmation is mailed."""
 
     async def scenario(simulation):
-        platform, submit = simulation.platform, SystemCommands.submit_named
+        platform = simulation.platform
+        submit = SystemCommands.submit_named
         events = await open_dates(platform, [1, 1], holds={"ttl_s": 600})
 
         async def drop_second_confirmation(self, entry, command, *arguments):
@@ -181,10 +178,8 @@ def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monk
         await simulation.wait_hours(3)
         monkeypatch.undo()
         await asyncio.sleep(RECOVERY_S)
-        assert (await simulation.taken(events), await booking_stages(platform)) == (
-            [0, 0],
-            {BookingStage.RELEASED},
-        )
+        assert await simulation.taken(events) == [0, 0]
+        assert await booking_stages(platform) == {BookingStage.RELEASED}
         assert mails(platform) == []
 
     simulate(scenario, rules_version=rules)
@@ -196,7 +191,8 @@ def test_a_booking_that_is_paid_online_during_an_outage_keeps_its_seats(part, ru
     """The holds last only 30 minutes, and every date has a waitlist."""
 
     async def scenario(simulation):
-        platform, account = simulation.platform, {"provider": "stripe", "secret": "rk_live_1"}
+        platform = simulation.platform
+        account = {"provider": "stripe", "secret": "rk_live_1"}
         assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
         events = await paid_dates(platform, [1] * 3)
         payment = await start_online_payment(
@@ -220,7 +216,8 @@ def test_a_visit_is_booked_after_a_kill_at_any_step():
         platform = simulation.platform
         link, events = await buy_pass(platform)
         for writes in range(2, 40):  # the first write only claims the idempotency key
-            process, key = await simulation.start_process(), new_idempotency_key()
+            process = await simulation.start_process()
+            key = new_idempotency_key()
             process.writes_left = writes
             if await passes.book(process, link, events[0], key) is not None:
                 return writes
@@ -240,7 +237,8 @@ def test_a_visit_that_was_requested_in_an_outage_is_booked(part):
     """The request need not be repeated."""
 
     async def scenario(simulation):
-        platform, key = simulation.platform, new_idempotency_key()
+        platform = simulation.platform
+        key = new_idempotency_key()
         link, events = await buy_pass(platform)
         async with Outage(simulation, part):
             await passes.book(platform, link, events[0], key)
@@ -257,7 +255,8 @@ def test_retry_restarts_an_abandoned_visit(monkeypatch):
         return None
 
     async def scenario(simulation):
-        platform, key = simulation.platform, new_idempotency_key()
+        platform = simulation.platform
+        key = new_idempotency_key()
         link, events = await buy_pass(platform)
         monkeypatch.setattr(PassVisits, "_envelope_if_still_valid", abandon_visit)
         assert (await passes.book(platform, link, events[0], key)).status_code == 503
@@ -274,7 +273,8 @@ def test_a_visit_is_not_booked_for_the_next_holder_of_the_pass():
     """The pass is transferred while the visit is unfinished, so the visit is restored to the pass."""
 
     async def scenario(simulation):
-        platform, process = simulation.platform, await simulation.start_process()
+        platform = simulation.platform
+        process = await simulation.start_process()
         link, events = await buy_pass(platform)
         process.writes_left = 3  # the idempotency key, the visit and its deduction
         await passes.book(process, link, events[0])

@@ -47,7 +47,9 @@ async def test_rebooking_moves_all_tickets_to_a_date_with_enough_capacity():
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
         assert "Your date has been changed." in (await platform.public.get(moved.headers["location"])).text
         rebooked = await fetch_registration(platform, new_link)
-        assert (rebooked["event"], rebooked["status"], len(rebooked["seats"])) == (events[3], "confirmed", 2)
+        assert rebooked["event"] == events[3]
+        assert rebooked["status"] == "confirmed"
+        assert len(rebooked["seats"]) == 2
         assert (await fetch_registration(platform, link))["status"] == "cancelled"
         people = (await platform.organizer.get(f"/v1/events/{events[3]}/registrations")).json()["items"]
         assert people[0]["seats"][1]["attendee"] == friend
@@ -89,20 +91,14 @@ async def test_rebooking_moves_the_payment():
         moved = await submit_date_change(platform, created["link"], events[1])
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        rebooked, original = (
-            await fetch_registration(platform, new_link),
-            await fetch_registration(platform, created["link"]),
-        )
-        assert (rebooked["status"], rebooked["payment"]["paid_minor"], rebooked["payment"]["due_minor"]) == (
-            "confirmed",
-            3500,
-            0,
-        )
-        assert (original["status"], original["payment"]["paid_minor"], original["payment"]["due_minor"]) == (
-            "cancelled",
-            0,
-            0,
-        )
+        rebooked = await fetch_registration(platform, new_link)
+        original = await fetch_registration(platform, created["link"])
+        assert rebooked["status"] == "confirmed"
+        assert rebooked["payment"]["paid_minor"] == 3500
+        assert rebooked["payment"]["due_minor"] == 0
+        assert original["status"] == "cancelled"
+        assert original["payment"]["paid_minor"] == 0
+        assert original["payment"]["due_minor"] == 0
 
 
 async def test_rebooking_sends_only_a_confirmation_mail():
@@ -216,7 +212,8 @@ async def test_rebooking_to_later_dates_does_not_renew_a_passed_refund_deadline(
             platform, event=event, rule="FREQ=WEEKLY;COUNT=3", changeable_until=24
         )
         created = (await platform.register(event, order_body("Ada", payment="transfer"))).json()
-        path, link = f"/v1/registrations/{created['registration']['id']}", created["link"]
+        path = f"/v1/registrations/{created['registration']['id']}"
+        link = created["link"]
         await platform.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
         for item in (await fetch_dates(platform, series))[1:]:
             page = (await platform.public.get(f"/r/{link}/date")).text

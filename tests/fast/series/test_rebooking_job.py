@@ -66,7 +66,8 @@ async def status_and_amounts(platform, link):
 
 def before_leaving(monkeypatch, action):
     """Run an action once, just before the job leaves the old occurrence."""
-    leave, pending = RebookingJob._leave, [action]
+    leave = RebookingJob._leave
+    pending = [action]
 
     async def act_first(*arguments):
         if pending:
@@ -174,7 +175,8 @@ async def test_payment_recorded_just_before_leaving_is_moved(monkeypatch):
 
 
 async def test_job_retries_despite_errors_and_stop_requests_after_leaving_the_old_date(monkeypatch):
-    submit, failures = SystemCommands.submit_named, [Problem("unknown_event")] * 10
+    submit = SystemCommands.submit_named
+    failures = [Problem("unknown_event")] * 10
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0)
     async with running_platform() as platform:
         link, _, events = await create_paid_order(platform)
@@ -219,7 +221,8 @@ async def test_rerunning_a_finished_job_after_a_restore_moves_no_money_twice():
         backup = dict(platform.documents._documents)
         new_link = (await rebook(platform, link, events[1])).json()["link"]
         platform.documents._documents = backup
-        jobs, params = platform.service.jobs, RebookingParams(path.rpartition("/")[2], holder=1, to=events[1])
+        jobs = platform.service.jobs
+        params = RebookingParams(path.rpartition("/")[2], holder=1, to=events[1])
         job = await jobs.start(
             series_api_key("acme", "srs_1"), jobs.kinds["series-rebooking"], params, event=events[0]
         )
@@ -230,7 +233,8 @@ async def test_rerunning_a_finished_job_after_a_restore_moves_no_money_twice():
 async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
     async with running_platform() as platform:
         link, path, events = await create_paid_order(platform)
-        jobs, params = platform.service.jobs, LegacyParams(path.rpartition("/")[2], events[1])
+        jobs = platform.service.jobs
+        params = LegacyParams(path.rpartition("/")[2], events[1])
         job = await jobs.start(
             series_api_key("acme", "srs_1"), jobs.kinds["series-date"], params, event=events[0]
         )
@@ -238,10 +242,8 @@ async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
         new_link = (await platform.public.get(f"/v1/registrations/{link}/other-dates")).json()["instead"][
             "link"
         ]
-        assert (await status_and_amounts(platform, link), await status_and_amounts(platform, new_link)) == (
-            ("cancelled", 0, 0),
-            ("confirmed", 2500, 2500),
-        )
+        assert await status_and_amounts(platform, link) == ("cancelled", 0, 0)
+        assert await status_and_amounts(platform, new_link) == ("confirmed", 2500, 2500)
 
 
 async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_left_is_cancelled(monkeypatch):

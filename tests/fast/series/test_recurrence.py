@@ -30,7 +30,8 @@ def test_rule_yields_exactly_count_dates(seed):
     """The first date counts even if the rule does not select it. An exception removes one date."""
     rng = random.Random(seed)
     for _ in range(100):
-        first, count = random_start(rng), rng.randint(1, 8)
+        first = random_start(rng)
+        count = rng.randint(1, 8)
         rule = f"{random_rule(rng, first)};COUNT={count}"
         recurrence = read_recurrence(Recurrence(first, rule), ZONE)
         starts = starts_of(recurrence)
@@ -110,7 +111,8 @@ def test_unsupported_or_impossible_rule_is_rejected(rule):
 
 
 def test_equal_descriptions_mean_equal_dates():
-    rng, rules_by_description = random.Random(1), {}
+    rng = random.Random(1)
+    rules_by_description = {}
     for _ in range(1500):
         rule = random_rule(rng, FIRST_START)
         for language in LANGUAGES:

@@ -31,7 +31,8 @@ async def book_and_restore(platform, events):
 
     Return the response body and the recovered record after its next processing step.
     """
-    backup, service = dict(platform.documents._documents), platform.service
+    backup = dict(platform.documents._documents)
+    service = platform.service
     response = await book(platform, booking_body(events))
     assert response.status_code == 200, response.text
     await restore(platform, backup)
@@ -69,7 +70,8 @@ async def test_holds_for_a_bank_transfer_are_kept():
 async def test_cancelled_visit_returns_to_its_pass_after_a_restore():
     async with running_platform() as platform:
         series, sale = await passes.create_pass_sale(platform)
-        link, visits = await passes.buy_pass(platform, sale), platform.service.features.passes.visits
+        link = await passes.buy_pass(platform, sale)
+        visits = platform.service.features.passes.visits
         backup = dict(platform.documents._documents)
         visit_link = (
             await passes.book(platform, link, (await fetch_dates(platform, series))[0]["event"])

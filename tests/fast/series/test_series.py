@@ -153,7 +153,8 @@ async def test_series_creation_is_idempotent_and_an_event_has_only_one_series():
         event = await platform.open_event(
             slug="pottery", starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00"
         )
-        body, key = {"event": event, "rule": TUESDAYS}, {"idempotency-key": "one-and-the-same"}
+        body = {"event": event, "rule": TUESDAYS}
+        key = {"idempotency-key": "one-and-the-same"}
         created = [
             (await platform.organizer.post("/v1/series", json=body, headers=key)).json()["id"]
             for _ in range(2)
@@ -171,11 +172,9 @@ async def test_generator_failures_neither_skip_nor_duplicate_an_occurrence(monke
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.0)
     monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
     async with running_platform() as platform:
-        requests, original_send, failed_requests = (
-            platform.service.features.series.generator._requests,
-            platform.service.features.series.generator._requests.send,
-            set(),
-        )
+        requests = platform.service.features.series.generator._requests
+        original_send = platform.service.features.series.generator._requests.send
+        failed_requests = set()
 
         async def send_then_fail_once(running, method, path, *args, **options):
             response = await original_send(running, method, path, *args, **options)
@@ -361,10 +360,8 @@ async def test_scheduled_messages_are_copied_to_each_date_at_the_same_local_time
 async def test_series_check_is_scheduled_for_the_low_attendance_warning():
     """The check then repeats, because people may cancel. Moving a date makes the check due immediately."""
     async with running_platform() as platform:
-        series, generator = (
-            await create_weekly_series(platform, warn={"people": 1, "days": 3}),
-            platform.service.features.series.generator,
-        )
+        series = await create_weekly_series(platform, warn={"people": 1, "days": 3})
+        generator = platform.service.features.series.generator
         first = (await fetch_dates(platform, series))[0]["event"]
         await platform.register(first)
 
@@ -373,7 +370,8 @@ async def test_series_check_is_scheduled_for_the_low_attendance_warning():
             await generator.reconcile(await generator.store.find("acme", series))
             return (await generator.store.find("acme", series)).document.due_ms
 
-        today_ms, due_ms = wall_clock.now_ms(), instant_ms("2031-03-15T19:00", ZONE)
+        today_ms = wall_clock.now_ms()
+        due_ms = instant_ms("2031-03-15T19:00", ZONE)
         assert await next_check_ms(due_ms - 60_000) == due_ms
         assert await next_check_ms(due_ms) == due_ms + limits.SERIES_RECHECK_MS
         wall_clock.move_to(today_ms)

@@ -81,7 +81,8 @@ async def test_patching_a_date_and_later_ones_sends_one_mail_and_copies_only_the
             f"/v1/series/{series}/changes", json=body | {"patch": {"starts_at": "soon"}}
         )
         assert wrong.status_code == 422, wrong.text
-        key, results = {"idempotency-key": new_idempotency_key()}, []
+        key = {"idempotency-key": new_idempotency_key()}
+        results = []
         for _ in range(2):
             response = await platform.organizer.post(f"/v1/series/{series}/changes", json=body, headers=key)
             results.append((response.status_code, response.json()["id"]))
@@ -151,7 +152,8 @@ async def test_the_rest_of_a_series_is_cancelled_with_one_mail():
 
 async def test_cancelling_later_dates_refunds_online_payments_without_extra_mails(monkeypatch):
     """The refund must also happen if the first attempt is interrupted."""
-    cancel, failures = SeriesUpdates._cancel, [Problem("overloaded")]
+    cancel = SeriesUpdates._cancel
+    failures = [Problem("overloaded")]
 
     async def cancel_then_fail_once(self, running, date, *, cancelled):
         if failures:

@@ -124,7 +124,8 @@ async def test_every_route_supports_options_and_head():
             assert response.headers.get("accept-patch") == (ACCEPT_PATCH if "PATCH" in allowed else None)
             if "GET" in allowed and "stream" not in path:
                 assert "HEAD" in allowed
-                get_response, head = await platform.organizer.get(path), await platform.organizer.head(path)
+                get_response = await platform.organizer.get(path)
+                head = await platform.organizer.head(path)
                 assert (head.status_code, head.content) == (get_response.status_code, b"")
                 assert head.headers["content-type"] == get_response.headers["content-type"]
 
@@ -143,7 +144,8 @@ async def test_if_match_accepts_weak_gzip_suffixed_listed_and_wildcard_etags(tag
 async def test_an_idempotency_key_is_the_same_quoted_or_not():
     """A repeated request is recognized, whether the key is in quotes (RFC 8941) or has spaces around it."""
     async with running_platform() as platform:
-        event, key = await platform.open_event(), new_idempotency_key()
+        event = await platform.open_event()
+        key = new_idempotency_key()
         first = await platform.register(event, idempotency_key=key)
         for variant in (f'"{key}"', f" {key} "):
             again: httpx.Response = await platform.register(event, idempotency_key=variant)

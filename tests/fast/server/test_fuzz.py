@@ -124,14 +124,17 @@ def test_arbitrary_value_in_a_valid_body_causes_no_server_error(fuzz_target, dat
         )
     )
     changed = json.loads(json.dumps(body))
-    container, depth = changed, data.draw(st.integers(0, 3))
+    container = changed
+    depth = data.draw(st.integers(0, 3))
     key = data.draw(st.sampled_from(sorted(container)))
     for _ in range(depth):
         inner = container[key]
         if isinstance(inner, dict) and inner:
-            container, key = inner, data.draw(st.sampled_from(sorted(inner)))
+            container = inner
+            key = data.draw(st.sampled_from(sorted(inner)))
         elif isinstance(inner, list) and inner:
-            container, key = inner, list_index % len(inner)
+            container = inner
+            key = list_index % len(inner)
         else:
             break
     container[key] = value

@@ -115,12 +115,14 @@ def test_every_success_has_a_valid_example():
     """
     description = Platform(console=ConsolePorts(MemoryMembers())).service.description
     components = description["components"]
-    used_examples, errors = set(), []
+    used_examples = set()
+    errors = []
     for methods in description["paths"].values():
         for operation in methods.values():
             for status, response in operation["responses"].items():
                 for media_type, entry in response.get("content", {}).items() if status < "300" else ():
-                    where, schema = f"{operation['operationId']} {status} {media_type}", entry["schema"]
+                    where = f"{operation['operationId']} {status} {media_type}"
+                    schema = entry["schema"]
                     if not media_type.startswith(("application/json", "application/x-ndjson", "text/")):
                         continue
                     example_names = [

@@ -267,7 +267,8 @@ async def test_stale_change_form_does_not_overwrite_concurrent_changes():
         ]
         body = order_body("Ada", 3, answers={"how": "a", "news": True}) | {"seats": tickets}
         created = (await platform.register(await platform.open_event(form=form), body)).json()
-        path, registration_id = f"/r/{created['link']}", created["registration"]["id"]
+        path = f"/r/{created['link']}"
+        registration_id = created["registration"]["id"]
         first, _, third = (ticket["number"] for ticket in created["registration"]["seats"])
         stale_fields = Outline((await platform.public.get(f"{path}/change")).text).hidden
         assert (
@@ -413,7 +414,8 @@ async def test_transfer_or_check_in_receipt_does_not_reveal_the_registration_lin
         event = await platform.open_event()
         created = (await platform.register(event)).json()
         guest = (await platform.register(event, order_body("Eve"))).json()["registration"]["seats"][0]
-        scan, async_headers = {"ticket": guest["ticket"], "scan_id": "1"}, {"prefer": "respond-async"}
+        scan = {"ticket": guest["ticket"], "scan_id": "1"}
+        async_headers = {"prefer": "respond-async"}
         await platform.stop_processing()
         transferred = await platform.public.post(
             f"/v1/registrations/{created['link']}/transfer", json={"contact": ATTENDEE}, headers=async_headers

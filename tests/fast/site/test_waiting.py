@@ -126,13 +126,12 @@ async def test_personal_pages_wait_instead_of_showing_an_old_status(database, fa
     """The order page, the payment return page and the console reload themselves, and are counted as
     "waiting".
     """
-    outcomes, meters = [], NoMeters()
+    outcomes = []
+    meters = NoMeters()
     meters.page_sent = outcomes.append
     async with running_console(meters=meters) as (platform, _, sign_in):
-        client, link = (
-            (await sign_in()).client,
-            (await platform.register(await platform.open_event())).json()["link"],
-        )
+        client = (await sign_in()).client
+        link = (await platform.register(await platform.open_event())).json()["link"]
         paths = (f"/r/{link}", f"/r/{link}/paid", "/console")
         await asyncio.gather(*map(client.get, paths))
         outcomes.clear()
@@ -170,7 +169,9 @@ async def test_a_hold_that_runs_out_during_a_failover_can_still_be_paid(database
 async def test_forms_take_effect_once_while_the_log_elects_a_leader(error):
     """With an unknown outcome, every attempt reaches the log, and is decided only after the election."""
     async with running_console() as (platform, _, sign_in):
-        event, other_event, owner = await platform.open_event(), await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        other_event = await platform.open_event()
+        owner = await sign_in()
         link = (await platform.register(other_event)).json()["link"]
         await owner.open(f"/console/events/{other_event}/add")
         order = await blank_form(platform, event) | ADA
@@ -276,7 +277,8 @@ async def test_stopping_process_returns_a_waiting_page_with_the_submitted_fields
 async def test_a_scan_fails_at_once_so_that_check_in_continues_offline(database):
     """The check-in page treats a 5xx response as being offline, and only `X-Door: closed` as lost access."""
     async with running_console() as (platform, _, sign_in):
-        event, owner = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        owner = await sign_in()
         link = (await platform.organizer.post(f"/v1/events/{event}/doors", json={})).json()
         await owner.open(link["url"])
         await owner.send({"name": "Gate"})
@@ -329,7 +331,8 @@ async def test_a_queued_order_that_is_refused_leads_back_to_the_event(database, 
     """
     async with running_platform() as platform:
         code = {"code": "FRIEND", "uses": uses, "discount": {"percent": 50}}
-        event, visitor = await platform.open_event(access_codes=[code]), platform.client()
+        event = await platform.open_event(access_codes=[code])
+        visitor = platform.client()
         await asyncio.sleep(2)
         database.fail("refuses", FAILOVER_S)
         await order_with_new_form(platform.client(), event, "n.std=1&code=FRIEND", email="bob@example.org")
@@ -345,7 +348,9 @@ async def test_a_queued_order_that_is_refused_leads_back_to_the_event(database, 
 async def test_ordering_again_while_an_order_is_queued_shows_a_duplicate_warning(database):
     """A second click on the same form, or an order for another address, joins the queue as before."""
     async with running_platform() as platform:
-        event, visitor, key = await platform.open_event(), platform.client(), new_idempotency_key()
+        event = await platform.open_event()
+        visitor = platform.client()
+        key = new_idempotency_key()
         await asyncio.sleep(2)
         database.fail("refuses", FAILOVER_S)
         for fields in ({"key": key}, {"key": key}, {"email": "bob@example.org"}):
@@ -363,7 +368,8 @@ async def test_ordering_again_while_an_order_is_queued_shows_a_duplicate_warning
 async def test_a_new_venue_that_is_confirmed_twice_is_saved_once(database):
     """The browser shows the second response, which must not be an error."""
     async with running_console() as (platform, _, sign_in):
-        event, owner = await platform.open_event(venue="Old Mill"), await sign_in()
+        event = await platform.open_event(venue="Old Mill")
+        owner = await sign_in()
         await platform.register(event)
         before = (await platform.organizer.get(f"/v1/events/{event}")).json()
         await owner.open(path := f"/console/events/{event}/settings/venue")

@@ -43,7 +43,8 @@ async def test_a_task_is_listed_and_notified_once_and_ends_with_its_cause(kind):
         await organization.settle()
         for _ in range(3):
             await advance_to_task_review()
-        webhooks, texts = await webhook_tasks(organization), [text for _, text in await mails(organization)]
+        webhooks = await webhook_tasks(organization)
+        texts = [text for _, text in await mails(organization)]
 
         (task,) = await tasks_of_kind(organization, kind)
         assert [sent.kind for sent in webhooks].count(kind) == len(crashes) == (kind not in NEVER_NOTIFIED)

@@ -88,15 +88,14 @@ async def test_bank_statement_is_requested_before_reservations_expire():
     requests. A dry run does not count as an import.
     """
     async with running_organization() as shop:
-        payments, importer = (
-            EventPaymentsClient(shop.platform, await shop.platform.open_event(**TRANSFER_PAYMENT)),
-            StatementImporter(shop.platform),
-        )
+        payments = EventPaymentsClient(shop.platform, await shop.platform.open_event(**TRANSFER_PAYMENT))
+        importer = StatementImporter(shop.platform)
         await payments.import_statement("Rent;1,00")
         for name in ("Ada", "Bo", "Cleo"):
             await payments.create_held_order(name)
             await advance_to_task_review(DAY_MINUTES)
-        days_with_task, file = [], statement("2031-03-05,1.00,Bank,,Interest")
+        days_with_task = []
+        file = statement("2031-03-05,1.00,Bank,,Interest")
         for day in range(4, 15):
             await importer.import_statement(file, "?dry_run=true")
             await advance_to_task_review(DAY_MINUTES)
@@ -113,7 +112,8 @@ async def test_a_refused_checkout_is_a_task_although_closing_it_is_delayed(monke
 
     The task "not_opened" means that the provider refused to open a checkout.
     """
-    close, results = Purchases.record_closed, [False]
+    close = Purchases.record_closed
+    results = [False]
 
     async def report_first_call_as_failed(self, record):
         is_closed = await close(self, record)

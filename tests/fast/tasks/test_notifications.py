@@ -104,7 +104,8 @@ async def test_task_that_arose_before_the_process_started_is_found(has_snapshot)
             assert await tasks_of_kind(shop, "applications") == []
         await register(shop, shop.event)
         await shop.back_up()
-        owner, sign_ins = await member(shop), shop.platform.service.foundation.sign_ins
+        owner = await member(shop)
+        sign_ins = shop.platform.service.foundation.sign_ins
         (stored,) = await sign_ins.members.members("acme")
         await sign_ins.members.save(sign_ins.with_profile(stored, Profile("Owner", "owner@example.org")))
         await advance_to_task_review()
@@ -183,7 +184,8 @@ async def test_a_summary_lists_equal_sales_by_date():
 async def test_members_are_notified_only_if_opted_in_and_authorized():
     """The owner opts out, and the viewer never opts in. General webhook endpoints get no tasks."""
     async with running_organization(needs_approval=True, title="Secret") as shop:
-        api, managed_event = shop.platform.organizer, await shop.platform.open_event(needs_approval=True)
+        api = shop.platform.organizer
+        managed_event = await shop.platform.open_event(needs_approval=True)
         await api.post("/v1/endpoints", json={"url": "https://crm.example.org/hook"})
         manager = await member(shop, Role.MANAGER, (managed_event,))
         for role in (Role.VIEWER, Role.DOOR):

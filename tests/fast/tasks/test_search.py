@@ -16,7 +16,8 @@ from veltrix.domain import limits
 async def test_console_search_finds_own_orders_by_name_or_payment_reference():
     """`TRANSFER_PAYMENT` enables bank transfers, so Ada's order has a payment reference."""
     async with running_console() as (platform, _, sign_in):
-        event, owner = await platform.open_event(**TRANSFER_PAYMENT), await sign_in()
+        event = await platform.open_event(**TRANSFER_PAYMENT)
+        owner = await sign_in()
         ada = await order_by_transfer(platform, event, "Ada")
         await platform.register(await platform.open_event(), order_body("Bo"))
         for text in ("ada", ada["payment"]["reference"]):
@@ -32,7 +33,9 @@ async def test_timed_out_search_resumes_from_its_cursor(monkeypatch):
     """The negative time budget makes every request time out as early as possible."""
     monkeypatch.setattr(limits, "SEARCH_ALL_S", -1)
     async with running_console() as (platform, _, sign_in):
-        events, matched_events, query = [await platform.open_event() for _ in range(3)], [], {"q": "ada"}
+        events = [await platform.open_event() for _ in range(3)]
+        matched_events = []
+        query = {"q": "ada"}
         for event in events:
             await platform.register(event)
         while query.get("cursor", True):

@@ -73,7 +73,8 @@ def test_polish_plurals_work_from_the_catalogue_alone(folder, load):
 def test_a_number_gets_the_form_that_gettext_would_choose(folder, load, language):
     """Forms are stored by CLDR category for use in JavaScript, so the mapping must match gettext's."""
     path = translate(folder, language, lambda _key, _english, count: [*map(str, range(count))])
-    index_of, text = c2py(read(path).plural_expr), load(language)["tickets"]
+    index_of = c2py(read(path).plural_expr)
+    text = load(language)["tickets"]
     assert [int(text.format(count=count)) for count in range(1_200)] == [*map(index_of, range(1_200))]
 
 

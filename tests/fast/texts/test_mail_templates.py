@@ -402,5 +402,7 @@ def test_dates_that_differ_are_listed_one_by_one(changes, expected_second_date):
     """No line claims the same hours or venue for all."""
     later = event_spec(**{"starts_local": "2027-10-08T10:00", "ends_local": "2027-10-08T18:00", **changes})
     card = dates_card([(event_spec(), ""), (later, "")], Formatter("en", NOW_MS, read_later=True))
-    assert (card.when, card.months, bool(card.venue)) == ("", (), "venue" not in changes)
+    assert card.when == ""
+    assert card.months == ()
+    assert bool(card.venue) == ("venue" not in changes)
     assert (card.dates[1].label.replace("\u00a0", " "), card.dates[1].detail) == expected_second_date

@@ -108,7 +108,8 @@ async def test_arbitrary_authorization_bytes_are_unauthorized(value):
 
 
 async def test_revoked_key_stops_working_within_two_seconds():
-    access, clock = MemoryAccess(), ManualClock()
+    access = MemoryAccess()
+    clock = ManualClock()
     stored, token = create_key(Scope.READ)
     await access.add(stored)
     authenticator = Authenticator(access, clock)

@@ -51,7 +51,8 @@ def test_every_fault_has_a_remedy(language):
 
 
 def test_every_fault_code_in_the_source_has_a_text():
-    known, used_codes = texts("en", "faults"), set()
+    known = texts("en", "faults")
+    used_codes = set()
     for path in (source_file for source_file in PACKAGE.rglob("*.py") if "lab" not in source_file.parts):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if isinstance(node, ast.Call) and ast.unparse(node.func).endswith(("Fault", "FaultAt", "_fault")):

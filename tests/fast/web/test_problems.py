@@ -658,7 +658,8 @@ async def scan_reused(platform):
 
 
 async def key_reused(platform):
-    event, key = await platform.open_event(), new_idempotency_key()
+    event = await platform.open_event()
+    key = new_idempotency_key()
     await platform.register(event, order_body("Ada"), idempotency_key=key)
     return await platform.register(event, order_body("Eve"), idempotency_key=key)
 
@@ -829,7 +830,8 @@ async def payment_being_recorded(platform):
     events = await open_dates(platform, [3, 3], categories=EVENT["categories"], payment={"at_door": True})
     assert (await book(platform, booking_body(events, payment="at_door"))).is_success
     (booked,) = (await platform.organizer.get(f"/v1/events/{events[0]}/registrations")).json()["items"]
-    path, appended = f"/v1/registrations/{booked['id']}/dates/payments", await platform.log_length()
+    path = f"/v1/registrations/{booked['id']}/dates/payments"
+    appended = await platform.log_length()
     await platform.stop_processing()
     first = asyncio.create_task(platform.organizer.post(path, json={"amount_minor": 5000}))
     await platform.until_appended(appended + 1)
@@ -883,10 +885,8 @@ async def too_many_invoices(platform):
     for number in range(6):
         await request_invoice(platform, created["link"], {"name": f"Company {number}"})
     await request_invoice(platform, created["registration"]["id"], {"name": "Company by the organizer"})
-    path, headers = (
-        f"/v1/registrations/{created['link']}/invoices",
-        {"idempotency-key": new_idempotency_key()},
-    )
+    path = f"/v1/registrations/{created['link']}/invoices"
+    headers = {"idempotency-key": new_idempotency_key()}
     return await platform.public.post(path, json={"buyer": {"name": "Company 7"}}, headers=headers)
 
 
@@ -899,7 +899,8 @@ async def practice_invoice(platform):
 
 
 async def real_payment(platform):
-    event, payment = await platform.open_event(), "pay_" + "1" * 32
+    event = await platform.open_event()
+    payment = "pay_" + "1" * 32
     record = PaymentRecord("reg_1", "stripe", "en", closes_ms=0, stage=Stage.PAID, account="stripe")
     await platform.service.foundation.stores.payments.put("acme", payment, None, record, 1, event=event)
     return await platform.organizer.post(f"/v1/events/{event}/online-payments/{payment}/mark-as-test")

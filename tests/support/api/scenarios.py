@@ -261,7 +261,8 @@ async def invitations(walk):
 async def bounces(walk):
     walk.params["event"] = event = await walk.platform.open_event()
     stored = await walk.platform.ledger.registration((await walk.register("Ada"))["registration"]["id"])
-    kind, key_id = "registration.confirmed", stored.box.key_id
+    kind = "registration.confirmed"
+    key_id = stored.box.key_id
     notice = Notice(
         id=NOTICE, organizer="acme", event=event, partition=0, seq=1, kind=kind, registration=stored.id,
         recipient=stored.person, channel="email", key_id=key_id, created_ms=1,

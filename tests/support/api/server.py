@@ -62,7 +62,8 @@ async def _add_sample_data(platform: Platform, url: str) -> Server:
     created = await platform.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/hooks"})
     endpoint = created.json()["endpoint"]
     endpoint_id = endpoint["id"]
-    webhook_notice_id, now_ms = notice_id(0, 1, endpoint_id, WEBHOOK), platform.clock.now_ms()
+    webhook_notice_id = notice_id(0, 1, endpoint_id, WEBHOOK)
+    now_ms = platform.clock.now_ms()
     notice = Notice(
         webhook_notice_id,
         "acme",

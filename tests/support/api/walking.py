@@ -122,7 +122,8 @@ def with_stripe(scenario):
 
 def run_scenario(scenario, create_walk=Walk) -> Walk:
     """Run a scenario on a new platform."""
-    walks, options = [], {"settings": _UNLIMITED, "console": ConsolePorts(MemoryMembers())}
+    walks = []
+    options = {"settings": _UNLIMITED, "console": ConsolePorts(MemoryMembers())}
 
     async def walk_through(platform, provider):
         key = await platform.new_key(*Scope)

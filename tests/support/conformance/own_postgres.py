@@ -41,7 +41,9 @@ def pgbouncer(tools, server, settings=""):
     except EngineMissing as missing:
         unavailable(missing)
     with directory_for("pgbouncer") as directory:
-        port, users, config = free_port(), directory / "users", directory / "pgbouncer.ini"
+        port = free_port()
+        users = directory / "users"
+        config = directory / "pgbouncer.ini"
         users.write_text("".join(f'"{role}" ""\n' for role in (*ROLES, server.superuser)))
         config.write_text(
             f"[databases]\n* = host={server.host} port={server.port}\n"

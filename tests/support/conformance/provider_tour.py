@@ -14,7 +14,8 @@ from veltrix.payments.online.check.steps import CheckRun
 
 async def record_exchanges(harness):
     """Exercise the adapter, and return its successful requests with their response bodies."""
-    exchanges, respond = [], harness.double.answer
+    exchanges = []
+    respond = harness.double.answer
 
     def recording(request):
         status, body = respond(request)
@@ -33,8 +34,10 @@ async def record_exchanges(harness):
     await harness.adapter.refunds(account, payment.reference, "EUR")
     harness.double.dispute(payment.id)
     await harness.adapter.look(account, payment.id)
-    payout, cursor = harness.double.pay_out("EUR").id, ""
-    secret, check = await harness.adapter.register_webhook(account, NOTICE_URL), make_check()
+    payout = harness.double.pay_out("EUR").id
+    cursor = ""
+    secret = await harness.adapter.register_webhook(account, NOTICE_URL)
+    check = make_check()
     stored = StoredProviderAccount(
         harness.double.name, account.secret, secret, books_secret=mollie.ACCESS_TOKEN
     )

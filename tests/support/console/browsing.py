@@ -95,7 +95,8 @@ async def signed_in(
     platform, members, role: Role = Role.OWNER, organizer: str = "acme", events: tuple[str, ...] = ()
 ) -> Browser:
     """Create a member and return their signed-in browser."""
-    sign_ins, profile = _sign_ins(platform, members), Profile(f"The {role.value}", f"{role}@example.org")
+    sign_ins = _sign_ins(platform, members)
+    profile = Profile(f"The {role.value}", f"{role}@example.org")
     member = replace(sign_ins.new_member(organizer, role, profile), events=events)
     await members.save(member)
     browser = Browser(platform.client())

@@ -11,7 +11,8 @@ class _Form(HTMLParser):
 
     def handle_starttag(self, tag, attrs):
         attributes = dict(attrs)
-        name, value = attributes.get("name") or "", attributes.get("value") or ""
+        name = attributes.get("name") or ""
+        value = attributes.get("value") or ""
         if (
             tag == "input"
             and name

@@ -76,9 +76,12 @@ def _perspective(width: int, side: float, tilt: float, rnd: random.Random) -> tu
     """Return Pillow's perspective coefficients for a square sheet that is rotated and tilted before the
     camera.
     """
-    turn, scale = rnd.uniform(0, 2 * math.pi), side / width
-    cos, sin = math.cos(turn) * scale, math.sin(turn) * scale
-    x, y = SIZE[0] / 2 + rnd.uniform(-40, 40), SIZE[1] / 2 + rnd.uniform(-20, 20)
+    turn = rnd.uniform(0, 2 * math.pi)
+    scale = side / width
+    cos = math.cos(turn) * scale
+    sin = math.sin(turn) * scale
+    x = SIZE[0] / 2 + rnd.uniform(-40, 40)
+    y = SIZE[1] / 2 + rnd.uniform(-20, 20)
     # The matrix columns are the sheet's two axes and its origin, in camera coordinates.
     x_axis = [cos, sin * math.cos(tilt), sin * math.sin(tilt)]
     y_axis = [-sin, cos * math.cos(tilt), cos * math.sin(tilt)]

@@ -10,7 +10,8 @@ import sys
 
 def command(storage: str, *arguments: str) -> list[str]:
     """Return the podman command line for these arguments."""
-    words, limits = list(arguments), []
+    words = list(arguments)
+    limits = []
     while "--ulimit" in words:  # a limit above the machine's would stop the container from starting
         index = words.index("--ulimit")
         del words[index : index + 2]

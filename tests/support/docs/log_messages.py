@@ -25,7 +25,8 @@ def logged() -> dict[str, str]:
         for node in ast.walk(ast.parse(source)) if "_log." in source else ():
             if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.args):
                 continue
-            logger, message = node.func.value, node.args[0]
+            logger = node.func.value
+            message = node.args[0]
             if isinstance(message, ast.Call) and message.args:  # a lookup of a more specific name
                 message = message.args[0]
             is_logger = ast.unparse(logger) in ("_log", "self._log")

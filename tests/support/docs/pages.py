@@ -39,12 +39,15 @@ def read(path: Path) -> str:
 def blocks(text: str) -> list[Block]:
     """The fenced blocks of a document, in order."""
     parsed: list[Block] = []
-    open_fence, block_lines = "", [""]
+    open_fence = ""
+    block_lines = [""]
     block_header = (0, ("",))
     for number, line in enumerate(text.splitlines(), start=1):
         fence = _FENCE.match(line)
         if not open_fence and fence:
-            open_fence, block_lines, block_header = fence["ticks"], [], (number, tuple(fence["info"].split()))
+            open_fence = fence["ticks"]
+            block_lines = []
+            block_header = (number, tuple(fence["info"].split()))
         elif fence and fence["ticks"] == open_fence and not fence["info"]:
             parsed.append(Block(*block_header, "\n".join(block_lines) + "\n"))
             open_fence = ""
@@ -69,7 +72,8 @@ def headings(text: str) -> set[str]:
     for match in re.finditer(r"^#{1,6} +(.+?) *$", prose(text), re.MULTILINE):
         plain = re.sub(r"[^\w\- ]", "", re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", match[1]).lower())
         anchor = plain.replace(" ", "-")
-        name, count = anchor, 0
+        name = anchor
+        count = 0
         while name in anchors:
             count += 1
             name = f"{anchor}-{count}"

@@ -51,7 +51,8 @@ def scope_label(operation: Operation) -> str:
 
 def operations_page(operations: Iterable[Operation]) -> str:
     """Return the content of docs/api/operations.md: core operations, a table per topic, and deprecations."""
-    rows, deprecated = defaultdict(list), []
+    rows = defaultdict(list)
+    deprecated = []
     for operation in operations:
         row = f"| `{operation.method} {operation.path}` | {scope_label(operation)} | `{operation.name}` |"
         if operation.name in REPLACEMENTS:
@@ -59,7 +60,8 @@ def operations_page(operations: Iterable[Operation]) -> str:
         else:
             rows[tags_of(operation)[-1]].append(row)
     core = [f"| {topic} | `{'`, `'.join(names.split())}` |" for topic, names in CORE_TOPICS.items()]
-    columns, topics = ["Operation", "Scope", "Name"], sorted(rows, key=list(TAG_DESCRIPTIONS).index)
+    columns = ["Operation", "Scope", "Name"]
+    topics = sorted(rows, key=list(TAG_DESCRIPTIONS).index)
     return (
         _OPERATIONS
         + _section("The core", ["Topic", "Operations"], core)

@@ -75,7 +75,8 @@ class JournalSums:
         )
         if registration.account is UNSET:
             before = self.accounts.get(registration.id, Account(""))
-            charges, entries = charges_between(before, account, ""), entries_between(before, account, "")
+            charges = charges_between(before, account, "")
+            entries = entries_between(before, account, "")
         self.accounts[registration.id] = account
         sums = self.sums[registration.id]
         for charge in charges:

@@ -200,7 +200,8 @@ class TicketingReferenceModel(ReferenceModel):
                 pool = min(pool for pool, count in other.needs.items() if event.free(pool) < count)
                 demand = tuple(sorted(other.needs.items()))
                 skipped.setdefault(demand, (other.registration.id, pool, other.needs[pool], event.free(pool)))
-            registration, kind = waiter.registration, FactKind.REGISTRATION_PROMOTED
+            registration = waiter.registration
+            kind = FactKind.REGISTRATION_PROMOTED
             if waiter.addon is None:
                 if self.promotes_with_addons:
                     self._give_free_addons(event, registration)
@@ -362,7 +363,8 @@ class TicketingReferenceModel(ReferenceModel):
     def _register(
         self, event: ModelEvent, envelope: Envelope, body: commands.Register, offset: int, new_id: str
     ) -> FactsOrRefusals:
-        is_buyer, spec = envelope.actor is Actor.REGISTRANT, event.spec
+        is_buyer = envelope.actor is Actor.REGISTRANT
+        spec = event.spec
         refusals = self._sales_refusals(event, is_buyer) | self._code_refusals(event, body, is_buyer)
         refusals |= form_refusals(spec, body.form_version) | self._choice_refusals(event, body)
         for key in (*body.categories, *(addon.category for addon in body.addons or ())):
@@ -433,7 +435,8 @@ class TicketingReferenceModel(ReferenceModel):
         self, event: ModelEvent, registration: ModelRegistration, key: str, excluded: ModelRegistration | None
     ) -> str:
         """Return "given", "waiting" or "full" for an add-on, ignoring `excluded` on the waitlist."""
-        needs, waitlist = event.pool_demand([key]), event.spec.waitlist
+        needs = event.pool_demand([key])
+        waitlist = event.spec.waitlist
         if registration.status in SEATED and event.has_room(needs) and not must_queue(event, needs, excluded):
             return "given"
         if waitlist is None or any(event.capacity(pool) < count for pool, count in needs.items()):
@@ -609,7 +612,8 @@ class TicketingReferenceModel(ReferenceModel):
         registration, refusals = self._find_for_change(event, envelope, body.registration)
         if registration is None or refusals:
             return refusals
-        is_buyer, key = envelope.actor is Actor.REGISTRANT, body.category
+        is_buyer = envelope.actor is Actor.REGISTRANT
+        key = body.category
         item = next((item for item in registration.active_items() if item.number == body.seat), None)
         if registration.status not in ACTIVE:
             refusals.add(Refusal.NOT_ACTIVE)

@@ -69,7 +69,8 @@ async def assert_course_works(course: Course, client: httpx.AsyncClient, http: h
 
 
 async def _book_visit(http: httpx.AsyncClient, pass_link: str, event: str, key_number: int) -> None:
-    path, headers = f"/v1/registrations/{pass_link}/visits", {"idempotency-key": key_of(key_number)}
+    path = f"/v1/registrations/{pass_link}/visits"
+    headers = {"idempotency-key": key_of(key_number)}
     _checked_json(await http.post(path, json={"event": event}, headers=headers))
 
 

@@ -51,7 +51,8 @@ class Entrants:
         change = {"draw": {"closes_at": rfc3339((int(time.time()) + ENTRY_PERIOD_S) * 1000)}}
         await self._request("PATCH", self._event_path, json=change, headers=self._organizer)
         for number in range(ENTRANTS):
-            body, headers = person(number), {"idempotency-key": key_of(number)}
+            body = person(number)
+            headers = {"idempotency-key": key_of(number)}
             response = await self._request(
                 "POST", f"{self._event_path}/registrations", json=body, headers=headers
             )

@@ -512,7 +512,8 @@ async def _jobs(platform: RemotePlatform, event: str) -> None:
     await run_job(await platform.api("acme", "POST", f"{path}/import", mapping))
     platform.record_example("acme", event=event, upload=upload["id"])
     platform.read_later("owner", f"/console/events/{event}/lists/{upload['id']}", has=["Ula Upload"])
-    ambiguous_csv, path = b"when,sum one,sum two\n2031-01-04,25,10\n", f"/v1/events/{event}/payments/uploads"
+    ambiguous_csv = b"when,sum one,sum two\n2031-01-04,25,10\n"
+    path = f"/v1/events/{event}/payments/uploads"
     upload = await platform.api("acme", "POST", path, content=ambiguous_csv, content_type="text/csv")
     platform.record_example("acme", event=event, upload=upload["id"])
     platform.read_later("owner", f"/console/events/{event}/payments/files/{upload['id']}", has=["sum one"])

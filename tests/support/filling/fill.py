@@ -198,7 +198,8 @@ async def _draw(platform: RemotePlatform) -> str:
     It closes within a minute, because a cluster's log time follows Kafka's clock, which cannot be moved.
     """
     soon = (datetime.now(UTC) + timedelta(seconds=ENTRY_PERIOD_S)).isoformat(timespec="seconds")
-    terms, pools = {"closes_at": soon, "beacon": False}, [{"key": "room", "capacity": 1}]
+    terms = {"closes_at": soon, "beacon": False}
+    pools = [{"key": "room", "capacity": 1}]
     event = await platform.create_event("acme", "raffle", title="Raffle", draw=terms, pools=pools)
     _, *entries = [
         await platform.register_guest(event, f"{name} Enters") for name in ("Edda", "Emil", "Enzo")

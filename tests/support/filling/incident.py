@@ -151,7 +151,8 @@ class Incident:
         self.provider.pay(self.provider.session_of(payment).id)
         _, _, content = self.provider.notices.pop()
         signature = self.provider.signature(content if signed else b"", self.clock.now_ms() / 1000)
-        path, headers = f"/payment-notices/stripe/{MERCHANT}", {"stripe-signature": signature}
+        path = f"/payment-notices/stripe/{MERCHANT}"
+        headers = {"stripe-signature": signature}
         assert (
             await self.platform.connect().post(path, content=content, headers=headers)
         ).is_success == signed
@@ -165,10 +166,8 @@ class Incident:
         with zipfile.ZipFile(io.BytesIO(file.content)) as archive:
             content = json.loads(archive.read("pass.json"))
         device = f"/wallet/en/v1/devices/phone-1/registrations/{content['passTypeIdentifier']}"
-        path, authorization = (
-            f"{device}/{content['serialNumber']}",
-            f"ApplePass {content['authenticationToken']}",
-        )
+        path = f"{device}/{content['serialNumber']}"
+        authorization = f"ApplePass {content['authenticationToken']}"
         await self.platform.api("", "POST", path, {"pushToken": "abc123"}, authorization=authorization)
         self.platform.read_later("", device)
         self.platform.record_example(MERCHANT, email="paula@example.org")

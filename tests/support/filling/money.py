@@ -134,7 +134,8 @@ class Merchant:
 
     async def _dispute_payments(self) -> None:
         """Create an open, a lost and a won dispute."""
-        provider, payments = self._provider, []
+        provider = self._provider
+        payments = []
         for name in ("Dirk Dispute", "Lotte Lost", "Wanja Won"):
             _, payment = await self._buy_online(self._concert, name)
             await self._change_at_provider(payment, provider.dispute, "dispute_status")

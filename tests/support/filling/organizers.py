@@ -80,7 +80,8 @@ async def _passkey(browser: Browser, url: str) -> None:
 
     await browser.open("/console/account")
     options = (await browser.client.get("/console/account/passkey")).json()
-    key, credential = ec.generate_private_key(ec.SECP256R1()), secrets.token_bytes(16)
+    key = ec.generate_private_key(ec.SECP256R1())
+    credential = secrets.token_bytes(16)
     point = key.public_key().public_numbers()
     x, y = (number.to_bytes(32, "big") for number in (point.x, point.y))
     public_key = cbor2.dumps({1: 2, 3: -7, -1: 1, -2: x, -3: y})  # COSE key: EC2, ES256, P-256

@@ -46,7 +46,8 @@ class RecordingShop:
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         headers = {name.decode(): value.decode() for name, value in scope["headers"]}
-        query, address = scope["query_string"].decode(), scope["client"][0]
+        query = scope["query_string"].decode()
+        address = scope["client"][0]
         request = RecordedRequest(scope["method"], scope["path"], query, headers, address, time.monotonic())
         if "authorization" in headers:
             return await self.platform.service.app(scope, receive, send)

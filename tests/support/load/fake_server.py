@@ -229,7 +229,8 @@ class FakeServer:
 
     def post(self, path: str, headers: Json, body: Json) -> tuple[int, Json]:
         """Handle a command, or replay the stored response for its idempotency key."""
-        key, fingerprint = headers.get("idempotency-key", ""), json.dumps(body)
+        key = headers.get("idempotency-key", "")
+        fingerprint = json.dumps(body)
         if "contact" in body:
             self.locales.add(body["contact"]["locale"])
         if key in self.answers and not (path.endswith("registrations") and self.triggers("double_duplicate")):

@@ -240,7 +240,8 @@ class Model:
             if self._has_explicit_price(
                 ticket.item
             ):  # gets no discount, but counts for the other tickets' discounts
-                price, percent = ticket.item["price_minor"], 0
+                price = ticket.item["price_minor"]
+                percent = 0
             total += (price * (100 - percent) + extras * (100 - code_percent)) // 100
         return total
 

@@ -40,7 +40,8 @@ def find_mismatches(cells: Sequence[Cell]) -> list[str]:
 
 
 async def _play_all(transport: Transport, cells: Sequence[Cell]) -> list[str]:
-    client, mismatches = Client(transport), []
+    client = Client(transport)
+    mismatches = []
     await client.request("PUT", "/v1/invoice-details", SELLER)
     await client.request("PUT", "/v1/payment-account", transport.provider.account)
     timelines = {cell: _play(Shop(client, cell)) for cell in cells}
@@ -64,7 +65,8 @@ async def _play_all(transport: Transport, cells: Sequence[Cell]) -> list[str]:
 
 async def _play(shop: Shop) -> Timeline:
     cell = shop.cell
-    model, script = Model(cell, differences_of(cell.way)), SCRIPTS[cell.way](shop)
+    model = Model(cell, differences_of(cell.way))
+    script = SCRIPTS[cell.way](shop)
     try:
         await shop.set_up()
         if model.is_excluded:
@@ -80,7 +82,8 @@ async def _play(shop: Shop) -> Timeline:
     yield cell.interlude.until
     await shop.play_interlude()
     yield cell.interlude.until + PAUSE
-    outcome, earlier_mail_count = model.outcome(), len(await shop.mails())
+    outcome = model.outcome()
+    earlier_mail_count = len(await shop.mails())
     orders_before = [] if outcome else await shop.orders()
     try:
         await anext(script, None)
@@ -88,7 +91,8 @@ async def _play(shop: Shop) -> Timeline:
         if outcome:
             raise
     yield cell.interlude.until + DRAW_DELAY + PAUSE
-    mails, orders = await shop.mails(), await shop.orders()
+    mails = await shop.mails()
+    orders = await shop.orders()
     if outcome is None:
         checks.check_refusal(shop, orders_before, orders, mails)
         return

@@ -102,7 +102,9 @@ class Shop:
     """The event or series of one cell. `contact` is the person who should receive the tickets."""
 
     def __init__(self, client: Client, cell: Cell) -> None:
-        self.client, self.cell, self.sale = client, cell, cell.before
+        self.client = client
+        self.cell = cell
+        self.sale = cell.before
         self.contact = self.new_contact()
         self.events: list[str] = []
         self.series = ""

@@ -104,7 +104,8 @@ async def mail_account_harness(
 ):
     """Run a console, the notification service, and an SMTP server that requires STARTTLS and a login."""
     server_tls, client_tls = certificate(directory)
-    resolver, spool = Resolver(), Spool(directory / "spool")
+    resolver = Resolver()
+    spool = Spool(directory / "spool")
     sockets = GuardedSockets(networks, resolver=HostResolver(resolver))
     async with AsyncExitStack() as stack:
         microsoft = await stack.enter_async_context(running_token_endpoint())

@@ -26,7 +26,9 @@ class MessageHarness:
     """An event with a notification service that delivers to an in-memory mailbox."""
 
     def __init__(self, platform: Any, event: str) -> None:
-        self.platform, self.event, self.mailbox = platform, event, MemoryMailbox()
+        self.platform = platform
+        self.event = event
+        self.mailbox = MemoryMailbox()
         self.path = f"/v1/events/{event}/messages"
         self.notification = NotificationService(
             notices=platform.notices,

@@ -28,7 +28,8 @@ class FakeTokenEndpoint:
         line = await reader.readline()
         headers = message_from_bytes(await reader.readuntil(b"\r\n\r\n"))
         form = dict(parse_qsl((await reader.readexactly(int(headers["content-length"]))).decode()))
-        status, body = 401, json.dumps({"error": "invalid_client"})
+        status = 401
+        body = json.dumps({"error": "invalid_client"})
         if line.startswith(f"POST /{APP['tenant']}/oauth2/v2.0/token ".encode()) and form == {
             "grant_type": "client_credentials",
             "client_id": APP["client_id"],
@@ -37,7 +38,8 @@ class FakeTokenEndpoint:
         }:
             self.tokens.append(f"{self.requests}.{'t' * 2000}")
             token = {"token_type": "Bearer", "expires_in": self.lifetime_s, "access_token": self.tokens[-1]}
-            status, body = 200, json.dumps(token)
+            status = 200
+            body = json.dumps(token)
         writer.write(f"HTTP/1.1 {status} \r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
         writer.close()
 

@@ -20,11 +20,14 @@ PARTIES = ("std", "std std", "std std", "kid kid std", "vip std kid")
 async def order_party(player: Player, choose: Chooser):
     """Place an order, confirm the address if needed, and compare the price with the checkout page."""
     skip_unless(len(player.world.purchases) < PURCHASES_MAX)
-    event, name = player.events[0], choose(player.world.unused_names()[:1])
+    event = player.events[0]
+    name = choose(player.world.unused_names()[:1])
     skip_unless(not event.cancelled)
-    tickets, method = choose(PARTIES).split(), choose(["online", "transfer", "transfer", "at_door"])
+    tickets = choose(PARTIES).split()
+    method = choose(["online", "transfer", "transfer", "at_door"])
     # One in three buyers requests an invoice.
-    with_invoice, entry_time = choose.one_in(3), player.entry_time(choose)
+    with_invoice = choose.one_in(3)
+    entry_time = player.entry_time(choose)
     buyer = player.world.add_person(name)
     buyer.purchase.invoice_requested = with_invoice
     query = urlencode({f"n.{key}": tickets.count(key) for key in tickets} | entry_time)
@@ -57,7 +60,8 @@ def _with_status(player: Player, status: str) -> list[Actor]:
 
 
 async def answer_application(player: Player, choose: Chooser):
-    actor, decision = choose(_with_status(player, "applied")), "decline" if choose.one_in(5) else "approve"
+    actor = choose(_with_status(player, "applied"))
+    decision = "decline" if choose.one_in(5) else "approve"
     player.narrate(f"{actor} {decision}s the application.")
     await player.attempt(None, f"{actor.path}/{decision}", {})
 

@@ -21,8 +21,10 @@ async def sell_at_door(player: Player, choose: Chooser):
     skip_unless(player.setup.kind in ("event", "series") and len(player.world.purchases) < PURCHASES_MAX)
     name, basket = choose(player.world.unused_names()[:1]), choose(BASKETS)
     # None reserves the tickets without payment. One in four sales is undone.
-    paid_by, is_mistake = choose(["at_door", "terminal", "terminal", None]), choose.one_in(4)
-    buyer, path = player.world.add_person(name), f"/v1/events/{player.events[0].id}/door-sales"
+    paid_by = choose(["at_door", "terminal", "terminal", None])
+    is_mistake = choose.one_in(4)
+    buyer = player.world.add_person(name)
+    path = f"/v1/events/{player.events[0].id}/door-sales"
     # A basket separates tickets with commas, and appends each ticket's add-ons with "+".
     seats = [
         {"category": key, "addons": [{"category": addon} for addon in addons]}
@@ -47,10 +49,8 @@ async def refund_at_door(player: Player, choose: Chooser):
     player.narrate(f"{actor} returns a {ticket['category']} ticket at the box office.")
     path = f"/v1/events/{actor.registration.event.id}/door-refunds"
     body = {"ticket": ticket["ticket"]} | _new_scan_id(player)
-    preview, refund = (
-        await player.attempt(None, path, body | {"dry_run": True}),
-        await player.attempt(None, path, body),
-    )
+    preview = await player.attempt(None, path, body | {"dry_run": True})
+    refund = await player.attempt(None, path, body)
     if not refund.ok:
         return None
     actor.purchase.manual_refunds_minor += refund.json["cash_minor"] + refund.json["terminal_minor"]

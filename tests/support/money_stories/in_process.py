@@ -90,7 +90,8 @@ class InProcessTransport:
             log=MemoryLog(PARTITIONS, clock=clock),
             payment_providers={double.name: provider},
         )
-        self._mailbox, self._mails_read = MemoryMailbox(), 0
+        self._mailbox = MemoryMailbox()
+        self._mails_read = 0
         self._notification = NotificationService(
             notices=platform.notices,
             queries=platform.ledger,
@@ -197,7 +198,8 @@ def run_in_process(seed: int, play: Callable[[Transport], Awaitable[T]]) -> T:
         finally:
             await transport.stop()
 
-    logger, error_log = logging.getLogger("veltrix"), ErrorLog(loop.defects)
+    logger = logging.getLogger("veltrix")
+    error_log = ErrorLog(loop.defects)
     logger.addHandler(error_log)
     try:
         return loop.run(main(), STORY_MAX_S)

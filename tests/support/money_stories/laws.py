@@ -102,13 +102,15 @@ def payers_get_their_own_money(player: Player) -> Violations:
         if refund["account"] and refund["file"] not in executed
     ]
     for refund in snapshot.failed_refunds.values():
-        payer, named = world.card_payer(refund["payment"]), _named_recipient(snapshot, refund)
+        payer = world.card_payer(refund["payment"])
+        named = _named_recipient(snapshot, refund)
         to_send.append((payer, refund["amount_minor"]))
         if named not in (payer, None):
             detail = f"{payer} paid, but the organizer is told to send it to {named}"
             yield Violation(Law.PAYERS, "a failed refund is owed to somebody else", detail)
     for refund in snapshot.bank_refunds:
-        payer, account = world.buyers[refund["order"]], refund["account"]
+        payer = world.buyers[refund["order"]]
+        account = refund["account"]
         if account and (owner := world.account_owner(account["iban"])) not in (payer, None):
             detail = f"it is listed as {payer}'s, with {owner}'s account"
             yield Violation(Law.PAYERS, "a refund is listed for another person's account", detail)
@@ -117,7 +119,8 @@ def payers_get_their_own_money(player: Player) -> Violations:
     for person in world.people:
         # The same money can be in several lists, so only the largest entry counts.
         listed = max((minor for recipient, minor in to_send if recipient is person), default=0)
-        paid, refunded = world.paid_by(person), world.refunded_to(person)
+        paid = world.paid_by(person)
+        refunded = world.refunded_to(person)
         if refunded + listed > paid:
             detail = f"{person} paid {euros(paid)}, got {euros(refunded)}, and is to get {euros(listed)}"
             yield Violation(Law.PAYERS, "somebody gets more than they paid", detail)
@@ -134,10 +137,12 @@ def _named_recipient(snapshot: Snapshot, failed_refund: Json) -> Person | None:
 
 
 def invoices_equal_charges(player: Player) -> Violations:
-    snapshot, totals = player.snapshot, Counter[str]()
+    snapshot = player.snapshot
+    totals = Counter[str]()
     for number, document in snapshot.invoices.items():
         totals[document["order"]] += signed_total(document)
-        buyer, recipient = player.world.buyers[document["order"]], snapshot.recipient(document)
+        buyer = player.world.buyers[document["order"]]
+        recipient = snapshot.recipient(document)
         if recipient is not buyer:
             detail = f"{number} of {buyer}'s order is addressed to {recipient}"
             yield Violation(Law.INVOICES, "an invoice is not addressed to the buyer", detail)
@@ -168,10 +173,8 @@ def journal_agrees_with_the_world(player: Player) -> Violations:
     for purchase in world.purchases:
         people = purchase.people
         offline = [entry for entry in snapshot.entries(*people) if entry["source"] != "provider"]
-        received, refunded = (
-            _received(offline) + _unmatched_transfers(snapshot, *people),
-            _refunded(offline) + _refunded_by_open_files(world, purchase),
-        )
+        received = _received(offline) + _unmatched_transfers(snapshot, *people)
+        refunded = _refunded(offline) + _refunded_by_open_files(world, purchase)
         yield from _compare(
             "other payments", purchase, received, world.paid_by(*people) - world.paid_by_card(*people)
         )
@@ -306,7 +309,8 @@ def _secrets(player: Player, sighting: SeenContent) -> Iterator[tuple[str, Perso
 
     The two parties of a ticket transfer may see each other's names, but not on their pages.
     """
-    text, lower_text = sighting.text, sighting.text.lower()
+    text = sighting.text
+    lower_text = sighting.text.lower()
     for link in LINK.findall(text):
         yield "link", player.link_owners[link]
     for code in TICKET_CODE.findall(text):
@@ -410,14 +414,16 @@ def external_payments_are_not_charged(player: Player) -> Violations:
 def chargebacks_follow_the_provider(player: Player) -> Violations:
     world = player.world
     for session, refunds_before in world.disputes.items():
-        payment, payer = world.provider.payments[session], world.card_payers[session]
+        payment = world.provider.payments[session]
+        payer = world.card_payers[session]
         entries = [
             entry
             for entry in player.snapshot.entries(payer)
             if entry["payment"] == world.provider.payment_id(payment)
         ]
         chargebacks = [entry for entry in entries if entry["kind"].startswith("chargeback")]
-        charged_back_minor, not_offset = world.charged_back(payment), -pot_balance(entries, "disputed")
+        charged_back_minor = world.charged_back(payment)
+        not_offset = -pot_balance(entries, "disputed")
         is_lost = payment.dispute_status == "lost"
         symptoms = {
             "its amount differs": pot_balance(chargebacks, "outside") != charged_back_minor,

@@ -117,13 +117,15 @@ async def _refund_part(player: Player, actor: Actor, operation: str, body: Json,
     def retained_minor() -> int:
         return pot_balance(player.snapshot.entries(*actor.purchase.people), "price", "fee", "undecided")
 
-    before_minor, registration = retained_minor(), actor.registration
+    before_minor = retained_minor()
+    registration = actor.registration
     prices_minor = sum(seat["price"]["amount_minor"] for seat in registration.active_items)
     must_be_exact = prices_minor == before_minor == player.world.paid_by(*actor.purchase.people)
     must_be_exact &= registration.amount("paid") == registration.amount("total") == prices_minor
     is_accepted = (await player.attempt(None, f"{actor.path}/{operation}", body)).ok
     await player.refresh_snapshot()
-    released_minor, expected_minor = before_minor - retained_minor(), asked_minor * is_accepted
+    released_minor = before_minor - retained_minor()
+    expected_minor = asked_minor * is_accepted
     if released_minor > expected_minor or (must_be_exact and released_minor < expected_minor):
         detail = f"{euros(released_minor)} instead of {euros(expected_minor)}"
         return [Violation(Law.DECISIONS, "a partial refund differs from the request", detail)]
@@ -159,7 +161,8 @@ async def handle_failed_refund(player: Player, choose: Chooser):
 async def _compensate(player: Player, payment: str) -> None:
     """Repay a payment's failed refunds outside the provider, and mark them as returned."""
     refunds = [refund for refund in player.snapshot.failed_refunds.values() if refund["payment"] == payment]
-    payer, amount_minor = player.world.card_payer(payment), sum(refund["amount_minor"] for refund in refunds)
+    payer = player.world.card_payer(payment)
+    amount_minor = sum(refund["amount_minor"] for refund in refunds)
     player.narrate(f"The organizer returns the failed {euros(amount_minor)} to {payer} in another way.")
     path = f"/v1/events/{refunds[0]['event'].id}/online-payment-problems/{payment}/dismiss"
     if (await player.attempt(None, path, {"returned": True})).ok:
@@ -177,7 +180,9 @@ async def pay_by_bank(player: Player, choose: Chooser):
         for actor in player.holder_actors()
         if actor.registration.payable or (may_pay_when_not_due and actor.registration.amount("total"))
     )
-    payer, registration, bank = actor.person, actor.registration, player.world.bank
+    payer = actor.person
+    registration = actor.registration
+    bank = player.world.bank
     earlier_amounts = [row.amount_minor for row in bank.incoming if row.payer is payer]
     due_minor = (
         await _due_for_all_dates(player, actor) or registration.payable or registration.amount("total")
@@ -212,12 +217,11 @@ async def pay_after_transfer(player: Player, choose: Chooser):
     unpaid_minor = 0
     for order in orders:
         unpaid_minor += (await player.read(f"/v1/orders/{order}"))["due_minor"]
-    reference, amount_minor = (
-        order_before_transfer["payment"]["reference"],
-        unpaid_minor or order_before_transfer["payment"]["due_minor"],
-    )
+    reference = order_before_transfer["payment"]["reference"]
+    amount_minor = unpaid_minor or order_before_transfer["payment"]["due_minor"]
     skip_unless(amount_minor > 0)
-    day, text = player.transport.now().date(), f"{reference} earlier tickets"
+    day = player.transport.now().date()
+    text = f"{reference} earlier tickets"
     player.world.registration_by_reference[reference] = order_before_transfer["id"]
     player.narrate(
         f"{payer} transfers {euros(amount_minor)} with the reference from before they passed tickets on."
@@ -244,7 +248,8 @@ async def answer_question(player: Player, choose: Chooser):
 
 
 async def _record_question(player: Player, question: Json) -> None:
-    payer, body = player.world.account_owner(question["account"]), {}
+    payer = player.world.account_owner(question["account"])
+    body = {}
     suggested = [player.snapshot.registration(part["registration"]) for part in question["suggestion"]]
     is_wrong = question["reason"] == "returned_refund"  # the bank of these stories returns no refund
     if is_wrong or not suggested or any(entry.holder.purchase is not payer.purchase for entry in suggested):
@@ -319,7 +324,8 @@ async def finish_refund_file(player: Player, choose: Chooser):
 
 
 def _note_cash(player: Player, registration: Registration, amount_minor: int) -> None:
-    purchase, world = registration.holder.purchase, player.world
+    purchase = registration.holder.purchase
+    world = player.world
     world.cash.append(
         CashPayment(tuple(purchase.people), registration.id, amount_minor, world.refunded_for(purchase))
     )
@@ -327,7 +333,8 @@ def _note_cash(player: Player, registration: Registration, amount_minor: int) ->
 
 async def pay_at_door(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.organizer_actors() if actor.registration.payable)
-    registration, booking_due_minor = actor.registration, await _due_for_all_dates(player, actor)
+    registration = actor.registration
+    booking_due_minor = await _due_for_all_dates(player, actor)
     amount_minor = booking_due_minor or registration.payable
     player.narrate(f"{registration.holder} pays {euros(amount_minor)} at the door of {registration.event}.")
     body = {
@@ -461,7 +468,8 @@ async def ask_for_invoice(player: Player, choose: Chooser):
         actor for actor in player.holder_actors() if include_free_orders or actor.registration.amount("total")
     ]
     actor = choose([*holders, *player.former_holders])
-    person, for_company = actor.person, not choose.one_in(3)
+    person = actor.person
+    for_company = not choose.one_in(3)
     actor.purchase.invoice_requested = True
 
     def invoiced_to_others() -> dict[str, int]:
@@ -503,7 +511,8 @@ async def wait(player: Player, choose: Chooser):
 
 async def end_month(player: Player, choose: Chooser):
     skip_unless(player.transport.can_skip_time and len(player.months()) < 3)
-    postpones_closing, now = choose.one_in(6), player.transport.now()
+    postpones_closing = choose.one_in(6)
+    now = player.transport.now()
     player.transport.skip(next_month(now) + timedelta(2, hours=10) - now)
     player.narrate(f"It is {player.transport.now().date()}.")
     if not postpones_closing:

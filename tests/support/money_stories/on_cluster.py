@@ -45,7 +45,8 @@ class StripeAccounts(Double):
 
     def __init__(self, killer: Killer) -> None:
         super().__init__()
-        self._killer, self._loop = killer, asyncio.get_running_loop()
+        self._killer = killer
+        self._loop = asyncio.get_running_loop()
         self._accounts: dict[str, StripeDouble] = {}
 
     def open_account(self, organizer: str) -> StripeDouble:
@@ -77,7 +78,10 @@ class SharedCluster:
         database: asyncpg.Pool,
         client: httpx.AsyncClient,
     ) -> None:
-        self.cluster, self.killer, self.database, self.client = cluster, killer, database, client
+        self.cluster = cluster
+        self.killer = killer
+        self.database = database
+        self.client = client
         self._stripe = stripe
         self.servers: dict[str, Process] = {}
 
@@ -130,7 +134,8 @@ class ClusterTransport:
         self._mails_read: set[str] = set()
 
     async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
-        shared, is_new_change = self._shared, method != "GET"
+        shared = self._shared
+        is_new_change = method != "GET"
         async with asyncio.timeout(DEADLINE_S):
             while True:
                 server = await shared.killer.server()
@@ -148,10 +153,12 @@ class ClusterTransport:
 
     async def settle(self) -> None:
         """Wait until two consecutive reads show the same empty backlog."""
-        began_s, backlog = time.monotonic(), await self._backlog()
+        began_s = time.monotonic()
+        backlog = await self._backlog()
         while (waited_s := time.monotonic() - began_s) < DEADLINE_S:
             await asyncio.sleep(min(POLL_S + waited_s / 5, BUSY_POLL_MAX_S) if backlog.waiting else QUIET_S)
-            before, backlog = backlog, await self._backlog()
+            before = backlog
+            backlog = await self._backlog()
             if backlog == before and not backlog.waiting:
                 self._idle = backlog
                 return

@@ -312,7 +312,8 @@ class Player:
 
     def months(self) -> list[str]:
         """Return all months of the story, including the present one."""
-        months, moment = [], self.started
+        months = []
+        moment = self.started
         while moment <= self.transport.now():
             months.append(f"{moment:%Y-%m}")
             moment = next_month(moment)
@@ -347,10 +348,8 @@ class Player:
         return (self.started + timedelta(days)).replace(hour=19, minute=0, second=0, microsecond=0)
 
     def _event_body(self) -> Json:
-        day, percent = (
-            self.started.date() + timedelta(self.setup.starts_in_days),
-            REFUND_PERCENT[self.setup.terms],
-        )
+        day = self.started.date() + timedelta(self.setup.starts_in_days)
+        percent = REFUND_PERCENT[self.setup.terms]
         categories = [
             {"key": key, "title": key, "price": {"amount_minor": price}, "tax_percent": TAX_PERCENT[key]}
             | {"pools": ["room"]}

@@ -45,22 +45,22 @@ async def return_ticket(player: Player, choose: Chooser):
     # The organizer acts in one of four cases.
     actors = player.organizer_actors() if choose.one_in(4) else player.holder_actors()
     actor = choose(actor for actor in actors if len(actor.registration.tickets) > 1)
-    before, person = player.snapshot.registration(actor.registration.id), actor.person
+    before = player.snapshot.registration(actor.registration.id)
+    person = actor.person
     skip_unless(not before.event.cancelled)
     ticket = choose(before.tickets, lambda seat: seat["category"])
     option = ""
     if person:
         page = await player.request(person, "GET", f"/r/{actor.ref}/cancel")
-        options, field = (
-            page.content.decode().split('<div class="option">'),
-            f'name="seat" value="{ticket["number"]}"',
-        )
+        options = page.content.decode().split('<div class="option">')
+        field = f'name="seat" value="{ticket["number"]}"'
         option = choose((text for text in options if field in text), lambda _: "its option")
     player.narrate(f"{actor} returns a {ticket['category']} ticket.")
     if not (await player.attempt(person, f"{actor.path}/cancel", {"seat": ticket["number"]})).ok:
         return None
     disputed_before = pot_balance(player.snapshot.entries(before.holder), "disputed")
-    moved, violations = await _observe_released_amount(player, before.holder), []
+    moved = await _observe_released_amount(player, before.holder)
+    violations = []
     moved -= pot_balance(player.snapshot.entries(before.holder), "disputed") - disputed_before
     after = player.snapshot.registration(before.id)
     prices = {seat["number"]: seat["price"] for seat in before.tickets}

@@ -33,7 +33,8 @@ async def refund_in_dashboard(player: Player, choose: Chooser):
     world = player.world
     skip_unless(world.provider.has_balance or isinstance(world.provider, StripeDouble))
     session, payer = choose(world.card_payers.items(), lambda card: card[1])
-    purchase, payment = payer.purchase, world.provider.payments[session]
+    purchase = payer.purchase
+    payment = world.provider.payments[session]
     skip_unless(world.refunded_for(purchase) == world.refunded_to_card(*purchase.people))
     skip_unless(not world.charged_back(payment))
     left_minor = world.provider.minor(payment) - world.provider.minor(payment, payment.refunded)
@@ -68,7 +69,8 @@ async def dispute(player: Player, choose: Chooser):
 
 async def end_dispute(player: Player, choose: Chooser):
     """Win or lose a dispute. A lost dispute can still be won later."""
-    world, payments = player.world, player.world.provider.payments
+    world = player.world
+    payments = player.world.provider.payments
     session = choose(
         (key for key in world.disputes if world.charged_back(payments[key])), world.card_payers.get
     )

@@ -201,7 +201,8 @@ class Story:
 
 
 def setup_of(seed: int) -> Setup:
-    setup, random = _setup_without_venue(seed), Random(f"venue {seed}")
+    setup = _setup_without_venue(seed)
+    random = Random(f"venue {seed}")
     if seed < FIRST_VENUE_SEED:
         return setup
     possible = (name for name in VENUE_FEATURES if (name, setup.admission) != ("slots", "draw"))
@@ -215,7 +216,8 @@ def _setup_without_venue(seed: int) -> Setup:
     if seed % DAYS_EVERY == 0:
         return Setup("event", terms, 120, 45, has_days=True)
     if seed >= FIRST_ADMISSION_SEED and seed % 11 in (1, 4, 6):
-        admission, has_days = random.choice(ADMISSIONS), random.random() < 0.5
+        admission = random.choice(ADMISSIONS)
+        has_days = random.random() < 0.5
         kind = "series" if admission == "open" and not has_days else "event"
         return Setup(kind, terms, 5 if has_days else 40, 5, has_days, admission)
     return Setup(kind, terms, 12 if starts_soon else 120, random.choice([14, 45, 45]))

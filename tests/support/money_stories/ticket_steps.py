@@ -31,17 +31,21 @@ async def order(player: Player, choose: Chooser):
     """Register for one event, book several dates of a series, or buy a pass."""
     skip_unless(len(player.world.purchases) < PURCHASES_MAX)
     skip_unless(not any(entry.tickets for entry in player.snapshot.registrations) or choose.one_in(10))
-    kind, name = player.setup.kind, choose(player.world.unused_names()[:1])
+    kind = player.setup.kind
+    name = choose(player.world.unused_names()[:1])
     if kind == "pass":
-        events, basket = player.events[-1:], player.pass_ticket_type
+        events = player.events[-1:]
+        basket = player.pass_ticket_type
     else:
         count = choose([1, 1, 1, 2, 2]) if kind == "series" else len(player.events)
-        events, basket = player.events[:count], choose(BASKETS)
+        events = player.events[:count]
+        basket = choose(BASKETS)
     methods = ["online"]
     by_transfer = kind != "series" or len(events) == 1 or bool(player.setup.venue)
     methods += ["at_door"] * (kind != "pass") + ["transfer"] * by_transfer
     method = choose(methods)
-    with_invoice, with_code = choose.one_in(3), kind in ("event", "series") and choose.one_in(6)
+    with_invoice = choose.one_in(3)
+    with_code = kind in ("event", "series") and choose.one_in(6)
     entry_time = {} if kind == "pass" else player.entry_time(choose)
 
     buyer = player.world.add_person(name)
@@ -133,7 +137,8 @@ async def change_ticket(player: Player, choose: Chooser):
 
 def _refunded_or_owed(player: Player, actor: Actor) -> int:
     """Sum the sent and the approved refunds, counting those that are queued at the provider only once."""
-    world, purchase = player.world, actor.purchase
+    world = player.world
+    purchase = actor.purchase
     sent = world.refunded_for(purchase) - world.waiting_for_balance(*purchase.people)
     return sent + player.snapshot.decided_refunds(purchase)
 
@@ -286,7 +291,8 @@ async def withdraw(player: Player, choose: Chooser):
 
 async def change_address(player: Player, choose: Chooser):
     actor = choose(actor for actor in player.holder_actors() if actor.registration.tickets)
-    person, address = actor.person, _next_address(actor.person)
+    person = actor.person
+    address = _next_address(actor.person)
     player.narrate(f"{actor} changes their e-mail address.")
     if not (await player.attempt(person, f"{actor.path}/address", {"email": address})).ok:
         return
@@ -328,7 +334,9 @@ async def correct_former_address(player: Player, choose: Chooser):
 async def stranger_cancels(player: Player, choose: Chooser):
     """Let the owner of a mistyped address cancel and claim the refund, then correct the address."""
     actor = choose(_with_first_address(player))
-    person, registration, world = actor.person, actor.registration, player.world
+    person = actor.person
+    registration = actor.registration
+    world = player.world
     skip_unless(world.paid_by_bank(person) == world.paid_by(*person.purchase.people))
     skip_unless(
         registration.amount("paid") and not registration.amount("due") and not registration.event.cancelled
@@ -346,7 +354,9 @@ async def stranger_cancels(player: Player, choose: Chooser):
 async def _correct_address(
     player: Player, person: Person, registration: Registration, former_order: str = ""
 ) -> list[Violation] | None:
-    world, links, address = player.world, list(person.links), _next_address(person)
+    world = player.world
+    links = list(person.links)
+    address = _next_address(person)
     player.narrate(f"The organizer corrects {person}'s mistyped address at {registration.event}.")
     body = {"contact": {"email": address}}
     if former_order:

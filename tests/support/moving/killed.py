@@ -46,7 +46,8 @@ class _Countdown:
     """A counter of changes that ends the process before change number `die_at`, or never if that is 0."""
 
     def __init__(self, die_at: int) -> None:
-        self.die_at, self.count = die_at, 0
+        self.die_at = die_at
+        self.count = 0
 
     def change(self) -> None:
         self.count += 1

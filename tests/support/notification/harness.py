@@ -183,7 +183,8 @@ class NotificationHarness:
         hold = changes.get("hold", False)
         throttle = changes.get("throttle") or no_throttle
         metrics = changes.get("metrics") or NoMetrics()
-        recent, events = RecentFacts(), NoticeEvents(self.ledger, self.clock)
+        recent = RecentFacts()
+        events = NoticeEvents(self.ledger, self.clock)
         data_loader = NoticeDataLoader(self.ledger, self.vault, events, recent)
         breakers, budgets = None, None
         if stores is not None:

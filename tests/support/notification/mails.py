@@ -198,7 +198,8 @@ def parse_mail(content: bytes) -> ParsedMail:
     text, html = message.get_body(("plain",)), message.get_body(("html",))
     assert text is not None
     assert html is not None
-    calendar, method = None, ""
+    calendar = None
+    method = ""
     for part in message.iter_attachments():
         assert part.get_content_type() == "text/calendar"
         parsed_calendar = icalendar.Calendar.from_ical(part.get_content())

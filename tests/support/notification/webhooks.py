@@ -58,7 +58,8 @@ class WebhookHarness:
         cls, answer: Callable[[WebhookPost], Any], *endpoints: Endpoint, **changes: Any
     ) -> WebhookHarness:
         """Create a harness with an open event and the given endpoints."""
-        store, notification_settings = MemoryNotices(), MemoryNotificationSettings()
+        store = MemoryNotices()
+        notification_settings = MemoryNotificationSettings()
         harness = await NotificationHarness(notices=store).begin()
         event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=1_000),)))
         organizer = harness.facts[0].fact.organizer

@@ -15,7 +15,8 @@ class Chat:
     status: int = 200
 
     async def __call__(self, scope, receive, send):
-        body, part = b"", {"more_body": True}
+        body = b""
+        part = {"more_body": True}
         while part.get("more_body"):
             part = await receive()
             body += part.get("body", b"")

@@ -97,7 +97,8 @@ class FaultInjectingShop:
 
         `stall_jobs` is called last, so it may stop the processing service.
         """
-        stripe, began_s = self._stripe, {}
+        stripe = self._stripe
+        began_s = {}
         purchases = [self.buy() for _ in range(BUYERS)]
         checkouts = [self._checkout(self._register()) for _ in range(2 * BUYERS)]
         unable_to_pay = [self._register() for _ in range(BUYERS)]
@@ -180,7 +181,8 @@ def plant_stalled_jobs(config: Config, organizer: str = "acme") -> None:
     async def plant() -> None:
         async with documents(config) as store:
             jobs = RecordStore(store, links_signer(config), SystemEntropy(), KIND, Job)
-            job, now_ms = Job("series-date", {}, "key_troubles", [Scope.WRITE]), SystemClock().now_ms()
+            job = Job("series-date", {}, "key_troubles", [Scope.WRITE])
+            now_ms = SystemClock().now_ms()
             for number in range(3):
                 await jobs.add(jobs.new(organizer, f"job_{number:032d}", job, now_ms, due_ms=now_ms))
 

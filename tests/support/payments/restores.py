@@ -77,12 +77,16 @@ class RestoredShop:
     def __init__(self, provider, rules_version):
         self.clock = VirtualClock(asyncio.get_running_loop())
         double, adapter, self.secret = _PROVIDERS[provider]
-        self.double, self.provider = double(listening=False, now_s=self.clock.now_s), provider
+        self.double = double(listening=False, now_s=self.clock.now_s)
+        self.provider = provider
         self._doubles = [self.double]
         self._adapter = adapter(self.double.url)
         self._adapter._http._transport.send = self._send_to_provider
-        self._rules_version, self._entropy = rules_version, SeededEntropy(1)
-        self.reachable, self.event, self._members = True, "", MemoryMembers()
+        self._rules_version = rules_version
+        self._entropy = SeededEntropy(1)
+        self.reachable = True
+        self.event = ""
+        self._members = MemoryMembers()
         self.platform = self._new_platform()
 
     def _new_platform(self):
@@ -170,10 +174,8 @@ class RestoredShop:
             self._snapshot_stores(ALL_STORES) | {name: (backup or {})[name] for name in parts if backup}
         )
         platform, report, self.double.notices = self.platform, RestoreReport(), []
-        coordinator, earlier_requests = (
-            MemoryCoordinator(platform._cluster),
-            len(self.double.received_requests),
-        )
+        coordinator = MemoryCoordinator(platform._cluster)
+        earlier_requests = len(self.double.received_requests)
         stores = platform.log, platform.ledger, platform.notices, platform.vault, coordinator, MemoryFeed()
         steps = [*STEPS, partial(pause_events, all_sales=False)] if pauses else STEPS
         await run_steps(
@@ -279,7 +281,8 @@ class RestoredShop:
 
     async def books(self, month):
         """Run the accounting export for a month, and return it."""
-        body, headers = {"month": month, "files": False}, {"idempotency-key": new_idempotency_key()}
+        body = {"month": month, "files": False}
+        headers = {"idempotency-key": new_idempotency_key()}
         job = (await self.platform.organizer.post("/v1/invoice-books", json=body, headers=headers)).json()
         await self.settle()
         path = f"/v1/jobs/{job['id']}"

@@ -33,7 +33,8 @@ def vault_audit(platform: Platform) -> VaultAudit:
 
 async def erase(platform: Platform, event: str, email: str) -> None:
     """Erase a person, and wait until their keys are destroyed."""
-    path, headers = f"/v1/events/{event}/erasures", {"idempotency-key": new_idempotency_key()}
+    path = f"/v1/events/{event}/erasures"
+    headers = {"idempotency-key": new_idempotency_key()}
     assert (await platform.organizer.post(path, json={"email": email}, headers=headers)).is_success
     await wait_for_relay(platform, event)
 

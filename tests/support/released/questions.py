@@ -120,7 +120,8 @@ async def listed_examples(platform: RemotePlatform, organizer: str) -> AsyncIter
     for template in await items("/v1/templates"):
         yield Example(organizer, {"kind": template["kind"], "locale": template["locale"]})
     for event in await items("/v1/events?limit=100"):
-        event_params, path = {"event": event["id"]}, f"/v1/events/{event['id']}"
+        event_params = {"event": event["id"]}
+        path = f"/v1/events/{event['id']}"
         yield Example(organizer, event_params, with_documents=event["slug"] in EVENTS_WITH_DOCUMENTS)
         yield Example("", event_params, with_documents=False)
         if event.get("series"):

@@ -95,7 +95,8 @@ class Sale:
         self.submit(commands.RecordRefund(order, self[order].person, amount_minor, BY_HAND, **fields))
 
     def send_refund(self, order: str, amount_minor: int, status: RefundStatus) -> None:
-        person, payment = self[order].person, self[order].account.payments[0]
+        person = self[order].person
+        payment = self[order].account.payments[0]
         money = amount_minor, payment.source, payment.reference
         self.submit(commands.BeginRefund(order, person, "refund-1", *money, (payment.id,), owed_only=False))
         self.submit(commands.EndRefund(order, person, "refund-1", status, *money))
@@ -212,7 +213,8 @@ def ticket_changes(partition: Partition) -> None:
 def former_holders(partition: Partition) -> None:
     """Transfer an order repeatedly, then pay, invoice, correct and erase for its former holders."""
     sale = Sale(partition, one_per_email=True)
-    order, other = sale.order(), sale.paid_order(guests=(Guest("guest", ENCRYPTED_PAYLOAD),))
+    order = sale.order()
+    other = sale.paid_order(guests=(Guest("guest", ENCRYPTED_PAYLOAD),))
     sale.submit(commands.Transfer(other, sale[order].person, ENCRYPTED_PAYLOAD, corrects=True))
     sale.submit(commands.CheckIn(sale.ticket_number(other), holder=1, scan_id="scan-1"))
     sale.submit(commands.Transfer(other, "corrected", ENCRYPTED_PAYLOAD, corrects=True))
@@ -285,7 +287,10 @@ def rare_invoices(partition: Partition) -> None:
 def rebookings(partition: Partition) -> None:
     """Move checked-in, paid, unpaid and waitlisted orders from a cancelled event to another one."""
     source, target = Sale(partition, 3, waitlist=Waitlist(5)), Sale(partition, categories=(VIP,))
-    admitted, paid, unpaid, waiting = source.paid_order(), source.paid_order(), source.order(), source.order()
+    admitted = source.paid_order()
+    paid = source.paid_order()
+    unpaid = source.order()
+    waiting = source.order()
     source.pay(waiting, 100)
     source.submit(commands.CheckIn(source.ticket_number(admitted), holder=1, scan_id="scan-1"))
     source.submit(commands.CancelEvent())

@@ -74,7 +74,8 @@ def full_house(partition: Partition) -> None:
     """Fill the hall in several ways, because branch coverage does not capture how seats are scored."""
     seats = [*parse_hall(HALL).seats, "unknown"]
     for seed in range(4):
-        random, sale = Random(seed), _theatre(partition)
+        random = Random(seed)
+        sale = _theatre(partition)
         for _ in range(16):
             party = ["main"] * random.randint(1, 6) + random.choice([[], [], ["wheelchair"], ["box"]])
             wishes = tuple(random.choice(seats) if random.random() < seed / 8 else None for _ in party)

@@ -124,7 +124,8 @@ def _captured_logs(source: str) -> Generator[list[Log]]:
     logs: list[Log] = []
     topics: list[Any] = []
     partitions: list[Partition] = []
-    init_log, init_partition = MemoryLog.__init__, Partition.__init__
+    init_log = MemoryLog.__init__
+    init_partition = Partition.__init__
 
     def capture_log(log: MemoryLog, *arguments: Any, **options: Any) -> None:
         init_log(log, *arguments, **options)
@@ -152,7 +153,8 @@ def _log_of(source: str, partition: Partition) -> Log:
 
 def random_walk(rules_version: int, seed: int) -> Log:
     """Return random commands for two small events, as the domain's state machine draws them."""
-    random, partition = Random(f"{rules_version}/{seed}"), partition_with_rules(rules_version)
+    random = Random(f"{rules_version}/{seed}")
+    partition = partition_with_rules(rules_version)
     events = [partition.create(any_spec(random, slug, rules_version)) for slug in ("first", "second")]
     generator = CommandGenerator(partition, events)
     for _ in range(WALK_STEPS):
@@ -223,7 +225,8 @@ def _large_draw() -> Log:
 
 
 def _long_waitlist(rules_version: int) -> Log:
-    partition, parties = partition_with_rules(rules_version), limits.PROMOTIONS_PER_DECISION + 2
+    partition = partition_with_rules(rules_version)
+    parties = limits.PROMOTIONS_PER_DECISION + 2
     spec = event_spec(1, waitlist=Waitlist(parties, WaitlistMode.STRICT, promote_after_close=False))
     event = partition.create(spec)
     for _ in range(parties + 1):
@@ -332,11 +335,9 @@ def _varied(envelope: Envelope, random: Random) -> Envelope:
 
 
 def _command_about(registration: str, envelope: Envelope, random: Random) -> commands.Command:
-    person, payload, ticket_number = (
-        envelope.person or "person-1",
-        dummy_payload(envelope.id),
-        random.randint(1, 3),
-    )
+    person = envelope.person or "person-1"
+    payload = dummy_payload(envelope.id)
+    ticket_number = random.randint(1, 3)
     type_key = getattr(envelope.body, "category", "std")
     return random.choice(
         [

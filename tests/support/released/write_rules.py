@@ -185,7 +185,8 @@ def _results(log: Log) -> Iterator[Result]:
 
 def measure(log: Log, rules_version: int, max_records: int | None = LOG_MAX_RECORDS) -> Candidate:
     """Decide a log up to a record that would be quarantined, and note what it covers under this version."""
-    state, results = PartitionState(log.partition), list[Result]()
+    state = PartitionState(log.partition)
+    results = list[Result]()
     features: dict[Hashable, int] = {}
     for append_ms, value in log.records[:max_records]:
         is_under_version = state.rules_version == rules_version
@@ -287,7 +288,8 @@ def _other_logs(rules_version: int, test_logs: Sequence[Log], random: Random) ->
 
 def record(rules_version: int, release: str, test_logs: Sequence[Log]) -> Recording:
     """Choose the logs for a rules version."""
-    random, covered = Random(rules_version), set[Hashable]()
+    random = Random(rules_version)
+    covered = set[Hashable]()
     simulated = _simulated(rules_version)
     chosen = list(_simulated_sample(simulated, covered))
     for log in (sources.unusual_records(rules_version), *sources.logs_at_limits(rules_version)):
@@ -333,7 +335,8 @@ def write_supplement(path: Path, release: str) -> None:
     if release != __version__:
         raise SystemExit(f"Only {release} can add to its recording: run this in a checkout of it.")
     recording = read_recording(path)
-    version, known = recording.rules_version, {log.source for log in recording.logs}
+    version = recording.rules_version
+    known = {log.source for log in recording.logs}
     logs = [log for log in sources.rare_logs(version) if log.source not in known]
     if not logs:
         raise SystemExit(f"{path.name} has every scenario.")
@@ -365,7 +368,8 @@ def main(arguments: Sequence[str], folder: Path = RECORDINGS) -> None:
     test_logs = sources.logs_of_tests(TESTS)
     folder.mkdir(exist_ok=True)
     for version in versions:
-        recording, path = record(version, options.release, test_logs), path_of(version, folder)
+        recording = record(version, options.release, test_logs)
+        path = path_of(version, folder)
         content = compress(recording)
         write_parts(path, content)
         records = sum(len(log.steps) for log in recording.logs)

@@ -36,7 +36,10 @@ class Sale:
     """A running sale. `acknowledged` maps orders to their time, and `paid` to their provider checkout."""
 
     def __init__(self, machine: Machine, provider: Provider, key: str, event: str) -> None:
-        self.machine, self.provider, self.key, self.event = machine, provider, key, event
+        self.machine = machine
+        self.provider = provider
+        self.key = key
+        self.event = event
         self.acknowledged: dict[str, float] = {}
         self.paid: dict[str, str] = {}
         self._numbers = count(1)
@@ -57,7 +60,8 @@ class Sale:
 
     async def run_buyer(self, orders: int, *, pays: bool, every_s: float = 0, after_s: float = 0) -> None:
         """Place orders on a schedule, or as fast as possible, until the server is down."""
-        client, first_s = HttpClient(Target.of(self.machine.url), None, 120), time.monotonic() + after_s
+        client = HttpClient(Target.of(self.machine.url), None, 120)
+        first_s = time.monotonic() + after_s
         try:
             with suppress(ClientError):
                 for number in range(orders):

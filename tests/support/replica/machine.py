@@ -58,13 +58,15 @@ class Machine(ServerProcess):
 
     async def order(self, event: str, number: int, **changes: Any) -> Any:
         async with self.public() as http:
-            path, headers = f"/v1/events/{event}/registrations", {"idempotency-key": key_of(number)}
+            path = f"/v1/events/{event}/registrations"
+            headers = {"idempotency-key": key_of(number)}
             response = await http.post(path, json=person(number) | changes, headers=headers)
         return response.raise_for_status().json()
 
     async def crash(self) -> float:
         """Kill every process, Litestream first. Returns the time of the kill."""
-        processes, killed_s = self.processes(), time.time()
+        processes = self.processes()
+        killed_s = time.time()
         for process in reversed(processes):
             with suppress(psutil.NoSuchProcess):
                 process.kill()

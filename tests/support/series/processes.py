@@ -35,7 +35,8 @@ class Process:
     """
 
     def __init__(self, simulation):
-        self._simulation, platform = simulation, simulation.platform
+        self._simulation = simulation
+        platform = simulation.platform
         self._process = simulation.loop.start_process("registration")
         self.writes_left = None
         ports = platform.externals.ports
@@ -105,8 +106,11 @@ class Simulation:
 
     def __init__(self, loop, seed, rules_version):
         # `switchboard` is the shared registry through which replies reach each process.
-        self.loop, self.random, self.switchboard = loop, Random(seed), {}
-        self.provider, clock = SimulatedProvider(), VirtualClock(loop)
+        self.loop = loop
+        self.random = Random(seed)
+        self.switchboard = {}
+        self.provider = SimulatedProvider()
+        clock = VirtualClock(loop)
         self.platform = Platform(
             rules_version=rules_version,
             clock=clock,

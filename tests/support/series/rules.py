@@ -30,7 +30,8 @@ def random_rule(rng, first):
             ",".join(WEEKDAY_CODES),
         ]
     )
-    positions, month_days = (1, 2, 3, 4, 5, -1, -2, -3), (1, 2, 15, 18, 29, 30, 31, -1)
+    positions = (1, 2, 3, 4, 5, -1, -2, -3)
+    month_days = (1, 2, 15, 18, 29, 30, 31, -1)
     in_month = rng.choice(
         [
             "",

@@ -30,7 +30,8 @@ async def fetch_page_text(platform, path):
 
 def amounts_by_kind(page):
     """Return the page's amounts, summed by kind and formatted with cents."""
-    text, amounts = main_text(page), {}
+    text = main_text(page)
+    amounts = {}
     for kind, phrase in _PHRASES.items():
         matches = ["".join(match).replace(",", "") for match in re.findall(phrase, text)]
         if matches:

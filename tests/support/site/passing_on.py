@@ -48,7 +48,8 @@ class TransferHarness:
     def __init__(self, platform, event, service, mailbox):
         self.platform, self.event, self.mailbox = platform, event, mailbox
         self.seen = {"ada": [], "bo": []}
-        self.has_sent_all, self._read = service.settled, set()
+        self.has_sent_all = service.settled
+        self._read = set()
 
     async def mails(self):
         """Return the text of each new mail by recipient, asserting at most one per person.
@@ -61,7 +62,8 @@ class TransferHarness:
         for notice, mail in list(self.mailbox.sent.items()):
             if notice not in self._read:
                 self._read.add(notice)
-                name, parsed = mail.recipient.partition("@")[0], parse_mail(mail.content)
+                name = mail.recipient.partition("@")[0]
+                parsed = parse_mail(mail.content)
                 self.seen.setdefault(name, []).append(" ".join(parsed.text.split()))
                 if not parsed.message["subject"].startswith("Your invoice"):
                     assert name not in texts, parsed.message["subject"]
@@ -85,7 +87,8 @@ class TransferHarness:
     async def post(self, ref, action, body=None):
         """Post an action as the holder if `ref` is a link, or as the organizer if it is an id."""
         client = self.platform.organizer if ref.startswith("reg_") else self.platform.public
-        path, headers = f"/v1/registrations/{ref}/{action}", {"idempotency-key": new_idempotency_key()}
+        path = f"/v1/registrations/{ref}/{action}"
+        headers = {"idempotency-key": new_idempotency_key()}
         response = await client.post(path, json=body or {}, headers=headers)
         assert response.is_success, response.text
         return response.json()

@@ -68,7 +68,8 @@ def _configure(shop, **changes):
 
 async def _record_mail_result(shop, channel, status, detail=""):
     """Register a person, and record this delivery status for their confirmation mail."""
-    notices, event = shop.platform.notices, await shop.platform.open_event()
+    notices = shop.platform.notices
+    event = await shop.platform.open_event()
     registration = await shop.platform.ledger.registration(await register(shop, event))
     notice = Notice(
         "ntc_1",
@@ -149,7 +150,8 @@ async def returned_invitations(shop):
 
 
 async def mail_deferred(shop):
-    notices, now_ms = shop.platform.notices, shop.platform.clock.now_ms()
+    notices = shop.platform.notices
+    now_ms = shop.platform.clock.now_ms()
     await enqueue_notices(notices, replace(notice(1), organizer="acme"))
     (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
     await notices.finish([requeue_result(claim, "RCPT: 450", now_ms, 0)])
@@ -162,7 +164,8 @@ async def exhaust_sending_limit(shop, **sending_limits):
     """Record ten sent mails for the organizer's account, and defer another as over the limit."""
     account = {"host": "mail.example.org", "sender": "club@example.org", "password": "secret"}
     await _send(shop, "PUT", "/v1/mail-account", account | {"sending_limits": sending_limits})
-    notices, now_ms = shop.platform.notices, shop.platform.clock.now_ms()
+    notices = shop.platform.notices
+    now_ms = shop.platform.clock.now_ms()
     assert await notices.change_mail_usage(account_target("acme"), [(now_ms, 10)], 0)
     await enqueue_notices(notices, replace(notice(1), organizer="acme", own_account=True))
     (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
@@ -203,7 +206,8 @@ async def stalled(shop):
     """Add a due job while no job runner is active."""
     for process in shop.processes:
         await process.jobs.close()
-    jobs, job = shop.platform.service.jobs.records, Job("all-dates", {}, "key_1", [])
+    jobs = shop.platform.service.jobs.records
+    job = Job("all-dates", {}, "key_1", [])
     record = jobs.new("acme", f"job_{1:032d}", job, 1, event=shop.event, due_ms=shop.clock.now_ms())
     await jobs.add(record)
     yield
@@ -361,7 +365,8 @@ async def shortfalls(shop):
 
 
 async def refunds_elsewhere(shop):
-    body, path = order_body("Ada", arrangement="paid_elsewhere"), f"/v1/events/{shop.event}/registrations"
+    body = order_body("Ada", arrangement="paid_elsewhere")
+    path = f"/v1/events/{shop.event}/registrations"
     order = (await shop.platform.organizer.post(path, json=body)).json()["registration"]["id"]
     await shop.post(f"/v1/registrations/{order}/cancel")
     yield
@@ -399,7 +404,8 @@ async def unsellable_slots(shop):
 
 
 async def unsellable_seats(shop):
-    front, rear = {"key": "std", "pools": ["main"]}, {"key": "rear", "pools": ["rear"]}
+    front = {"key": "std", "pools": ["main"]}
+    rear = {"key": "rear", "pools": ["rear"]}
     event = await shop.platform.open_event(hall="[main]\nA: 1-2\n[rear]\nB: 1-2", categories=[front])
     yield
     await _send(shop, "PATCH", f"/v1/events/{event}", {"categories": [front, rear]})
@@ -519,7 +525,8 @@ async def paused_sales(shop):
 
 
 async def paused_draw(shop):
-    draw, base = await open_draw(shop.platform), shop.platform.service.foundation
+    draw = await open_draw(shop.platform)
+    base = shop.platform.service.foundation
     await take_precautions(shop.platform)
     event = (await base.ports.queries.event(draw.event)).event
     await base.stores.restores.pause(event, Pause.DRAW, await base.stores.restores.last())

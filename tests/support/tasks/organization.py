@@ -32,7 +32,8 @@ async def member(shop, role=Role.OWNER, events=()):
 
 async def mails(shop, role=Role.OWNER):
     """Return the subjects and texts of the mails to the member with this role."""
-    platform, received = shop.platform, []
+    platform = shop.platform
+    received = []
     for action in await platform.notification_settings.actions(0, 500):
         if action.kind is AdminActionKind.DIRECT_MAIL:
             decrypted = decrypt_secret(
@@ -66,7 +67,8 @@ def crash_once(target, method, *, after):
 
     Return a list that records the crash.
     """
-    original, crashes = getattr(target, method), []
+    original = getattr(target, method)
+    crashes = []
 
     async def call(*arguments):
         if crashes or asyncio.current_task().get_name() != "registration/tasks":

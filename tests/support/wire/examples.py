@@ -363,10 +363,8 @@ def event_after(kind: FactKind) -> Event:
     version = 1 if kind is FactKind.EVENT_CREATED else 4
     reminded = kind is FactKind.EVENT_REMINDED
     spec = replace(SPEC, reminders=(168, 24)) if reminded else SPEC
-    first, second = (
-        Day("day-1", SPEC.starts_local, SPEC.ends_local),
-        ("day-2", "2037-05-09T10:00", "2037-05-09T12:00"),
-    )
+    first = Day("day-1", SPEC.starts_local, SPEC.ends_local)
+    second = ("day-2", "2037-05-09T10:00", "2037-05-09T12:00")
     if kind is FactKind.EVENT_DAY_MOVED:
         spec = spec.with_days([first, Day(*second, moved_from="2037-05-08T10:00")])
     if kind is FactKind.EVENT_DAY_CANCELLED:

@@ -131,7 +131,8 @@ async def machine(tmp_path, monkeypatch):
             platform.settings = {f"VELTRIX_{name}": str(value) for name, value in settings.items()}
             for name, value in platform.environment().items():
                 monkeypatch.setenv(name, value)
-            machine, started = Machine(load_config(None), chat, smtp, stripe, monkeypatch), []
+            machine = Machine(load_config(None), chat, smtp, stripe, monkeypatch)
+            started = []
             task = asyncio.create_task(serve(machine.config, ready=started.append))
             await until(lambda: started or (task.done() and task.result()), "the start")
             machine.url = started[0].local_url
@@ -166,7 +167,8 @@ async def late_replica(machine):
 
 @asynccontextmanager
 async def unusable_replica(machine):
-    status, current = machine.data / "replica.json", {"synced_ms": 2**62, "error": ""}
+    status = machine.data / "replica.json"
+    current = {"synced_ms": 2**62, "error": ""}
     status.write_text(json.dumps(current | {"restore_error": "log.db: its copy is damaged"}))
     yield
     status.write_text(json.dumps(current | {"restore_error": ""}))

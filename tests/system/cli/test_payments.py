@@ -27,7 +27,8 @@ async def test_payments_check_matches_a_test_mode_payment_and_rejects_a_bad_date
         account = {"authorization": f"Bearer {key}"}
         response = await http.put("/v1/payment-account", json={"provider": "practice"}, headers=account)
         assert response.is_success, response.text
-        path, headers = f"/v1/events/{event}/registrations", {"idempotency-key": key_of(1)}
+        path = f"/v1/events/{event}/registrations"
+        headers = {"idempotency-key": key_of(1)}
         order = (await http.post(path, json=person(1), headers=headers)).json()
         path = f"/v1/registrations/{order['link']}/online-payments"
         payment = (await http.post(path, json={}, headers={"idempotency-key": key_of(2)})).json()["id"]

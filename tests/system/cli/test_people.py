@@ -17,7 +17,8 @@ async def test_person_is_exported_and_after_confirmation_erased_from_all_events(
     for number in (1, 2):
         event = await shared_platform.open_event(key, slug=f"event-{number}")
         async with shared_platform.public() as http:
-            path, headers = f"/v1/events/{event}/registrations", {"idempotency-key": key_of(number)}
+            path = f"/v1/events/{event}/registrations"
+            headers = {"idempotency-key": key_of(number)}
             assert (await http.post(path, json=body, headers=headers)).status_code == 201
     connection = ("--url", shared_platform.url, "--key", key)
 

@@ -35,7 +35,8 @@ async def read_readiness(process: Process) -> str:
 
 async def test_wrong_clocks_are_reported_and_holds_expire_on_time(cluster: Cluster, tmp_path: Path) -> None:
     """The ticker's clock is a day behind, and one registration process's clock is a day ahead."""
-    behind, ahead = tmp_path / "behind", tmp_path / "ahead"
+    behind = tmp_path / "behind"
+    ahead = tmp_path / "ahead"
     behind.write_text(str(-DAY_S), encoding="ascii")
     ahead.write_text(str(DAY_S), encoding="ascii")
     await cluster.start("registration", "processing", "notification")

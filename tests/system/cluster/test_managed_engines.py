@@ -87,7 +87,8 @@ async def test_a_pooler_that_shares_sessions_is_refused(engine_tools, postgres_s
 
 async def create_managed_topics(settings, log_retention_ms):
     """Create topics with the manual's settings, which the client may use but not change."""
-    admin, topics = Admin(settings), dict.fromkeys((settings.commands, settings.facts, settings.replies), 1)
+    admin = Admin(settings)
+    topics = dict.fromkeys((settings.commands, settings.facts, settings.replies), 1)
     common_config = {"max.message.bytes": str(2 * MESSAGE_MAX_BYTES)}
     log_config = common_config | {"message.timestamp.type": "LogAppendTime", "retention.ms": log_retention_ms}
     for topic in topics:

@@ -35,7 +35,8 @@ async def post(client, process, path, body=None):
 
 async def create_paid_orders(client, process, key):
     """Return batches of paid orders of cancelled events, each with one order per partition."""
-    by_partition, numbers = {}, count()
+    by_partition = {}
+    numbers = count()
     while len(by_partition) < PARTITIONS:
         event = await open_event(process.base_url, key, f"event-{next(numbers)}", payment={"at_door": True})
         orders = []

@@ -67,10 +67,8 @@ async def test_visitors_order_and_wait_while_postgres_is_down(console, engine_to
     """
     assert console.run("up", "--no-watch").returncode == 0
     cluster = LocalCluster.open(console.directory, engine_tools)
-    postgres, url = (
-        cluster.plan.nodes_matching("postgres"),
-        f"http://{cluster.plan.nodes_matching('registration')[0].endpoint('http')}",
-    )
+    postgres = cluster.plan.nodes_matching("postgres")
+    url = f"http://{cluster.plan.nodes_matching('registration')[0].endpoint('http')}"
     key = new_api_key(console.directory / "veltrix.toml")
     faults = {"dead": (cluster.kill, cluster.start), "frozen": (cluster.pause, cluster.resume)}
     async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=90) as client:

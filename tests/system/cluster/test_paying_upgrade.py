@@ -55,7 +55,9 @@ class Shop:
         self.client, self.stripe, self.key = client, stripe, key
         self.url = self.event = ""
         self.purchases, self.uncancelled = [], []
-        self.numbers, self.closed, self.rules_version = count(), False, 0
+        self.numbers = count()
+        self.closed = False
+        self.rules_version = 0
 
     async def request(self, method, path, body=None, *, headers=None, content=None):
         """Repeat a request with the same key until it is decided."""
@@ -95,7 +97,8 @@ class Shop:
             "POST", f"/v1/events/{self.event}/registrations", body, headers=headers
         )
         registration, self.rules_version = registered["registration"], registered["decision"]["rules_version"]
-        path, checkout_url = f"/v1/registrations/{registration['id']}/online-payments", None
+        path = f"/v1/registrations/{registration['id']}/online-payments"
+        checkout_url = None
         while not checkout_url:
             checkout_url = (await self.request("POST", path, {}))["url"]
         checkout_id = checkout_url.rpartition("/")[2]
@@ -189,7 +192,8 @@ async def prepare_with_release(cluster, release, old_release_env):
 
 async def journal_sums(shop):
     """Return the journal's total amount for each kind of entry."""
-    sums, cursor = Counter(), ""
+    sums = Counter()
+    cursor = ""
     while cursor is not None:
         page = await shop.request(
             "GET", f"/v1/journal?consistency=strong&limit=500{cursor and '&cursor='}{cursor}"

@@ -64,9 +64,12 @@ async def test_stripe_mock_accepts_account_check_and_pagination_requests(stripe_
 
     Steps of the account check that need state are expected to fail.
     """
-    provider, check, refusals = Stripe(stripe_mock_url), make_check(), set()
+    provider = Stripe(stripe_mock_url)
+    check = make_check()
+    refusals = set()
     stored = StoredProviderAccount("stripe", "sk_test_1", "whsec_1", ["card", "paypal"], test=True)
-    account, send = stored.credentials, provider._http._transport.send
+    account = stored.credentials
+    send = provider._http._transport.send
     paid = {"currency": "eur", "status": "complete", "payment_status": "paid"}
     paid["payment_intent"] = {"id": "pi_1", "latest_charge": {"disputed": True}}
 
@@ -136,7 +139,8 @@ async def test_fake_stripe_responses_match_the_openapi_description(stripe_openap
     provider = await DoubleHarness.stripe(tmp_path)
     exchanges = await record_exchanges(provider)
     await provider.close()
-    violations, schemas = set(), stripe_openapi["components"]["schemas"]
+    violations = set()
+    schemas = stripe_openapi["components"]["schemas"]
     for request, response in exchanges:
         path = next(
             path

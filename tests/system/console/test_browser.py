@@ -188,7 +188,9 @@ async def invite_and_make_key(tab, labels, name):
 
 async def open_event(tab, labels, title):
     """Plan a conference, and work through its checklist."""
-    event_labels, seller_labels, save_label = labels["new_event"], labels["branding"], labels["kit"]["save"]
+    event_labels = labels["new_event"]
+    seller_labels = labels["branding"]
+    save_label = labels["kit"]["save"]
     await tab.fill(
         {
             event_labels["title"]: title,

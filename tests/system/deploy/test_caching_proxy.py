@@ -22,7 +22,8 @@ from veltrix.texts import STANDARD_LANGUAGES
 async def behind_nginx(directory, monkeypatch):
     """Yield a platform, a client of its proxy, and the list of requests that reached the platform."""
     monkeypatch.setattr(limits, "PAGE_SHARED_S", 600)
-    port, backend_requests = free_port(), []
+    port = free_port()
+    backend_requests = []
 
     async def app(scope, receive, send):
         backend_requests.append(f"{scope['method']} {scope['path']}?{scope['query_string'].decode()}")
@@ -145,10 +146,8 @@ async def test_restart_neither_loses_nor_duplicates_an_order(tmp_path):
     the form.
     """
     port, backend = free_port(), free_port()
-    url, settings = (
-        f"http://127.0.0.1:{port}",
-        fast_settings(base_url=f"http://127.0.0.1:{port}", line_shown_after_s=60),
-    )
+    url = f"http://127.0.0.1:{port}"
+    settings = fast_settings(base_url=f"http://127.0.0.1:{port}", line_shown_after_s=60)
     async with (
         running_platform(settings) as platform,
         httpx.AsyncClient(base_url=url, trust_env=False) as client,
@@ -167,7 +166,8 @@ async def test_restart_neither_loses_nor_duplicates_an_order(tmp_path):
                 await tab.click("Buy now")
                 await until(lambda: platform.service.foundation.submitter.gateway.progress[0].undecided == 1)
             await platform.start_processing()
-            page, form = await client.get("/r/any"), await client.post(f"/e/{event}", data={"name": "Eve"})
+            page = await client.get("/r/any")
+            form = await client.post(f"/e/{event}", data={"name": "Eve"})
             assert (page.status_code, page.headers["refresh"]) == (502, "5")
             assert (form.status_code, form.headers.get("refresh")) == (502, None)
             assert "send your form again" in form.text

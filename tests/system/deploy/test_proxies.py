@@ -101,7 +101,8 @@ async def next_event(lines):
 @pytest.mark.parametrize("proxy", [nginx_below_path, caddy, traefik])
 async def test_a_proxy_serves_veltrix_below_a_path(tmp_path, proxy):
     """Registration and live updates work over TLS, rate limits apply per visitor, and metrics are hidden."""
-    authority, port = Authority(tmp_path), free_port()
+    authority = Authority(tmp_path)
+    port = free_port()
     tls_context = ssl.create_default_context(cafile=str(authority.file))
     platform = ProxiedPlatform(tmp_path / "data", port)
     await platform.start()
@@ -141,8 +142,10 @@ async def test_a_proxy_serves_veltrix_below_a_path(tmp_path, proxy):
 @pytest.mark.parametrize("proxy", [nginx_below_path, caddy, traefik])
 def test_a_proxy_logs_no_private_link_while_veltrix_is_down(tmp_path, proxy):
     """Error logs would name the request and its referrer."""
-    authority, port = Authority(tmp_path), free_port()
-    tls_context, log = ssl.create_default_context(cafile=str(authority.file)), tmp_path / "proxy.log"
+    authority = Authority(tmp_path)
+    port = free_port()
+    tls_context = ssl.create_default_context(cafile=str(authority.file))
+    log = tmp_path / "proxy.log"
     command = proxy(tmp_path, port, f"127.0.0.1:{free_port()}", authority.issue("proxy"))
     url = f"https://127.0.0.1:{port}{PATH}/console/sign-in/SECRET?code=SECRET"
 

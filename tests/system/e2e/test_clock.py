@@ -39,7 +39,8 @@ async def test_holds_and_sale_windows_follow_the_corrected_clock(
 
     The log and `doctor` report the correction.
     """
-    key, now = await skewed_platform.key(), datetime.now(UTC)
+    key = await skewed_platform.key()
+    now = datetime.now(UTC)
     closes_at = f"{now + timedelta(hours=12):%Y-%m-%dT%H:%M:%SZ}"
     closed_event = await skewed_platform.open_event(key, slug="closed", windows=[{"closes_at": closes_at}])
     hold_event = await skewed_platform.open_event(

@@ -17,7 +17,8 @@ from tests.support.site.mailed_codes import mailed_code
 
 async def enter(platform, public, event, number):
     """Register, and confirm with the code from the mail. Returns the registration's path."""
-    path, headers = f"/v1/events/{event}/registrations", {"idempotency-key": key_of(number)}
+    path = f"/v1/events/{event}/registrations"
+    headers = {"idempotency-key": key_of(number)}
     link = (await public.post(path, json=person(number), headers=headers)).json()["link"]
 
     def code():

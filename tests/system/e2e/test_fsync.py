@@ -29,7 +29,8 @@ async def _trace_appends(directory: Path, synchronous: str) -> tuple[int, int]:
 
     Return the number of acknowledged appends, and how many of them were not yet synced.
     """
-    trace, file = directory / "trace", directory / "log.db"
+    trace = directory / "trace"
+    file = directory / "log.db"
     script = SUPPORT / "e2e" / "append_and_say.py"
     process = await asyncio.create_subprocess_exec(
         *STRACE, "-o", str(trace), sys.executable, "-P", str(script), str(file), synchronous,

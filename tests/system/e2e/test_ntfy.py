@@ -20,11 +20,9 @@ from veltrix.observability.prometheus import Target
 @pytest.fixture
 def topic(engine_tools, tmp_path):
     """The URL of a topic on a local ntfy server."""
-    program, config, address = (
-        engine_tools.own / "bin/ntfy",
-        tmp_path / "ntfy.yml",
-        f"127.0.0.1:{free_port()}",
-    )
+    program = engine_tools.own / "bin/ntfy"
+    config = tmp_path / "ntfy.yml"
+    address = f"127.0.0.1:{free_port()}"
     if not program.exists():
         unavailable("ntfy is missing (make engines installs it)")
     config.write_text(f'listen-http: "{address}"\n')
@@ -44,7 +42,8 @@ async def platform(tmp_path):
 
 async def test_a_subscriber_reads_the_tasks_and_a_test_message(platform, topic):
     """The push message links to the console and must not name the applicant."""
-    key, applicant = await platform.key(), person(1)
+    key = await platform.key()
+    applicant = person(1)
     event = await platform.open_event(key, title="Café @all", needs_approval=True)
     async with (
         platform.organizer(key) as api,

@@ -52,7 +52,8 @@ class Browsers:
 
 async def timed_register(client, event, number):
     """Register one person, and return the link and the duration in seconds."""
-    began_s, body = time.monotonic(), json.dumps(person(number)).encode()
+    began_s = time.monotonic()
+    body = json.dumps(person(number)).encode()
     headers = {"idempotency-key": key_of(number)}
     response = await client.request("POST", f"/v1/events/{event}/registrations", body, headers)
     assert response.status == 201, response.body
@@ -62,7 +63,8 @@ async def timed_register(client, event, number):
 async def buy_ticket(browsers, fake_stripe, event, number):
     """Order, wait for the payment page and pay. Return the actual and the first announced wait in seconds."""
     link, _ = await timed_register(browsers, event, number)
-    began_s, estimate_s = time.monotonic(), 0
+    began_s = time.monotonic()
+    estimate_s = 0
     page = await browsers.request(
         "POST", f"/r/{link}/pay?lang=en", b"key=" + key_of(number).encode(), FORM_HEADERS
     )
@@ -76,7 +78,8 @@ async def buy_ticket(browsers, fake_stripe, event, number):
             estimate_s = estimate_s or int(estimate[1]) * (60 if estimate[2] == "minute" else 1)
         await asyncio.sleep(int(refresh_s))
         page = await browsers.request("GET", next_url)
-    took_s, waited_s = time.monotonic() - began_s, time.monotonic() - shown_s
+    took_s = time.monotonic() - began_s
+    waited_s = time.monotonic() - shown_s
     assert estimate_s or waited_s < UNANNOUNCED_WAIT_MAX_S, (
         f"somebody waited {waited_s:.0f} s and was not told how long"
     )
@@ -88,7 +91,8 @@ async def buy_ticket(browsers, fake_stripe, event, number):
 
 async def median_registration_s(browsers, event, first_number, until):
     """Register repeatedly until the future `until` is done, and return the median duration."""
-    times_s, number = [], first_number
+    times_s = []
+    number = first_number
     while not until.done():
         times_s.append((await timed_register(browsers, event, number))[1])
         number += 1
@@ -132,7 +136,8 @@ async def test_all_buyers_in_a_rush_pay_while_few_requests_hit_the_providers_lim
         )
         during_s = await median_registration_s(other_browsers, other_event, 60_000, rush)
         waits = sorted(await rush)
-        took_s, cpu = time.monotonic() - began_s, psutil.Process(platform.process.pid).cpu_times()
+        took_s = time.monotonic() - began_s
+        cpu = psutil.Process(platform.process.pid).cpu_times()
         rows = []
         while sum(row["status"] == "confirmed" for row in rows) < PEOPLE:
             await asyncio.sleep(1)

@@ -17,7 +17,8 @@ async def submit(client, page, **fields):
     """Send the page's first form, as a browser without JavaScript does."""
     tag, content = re.search(r"<form\b(.*?)>(.*?)</form>", page.text, re.DOTALL).groups()
     attributes = dict(re.findall(r'([\w-]+)="(.*?)"', html.unescape(tag)))
-    url, values = page.url.join(attributes.get("action", "")), form_of(content) | fields
+    url = page.url.join(attributes.get("action", ""))
+    values = form_of(content) | fields
     is_post = attributes.get("method") == "post"
     return (
         await (client.post(url, data=values) if is_post else client.get(url, params=values))

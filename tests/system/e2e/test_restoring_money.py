@@ -43,7 +43,8 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
         await platform.stop()
         await platform.start()
         key = await platform.key()
-        client, event = Buyer(platform, stripe, key), await platform.open_event(key, **ONLINE)
+        client = Buyer(platform, stripe, key)
+        event = await platform.open_event(key, **ONLINE)
         account = {"provider": "stripe", "secret": stripe.secret, "notice_secret": stripe.signing_secret}
         await client.request("PUT", "/v1/payment-account", account)
         ada_path, ada_payment, ada_checkout = await buy(client, event, 1)
@@ -98,7 +99,8 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
 @pytest.mark.alike
 @pytest.mark.parametrize("rules_version", ["10", "11"])
 async def test_restore_reconciles_payments_and_refunds_of_an_earlier_release(tmp_path, rules_version) -> None:
-    release, platform = Release(RELEASED / "0.7.0"), ServerProcess(tmp_path / "data")
+    release = Release(RELEASED / "0.7.0")
+    platform = ServerProcess(tmp_path / "data")
     platform.directory.mkdir(mode=0o700)
     release.unpack_embedded(platform.directory)
     platform.settings["VELTRIX_PROCESSING_RULES_VERSION"] = rules_version

@@ -35,7 +35,8 @@ async def test_trace_lists_timed_steps_by_id_link_or_url_without_personal_data(
         response = await http.post(
             f"/v1/events/{event}/registrations", json=person(102), headers={"idempotency-key": key_of(1)}
         )
-        link, registration = response.json()["link"], response.json()["registration"]["id"]
+        link = response.json()["link"]
+        registration = response.json()["registration"]["id"]
         await http.post(f"/v1/registrations/{link}/cancel", headers={"idempotency-key": key_of(2)})
         await until(lambda: len(shared_platform.mails("person102@")) == 2, "both mails")
     trace = await read_trace(shared_platform, registration)

@@ -24,7 +24,8 @@ PEOPLE = 200
 )
 async def test_a_file_that_unpacks_to_too_much_is_refused(build_file, tmp_path, monkeypatch):
     """The error has a remedy, and no process or temporary file is left behind."""
-    content, earlier_children = build_file(), psutil.Process().children()
+    content = build_file()
+    earlier_children = psutil.Process().children()
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": PEOPLE}])

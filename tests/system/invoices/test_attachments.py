@@ -48,10 +48,8 @@ async def test_mail_gets_the_pdf_or_a_link_if_rendering_fails():
         registration = await platform.service.foundation.ports.queries.registration(registration)
         cached_event = await platform.service.foundation.event_cache.find(event)
         find_args = "ntc_1", cached_event.event, registration, registration.invoices, "en"
-        working, failing = (
-            await invoice_attachments(platform, Processes(max_concurrent=1)),
-            await invoice_attachments(platform, FailingIsolation()),
-        )
+        working = await invoice_attachments(platform, Processes(max_concurrent=1))
+        failing = await invoice_attachments(platform, FailingIsolation())
         assert isinstance(working.find(*find_args), float)
         [file] = await wait_for_attachments(working, *find_args)
         assert (file.title, file.name, file.number) == ("Invoice PARTY-0001", "PARTY-0001.pdf", 1)
@@ -87,7 +85,8 @@ class PausedIsolation:
     """
 
     def __init__(self, monkeypatch):
-        self.paused_s, time = 0, asyncio.get_running_loop().time
+        self.paused_s = 0
+        time = asyncio.get_running_loop().time
         monkeypatch.setattr(attachments, "asyncio", self)
         self.create_task, self.gather = asyncio.create_task, asyncio.gather
         self.time = lambda: time() + self.paused_s
@@ -110,7 +109,8 @@ async def test_mails_still_get_their_pdfs_after_the_process_was_paused(monkeypat
         cached_event = await platform.service.foundation.event_cache.find(event)
         invoice_args = cached_event.event, registration, registration.invoices, "en"
         attachment_source = await invoice_attachments(platform, PausedIsolation(monkeypatch))
-        vault, failures = platform.service.foundation.ports.vault, [Unavailable("the connection timed out")]
+        vault = platform.service.foundation.ports.vault
+        failures = [Unavailable("the connection timed out")]
 
         async def read_after_a_failure(_, registrations):
             if failures:

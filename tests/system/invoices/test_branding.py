@@ -35,7 +35,8 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
     """
     monkeypatch.setattr(limits, "LOGOS_PER_ORGANIZER_MAX", 1)
     async with invoicing_platform() as (platform, event):
-        base, logo = platform.service.foundation, await set_branding(platform, "#aa0000")
+        base = platform.service.foundation
+        logo = await set_branding(platform, "#aa0000")
         registration_id = (await platform.register(event, order_body() | {"invoice": {}})).json()[
             "registration"
         ]["id"]
@@ -48,10 +49,8 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
 
         await platform.organizer.put("/v1/branding", json={})
         await request_invoice(platform, (await register_buyer(platform, event, "Bo"))[1])
-        registration, cached_event = (
-            await base.ports.queries.registration(registration_id),
-            await base.event_cache.find(event),
-        )
+        registration = await base.ports.queries.registration(registration_id)
+        cached_event = await base.event_cache.find(event)
         with zipfile.ZipFile(
             io.BytesIO(await export_accounting(platform, registration.invoices[0].date[:7]))
         ) as archive:

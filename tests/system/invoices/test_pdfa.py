@@ -36,7 +36,9 @@ def broken_rules(files):
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
 def test_invoices_with_non_latin_names_and_emoji_are_valid_pdfa(tmp_path):
-    random, compiler, files = Random(5), typst.Compiler(), []
+    random = Random(5)
+    compiler = typst.Compiler()
+    files = []
     for language in STANDARD_LANGUAGES:
         for _ in range(INVOICES_PER_LANGUAGE):
             invoice, texts = any_invoice(random)

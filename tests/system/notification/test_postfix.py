@@ -73,7 +73,8 @@ async def test_refusals_and_late_bounces_reach_the_organizer(mail_host, tmp_path
         "security": security,
     }
     async with mail_account_harness(tmp_path, tls=mail_host.tls) as harness:
-        platform, event = harness.platform, await harness.platform.open_event()
+        platform = harness.platform
+        event = await harness.platform.open_event()
         wrong_host_response = await save_account(
             harness, mailbox, mail_host.smtp, imap=imap | {"host": "alias.test"}
         )

@@ -40,7 +40,8 @@ async def test_alerts_fire_for_each_payment_fault_but_not_for_normal_sales(
         await platform.start()
         try:
             target = Target("embedded", "veltrix-1", urlsplit(platform.url).netloc)
-            key, config = await platform.key(), load_config(None, data=str(platform.directory)).config
+            key = await platform.key()
+            config = load_config(None, data=str(platform.directory)).config
             with prometheus(engine_tools, tmp_path, [target], SCRAPE_S) as monitoring:
                 await asyncio.to_thread(
                     sell_then_inject_faults, platform.url, key, stripe, monitoring, config

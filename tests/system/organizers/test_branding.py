@@ -70,7 +70,8 @@ async def test_50_megapixel_photo_is_accepted_and_225_megapixels_are_refused_wit
     photo = BytesIO()
     Image.new("L", (8160, 6144), 90).save(photo, "JPEG")
     async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
-        path, headers = "/v1/images?use=picture", {"content-type": "application/octet-stream"}
+        path = "/v1/images?use=picture"
+        headers = {"content-type": "application/octet-stream"}
         accepted = await platform.organizer.post(
             path, content=photo.getvalue() + bytes(15_000_000), headers=headers
         )

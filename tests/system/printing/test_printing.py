@@ -80,7 +80,8 @@ async def test_badges_leave_out_emoji():
 async def test_reused_worker_prints_nothing_of_the_previous_document():
     """Both tickets use the same template in the same process."""
     async with running_platform(isolation=Processes(max_concurrent=1)) as platform:
-        event, names = await platform.open_event(), ["Ada", "Grace"]
+        event = await platform.open_event()
+        names = ["Ada", "Grace"]
         for name in names:
             link = (await platform.register(event, order_body(name))).json()["link"]
             text = text_of(pages_of(await platform.public.get(f"/r/{link}/tickets.pdf"))[0])

@@ -171,7 +171,8 @@ async def test_test_payments_that_a_release_booked_as_real_are_reversed(tmp_path
 
 async def restore(cluster: Cluster, release: Release) -> None:
     """Load a release's databases and log into an empty cluster, and upgrade them."""
-    postgres, server = cluster.config.postgres, cluster.server
+    postgres = cluster.config.postgres
+    server = cluster.server
     databases = {kind: getattr(postgres, setting) for kind, setting in DATABASES.items()}
     for kind, name in databases.items():
         await execute(server, "postgres", f"DROP DATABASE {name} WITH (FORCE)")

@@ -240,7 +240,8 @@ async def test_pages_with_the_longest_texts_fit_320_px(tmp_path):
         body["contact"] = {"name": long_name, "email": email}
         response = await platform.register(event_id, body)
         assert response.status_code == 201, response.text
-        link, ticket_number = response.json()["link"], response.json()["registration"]["seats"][0]["number"]
+        link = response.json()["link"]
+        ticket_number = response.json()["registration"]["seats"][0]["number"]
         body |= {"payment": "at_door", "contact": {"name": long_name, "email": f"c{email[1:]}"}}
         confirmed_order = (await platform.register(event_id, body)).json()
         payer_token = platform.signer.payer_token(confirmed_order["registration"]["id"], holder=1)

@@ -17,7 +17,9 @@ HEADING = "document.querySelector('h1')?.textContent"
 async def test_an_order_a_dialog_and_a_form_continue_after_outages(tmp_path, monkeypatch):
     """Server-side waiting for forms is turned off, so the scripts must retry."""
     monkeypatch.setattr(limits, "FORM_HELD_MAX_S", 0)
-    database, outcomes, meters = FailingDatabase(monkeypatch), [], NoMeters()
+    database = FailingDatabase(monkeypatch)
+    outcomes = []
+    meters = NoMeters()
     meters.page_sent = outcomes.append
     async with (
         running_platform(fast_settings(line_shown_after_s=0.01), meters=meters) as platform,
@@ -54,10 +56,8 @@ async def test_a_payer_gets_the_ticket_although_the_webhook_was_lost(tmp_path):
     """The payment's next regular poll is a day away."""
     async with online_shop() as (platform, provider, event), served(platform) as url:
         _, link = await create_held_order(platform, event)
-        payment, records = (
-            await start_online_payment(platform, link),
-            platform.service.foundation.stores.payments,
-        )
+        payment = await start_online_payment(platform, link)
+        records = platform.service.foundation.stores.payments
         with browser(tmp_path) as tab:
             await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{link}?done=paying")

@@ -65,10 +65,8 @@ async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
         tmp_path / "out",
     )
     apple_pass = json.loads((tmp_path / "pass.json").read_bytes())
-    assert (apple_pass["passTypeIdentifier"], apple_pass["teamIdentifier"]) == (
-        "pass.org.example",
-        "TEAM123456",
-    )
+    assert apple_pass["passTypeIdentifier"] == "pass.org.example"
+    assert apple_pass["teamIdentifier"] == "TEAM123456"
     assert apple_pass["barcodes"][0]["message"].endswith(ticket_code)
     assert "Empore Süd · Row A, seat 1" in str(apple_pass["eventTicket"])
 

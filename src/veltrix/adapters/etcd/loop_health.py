@@ -42,7 +42,8 @@ class LoopHealth:
 
     def tick(self) -> None:
         """Update the moving average of the stalled share of time."""
-        now_s, cpu_s = self._wall_s(), self._cpu_s()
+        now_s = self._wall_s()
+        cpu_s = self._cpu_s()
         if self._last_tick_s is not None and (elapsed_s := now_s - self._last_tick_s) > 0:
             unstalled_s = max(limits.HEALTH_TICK_S, cpu_s - self._last_cpu_s)
             weight = 1 - math.exp(-elapsed_s / limits.STALL_AVERAGE_S)

@@ -257,7 +257,8 @@ class Reconciler:
         was_slow, self._is_slow = self._is_slow, self._health.is_slow()
         if self._is_slow and not was_slow:
             _log.warning("this process is slow or hung, and offers its partitions to healthy processes")
-        own_entry, now_s = self.cache.get(self._membership_key), time.monotonic()
+        own_entry = self.cache.get(self._membership_key)
+        now_s = time.monotonic()
         is_announced = self._is_slow and own_entry is not None and Membership.decode(own_entry.value).slow
         healthy = [
             other for other in self._other_members(f"{self._names.members}{self._group}/") if not other.slow

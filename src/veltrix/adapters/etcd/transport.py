@@ -180,7 +180,8 @@ def is_stale_login(message: str) -> bool:
 
 def translate(error: grpc.RpcError, address: str, *, repeatable: bool) -> NoReturn:
     """Raise the `PortError` for a gRPC error. `repeatable` says whether the call is idempotent."""
-    code, details = cast(grpc.Call, error).code(), cast(grpc.Call, error).details() or ""
+    code = cast(grpc.Call, error).code()
+    details = cast(grpc.Call, error).details() or ""
     message = f"{address}: {details or code.name}"
     if is_stale_login(details):
         raise StaleLogin(message) from error

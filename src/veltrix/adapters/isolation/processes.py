@@ -96,7 +96,8 @@ class _Worker:
 
         A worker is reusable if it left no files and has used little of its CPU and memory limits.
         """
-        loop, name = asyncio.get_running_loop(), f"{task.__module__}:{task.__qualname__}"
+        loop = asyncio.get_running_loop()
+        name = f"{task.__module__}:{task.__qualname__}"
         input_writer, input_reader = socket.socketpair()
         input_writer.setblocking(False)
         with input_writer, suppress(BrokenPipeError, ConnectionResetError):  # a task may end before its input

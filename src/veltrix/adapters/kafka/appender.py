@@ -172,7 +172,8 @@ class Appender:
         """Hand a burst to librdkafka unless one is in flight."""
         if queue.in_flight:
             return
-        client, now_s = self._client, self._loop.time()
+        client = self._client
+        now_s = self._loop.time()
         while queue.waiting and queue.in_flight < limits.APPEND_BATCH_MAX:
             append = queue.waiting[0]
             if append.deadline_s <= now_s:  # the previous burst may finish before the next sweep

@@ -250,7 +250,9 @@ def _decode_messages(messages: list[Message]) -> list[_DecodedMessage]:
         error = message.error()
         if error is not None and is_consumer_group_error(error):
             continue
-        partition, offset, value = message.partition(), message.offset(), message.value()
+        partition = message.partition()
+        offset = message.offset()
+        value = message.value()
         if error is not None or partition is None or offset is None:
             _log.warning("facts cannot be read: %s", error)
             continue

@@ -127,7 +127,8 @@ class KafkaLog:
 
         Querying the leaders would not reveal this, because a lone leader still answers offset requests.
         """
-        answering, needed = await self._admin.count_responding(self._brokers), self._settings.min_insync
+        answering = await self._admin.count_responding(self._brokers)
+        needed = self._settings.min_insync
         if answering >= needed:
             return ""
         return (

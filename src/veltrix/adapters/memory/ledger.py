@@ -143,7 +143,8 @@ class MemoryLedger(MemoryQueries):
         If `outlasting` is true, also return the holds whose event has ended before their deadline.
         """
         self._check_open()
-        tables, now_ms = self._tables, self._clock.now_ms()
+        tables = self._tables
+        now_ms = self._clock.now_ms()
         deadlines: list[DueItem] = []
         for registration_id, ends_ms in tables.hold_ends.items():
             registration = tables.registrations[registration_id]
@@ -151,7 +152,8 @@ class MemoryLedger(MemoryQueries):
             assert deadline is not None
             if tables.registration_partition[registration_id] != partition:
                 continue
-            event, hold_number = tables.events[registration.event].event, registration.hold_number
+            event = tables.events[registration.event].event
+            hold_number = registration.hold_number
             event_end_ms = event.spec.ends_ms()
             if deadline < before_ms and ends_ms <= now_ms:
                 deadlines.append(DueItem(event.organizer, event.id, registration_id, hold_number, deadline))
@@ -162,7 +164,8 @@ class MemoryLedger(MemoryQueries):
                     DueItem(event.organizer, event.id, registration_id, hold_number, event_end_ms - 1)
                 )
         for row in tables.events.values():
-            event, ends_ms = row.event, row.event.spec.ends_ms()
+            event = row.event
+            ends_ms = row.event.spec.ends_ms()
             if tables.event_partition[event.id] != partition:
                 continue
             if event.status in _ACTIVE_EVENT_STATUSES and ends_ms < before_ms:
@@ -190,7 +193,8 @@ class MemoryLedger(MemoryQueries):
 
     async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[DueItem]:
         self._check_open()
-        tables, holds = self._tables, []
+        tables = self._tables
+        holds = []
         for held in (tables.registrations[id_] for id_ in tables.hold_ends):
             if tables.registration_partition[held.id] == partition and held.changed_ms > after_ms:
                 assert held.hold_deadline_ms is not None

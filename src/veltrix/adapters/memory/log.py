@@ -38,7 +38,8 @@ class MemoryLog:
             raise Unavailable("the log is closed")
         check_record(record)
         records = self._records_of(partition)
-        offset, append_ms = len(records), self._clock.now_ms()
+        offset = len(records)
+        append_ms = self._clock.now_ms()
         records.append(LogRecord(offset, append_ms, record.value, record.trace, record.reply_to))
         for waiter in self._waiting[partition]:
             if not waiter.done():

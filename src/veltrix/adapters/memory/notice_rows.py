@@ -77,7 +77,8 @@ class NoticeEntry:
         (each claim and its result add 2 to `fence`). A mail that waits for the sending budget blocks without
         these limits, except that an announcement blocks only other announcements.
         """
-        notice, other = self.notice, later.notice
+        notice = self.notice
+        other = later.notice
         if self.status is NoticeStatus.PENDING and self.detail == OVER_BUDGET:
             is_worth_waiting_for = notice.kind not in ANNOUNCEMENTS or other.kind in ANNOUNCEMENTS
         else:

@@ -88,7 +88,8 @@ class ProviderHttp:
         if not _SAFE_PATH.fullmatch(path):
             raise Rejected(f"{self._name} has no ids of this form")
         headers = {"authorization": f"Bearer {secret}"} | ({"idempotency-key": key} if key else {})
-        url, body = self._base_url + path + (f"?{urlencode(query, doseq=True)}" if query else ""), b""
+        url = self._base_url + path + (f"?{urlencode(query, doseq=True)}" if query else "")
+        body = b""
         if form is not None:
             headers["content-type"], body = "application/x-www-form-urlencoded", urlencode(form).encode()
         elif json is not None:

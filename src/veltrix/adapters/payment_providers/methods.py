@@ -28,7 +28,8 @@ async def open_with_methods(
     `card_method` (the provider's name for card payments), since other restrictions depend on the account's
     country and active methods.
     """
-    currency, key = opening.currency, opening_key(opening)
+    currency = opening.currency
+    key = opening_key(opening)
     if opening.only_method:
         return await create([opening.only_method], key)
     supported = [method for method in methods if ONLY_CURRENCY.get(method, currency) == currency]

@@ -329,7 +329,9 @@ class Mollie(HttpProvider):
             raise
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
-        path, refunds, start = f"/v2/payments/{reference}/refunds", list[ProviderRefund](), ""
+        path = f"/v2/payments/{reference}/refunds"
+        refunds = list[ProviderRefund]()
+        start = ""
         while True:
             page = await self._http.request("GET", path, account.secret, _Refunds, query=_page_query(start))
             refunds += map(_to_refund, page.embedded.refunds)
@@ -381,7 +383,8 @@ class Mollie(HttpProvider):
 
     async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
         """List settlements, which Mollie shows only to an organization's access token."""
-        query, secret = _page_query(after), _access_token(account)
+        query = _page_query(after)
+        secret = _access_token(account)
         if _is_test(account):  # the token would list live settlements
             return Page([])
         page = await self._http.request("GET", "/v2/settlements", secret, _Settlements, query=query)
@@ -399,7 +402,9 @@ class Mollie(HttpProvider):
 
         The cursor `after` is "<part>/<first id of the page>", such as "refunds/re_123".
         """
-        path, secret, movements = f"/v2/settlements/{payout}", _access_token(account), list[Movement]()
+        path = f"/v2/settlements/{payout}"
+        secret = _access_token(account)
+        movements = list[Movement]()
         if not after:
             settlement = await self._http.request("GET", path, secret, _Settlement)
             movements = list(_settlement_fees(settlement))
@@ -409,7 +414,8 @@ class Mollie(HttpProvider):
         )
         for item in page.embedded.get(part, ()):
             if item.settled is not None:
-                amount_minor, currency = _to_minor(item.settled), item.settled.currency
+                amount_minor = _to_minor(item.settled)
+                currency = item.settled.currency
                 payment_id = _first_string(item.metadata, "payment") or await self._our_payment_id(
                     account, item.payment
                 )
@@ -441,7 +447,8 @@ class Mollie(HttpProvider):
 
     async def transactions(self, account: ProviderAccount, since_ms: int, after: str = "") -> Page[Movement]:
         """List balance transactions. Each deduction other than a fee becomes a separate movement."""
-        path, movements = f"{_BALANCE_PATH}/transactions", list[Movement]()
+        path = f"{_BALANCE_PATH}/transactions"
+        movements = list[Movement]()
         query = (
             _page_query(after)
             | {"limit": _TRANSACTIONS_PAGE_SIZE if after else 1}
@@ -500,7 +507,8 @@ def _test_mode_query(account: ProviderAccount) -> dict[str, str]:
 
 def _to_movements(item: _Transaction, payment: str) -> list[Movement]:
     kind = _TRANSACTION_KINDS.get(item.type, MovementKind.OTHER)
-    currency, at_ms = item.result_amount.currency, _to_ms(item.created_at)
+    currency = item.result_amount.currency
+    at_ms = _to_ms(item.created_at)
     deductions = [
         Movement(
             f"{item.id}-{name}", MovementKind.OTHER, _to_minor(amount), 0, currency, at_ms, detour=detour
@@ -595,7 +603,8 @@ def _settlement_fees(settlement: _Settlement) -> Iterator[Movement]:
         cost for months in settlement.periods.values() for month in months.values() for cost in month.costs
     ]
     for number, cost in enumerate(costs):
-        name, currency = f"{settlement.id}-{number}", cost.gross.currency
+        name = f"{settlement.id}-{number}"
+        currency = cost.gross.currency
         yield Movement(name, MovementKind.FEE, 0, _to_minor(cost.gross), currency, _to_ms(settlement.created))
 
 
@@ -618,11 +627,10 @@ def _known_payment(payment: _Payment) -> KnownPayment:
 
 
 def _to_refund(refund: _Refund) -> ProviderRefund:
-    state, our_refund_id = (
-        _REFUND_STATES.get(refund.status, RefundState.ON_ITS_WAY),
-        _first_string(refund.metadata, "refund"),
-    )
-    amount_minor, is_queued = _to_minor(refund.amount), refund.status == "queued"
+    state = _REFUND_STATES.get(refund.status, RefundState.ON_ITS_WAY)
+    our_refund_id = _first_string(refund.metadata, "refund")
+    amount_minor = _to_minor(refund.amount)
+    is_queued = refund.status == "queued"
     return ProviderRefund(
         refund.id, state, "", amount_minor, our_refund_id, _to_ms(refund.created), is_queued
     )

@@ -376,7 +376,8 @@ class Stripe(HttpProvider):
         """Test the key's required permissions and identify the account. Reading its name is optional."""
         for permission in _WRITE_PROBES:
             await self.probe(account, permission)
-        owner, secret = await self._fetch_account(account), account.secret
+        owner = await self._fetch_account(account)
+        secret = account.secret
         name = (owner.business_profile or _Profile()).name or ""
         return VerifiedAccount(
             name, secret.startswith(_TEST_KEY_PREFIXES), secret.startswith("rk_"), owner.id
@@ -436,7 +437,8 @@ class Stripe(HttpProvider):
     async def _transactions(
         self, account: ProviderAccount, query: dict[str, Any], excluded_type: str | None = None
     ) -> Page[Movement]:
-        path, query = "/v1/balance_transactions", query | {"expand[]": "data.source"}
+        path = "/v1/balance_transactions"
+        query = query | {"expand[]": "data.source"}
         page = await self._http.request("GET", path, account.secret, _BalanceTransactions, query=query)
         movements = [
             _to_movement(item, await self._our_payment_id(account, item.source))
@@ -446,10 +448,8 @@ class Stripe(HttpProvider):
         return Page(movements, page.data[-1].id if page.has_more else "")
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:
-        balances, sums = (
-            await self._http.request("GET", "/v1/balance", account.secret, _Balances),
-            Counter[str](),
-        )
+        balances = await self._http.request("GET", "/v1/balance", account.secret, _Balances)
+        sums = Counter[str]()
         for part in (*balances.available, *balances.pending):
             sums[part.currency.upper()] += from_stripe(part.amount, part.currency.upper())
         return dict(sums)
@@ -463,7 +463,8 @@ class Stripe(HttpProvider):
             "created[lte]": until_ms // 1000,
             "status": "complete",
         }
-        path, expand = "/v1/checkout/sessions", {"expand[]": "data.payment_intent.latest_charge"}
+        path = "/v1/checkout/sessions"
+        expand = {"expand[]": "data.payment_intent.latest_charge"}
         try:
             page = await self._http.request("GET", path, account.secret, _Sessions, query=query | expand)
         except Rejected:
@@ -528,7 +529,8 @@ class Stripe(HttpProvider):
 
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
         """Return the state of the webhook endpoint for this URL, or None if there is none."""
-        path, query = "/v1/webhook_endpoints", {"limit": _PAGE_SIZE}
+        path = "/v1/webhook_endpoints"
+        query = {"limit": _PAGE_SIZE}
         listed = await self._http.request("GET", path, account.secret, _Endpoints, query=query)
         matching = [endpoint for endpoint in listed.data if endpoint.url == url]
         enabled = [endpoint for endpoint in matching if endpoint.status == "enabled"]
@@ -573,7 +575,9 @@ def _to_payment(session: _Session) -> ProviderPayment:
         state = ProviderPaymentState.CLOSED
     elif session.status == "complete" and session.payment_status == "paid":
         state = ProviderPaymentState.PAID
-    currency, intent, fee_minor = session.currency.upper(), session.payment_intent, None
+    currency = session.currency.upper()
+    intent = session.payment_intent
+    fee_minor = None
     charge = intent.latest_charge if isinstance(intent, _Intent) else None
     balance = charge.balance_transaction if isinstance(charge, _Charge) else None
     if (
@@ -616,20 +620,16 @@ def _page_after(after: str) -> dict[str, Any]:
 def _to_payout(payout: _Payout) -> Payout:
     currency = payout.currency.upper()
     state = _PAYOUT_STATES.get(payout.status, PayoutState.ON_ITS_WAY)
-    amount_minor, is_itemized = (
-        from_stripe(payout.amount, currency),
-        payout.reconciliation_status == "completed",
-    )
+    amount_minor = from_stripe(payout.amount, currency)
+    is_itemized = payout.reconciliation_status == "completed"
     return Payout(payout.id, state, amount_minor, currency, payout.arrival_date * 1000, is_itemized)
 
 
 def _to_movement(
     transaction: _BalanceTransaction, payment: str = "", default: MovementKind = MovementKind.OTHER
 ) -> Movement:
-    currency, kind = (
-        transaction.currency.upper(),
-        _MOVEMENT_KINDS.get(transaction.reporting_category, default),
-    )
+    currency = transaction.currency.upper()
+    kind = _MOVEMENT_KINDS.get(transaction.reporting_category, default)
     amount, fee = from_stripe(transaction.amount, currency), from_stripe(transaction.fee, currency)
     if kind is MovementKind.FEE:  # a fee that belongs to no payment
         amount, fee = 0, fee - amount
@@ -638,10 +638,12 @@ def _to_movement(
 
 
 def _known_payment(session: _ListedSession) -> KnownPayment:
-    currency, intent = (session.currency or "").upper(), session.payment_intent
+    currency = (session.currency or "").upper()
+    intent = session.payment_intent
     if not isinstance(intent, _Intent):
         intent = _Intent(intent or "")
-    charge, customer = intent.latest_charge, session.customer_details or _Customer()
+    charge = intent.latest_charge
+    customer = session.customer_details or _Customer()
     return KnownPayment(
         session.id,
         session.client_reference_id or "",

@@ -142,7 +142,8 @@ async def _load_unpaid(connection: Connection, state: EventState) -> None:
 
     Unpaid registrations are mostly recent, so the scan starts at the newest and stops at the stored total.
     """
-    uncounted_tickets, before_arrival = state.counters.unpaid_tickets, _MAX_ARRIVAL
+    uncounted_tickets = state.counters.unpaid_tickets
+    before_arrival = _MAX_ARRIVAL
     while uncounted_tickets and (
         page := await connection.fetch(_NEWEST_ACTIVE_PAGE, state.event.id, before_arrival, SCAN_ROWS)
     ):

@@ -331,12 +331,11 @@ class PostgresQueries:
         self, selection: Filter, after: int, statuses: list[str] | None, limit: int
     ) -> list[Registration]:
         """Read registrations through a cursor until enough of them match."""
-        query, values = (
-            (_WITH_WAITING_ADDONS if selection.waiting_addons else _ALL_REGISTRATIONS),
-            [selection.event, after, statuses],
-        )
+        query = _WITH_WAITING_ADDONS if selection.waiting_addons else _ALL_REGISTRATIONS
+        values = [selection.event, after, statuses]
         if selection.guest is not None:
-            query, values = _REGISTRATIONS_OF_GUEST, [*values, selection.guest]
+            query = _REGISTRATIONS_OF_GUEST
+            values = [*values, selection.guest]
         matches: list[Registration] = []
         self._check_open()
         async with self._postgres.snapshot() as link:
@@ -359,7 +358,8 @@ class PostgresQueries:
         event = self._decode_event(row)
         next_offset, keys, capacities, taken, waiting, addons = row[14:20]
         pools, slots_taken = pool_views(event, zip(keys, capacities, taken, strict=True))
-        uses, waiting_addons = decode_code_uses(row[12]), json.loads(addons or "{}")
+        uses = decode_code_uses(row[12])
+        waiting_addons = json.loads(addons or "{}")
         view = EventView(event, pools, waiting, row[1], next_offset, uses, waiting_addons, slots_taken)
         _cache_put(self._views, event.id, view)
         return view

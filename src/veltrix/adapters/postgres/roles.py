@@ -68,7 +68,8 @@ async def _prepare(
     """Create `roles`, and a database that only `allowed_roles` may connect to."""
     maintenance = replace(settings, database="postgres")
     link = await find_primary(maintenance, settings.application, settings.addresses())
-    connection, changes = link.connection, []
+    connection = link.connection
+    changes = []
     try:
         await connection.execute("SET lock_timeout = 0")
         await connection.execute("SELECT pg_advisory_lock($1)", _ADVISORY_LOCK_ID)

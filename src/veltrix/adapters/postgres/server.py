@@ -278,7 +278,8 @@ class Postgres:
         Connections are opened one at a time, because a burst of logins would stall a new primary. If another
         caller's search for the primary fails while this caller waits, both get the same error.
         """
-        stopwatch, failed_searches_before = Stopwatch(), self._failed_searches
+        stopwatch = Stopwatch()
+        failed_searches_before = self._failed_searches
         async with self._connect_lock:
             if idle := self._take_idle():
                 return idle

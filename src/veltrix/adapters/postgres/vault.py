@@ -60,7 +60,9 @@ class PostgresVault:
         self._check_open()
         if not count:
             return []
-        prefix, first, key_bytes = self._prefix, self._reserved_count, os.urandom(count * KEY_BYTES)
+        prefix = self._prefix
+        first = self._reserved_count
+        key_bytes = os.urandom(count * KEY_BYTES)
         self._reserved_count += count
         await self._postgres.write(
             lambda connection: connection.execute(_RESERVE, prefix, key_bytes, count, first)

@@ -71,7 +71,8 @@ class AccountServers:
     async def read_reports(
         self, account: MailAccount, after: InboxPosition | None
     ) -> InboxPage | AccountFault:
-        server, tokens = account.imap, self._tokens(account)
+        server = account.imap
+        tokens = self._tokens(account)
         assert server is not None
         try:
             async with asyncio.timeout(limits.IMAP_SESSION_S):

@@ -59,7 +59,8 @@ class SmtpReply(NamedTuple):
 
 def classify_refusal(step: str, reply: SmtpReply, mail: Mail) -> Attempt:
     """Return the result of an attempt that was refused at `step`: MAIL, RCPT, DATA or content."""
-    detail, wait_s = detail_of(step, reply), retry_after_s(reply)
+    detail = detail_of(step, reply)
+    wait_s = retry_after_s(reply)
     if _is_about_account(step, reply):
         return Attempt(SendOutcome.NOT_SENT, detail, wait_s, reply.code, is_server_unavailable=True)
     is_permanent = 500 <= reply.code < 600
@@ -114,7 +115,8 @@ def _is_about_mail(step: str, reply: SmtpReply, mail: Mail) -> bool:
     Many servers check the sender only at RCPT, and then call that user unknown. After RCPT, a full or
     disabled mailbox may be the sender's.
     """
-    subject, text = reply.enhanced_code[2:], reply.text.lower().replace(f"<{mail.recipient.lower()}>", "")
+    subject = reply.enhanced_code[2:]
+    text = reply.text.lower().replace(f"<{mail.recipient.lower()}>", "")
     if subject in _MESSAGE_SUBJECTS:
         return True
     if f"<{mail.sender.lower()}>" in text or "sender" in text.split():

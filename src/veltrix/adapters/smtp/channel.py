@@ -347,7 +347,8 @@ def validation_error(mail: Mail) -> str:
 
 async def _transmit(connection: _Connection, mail: Mail, deadline_s: float) -> Attempt:
     """Send MAIL, RCPT, DATA and the message. Raises `_AttemptFailed` unless the server accepts it."""
-    conversation, began_s = connection.conversation, time.monotonic()
+    conversation = connection.conversation
+    began_s = time.monotonic()
     commands = _envelope(connection, mail)
     try:
         if connection.has_pipelining:

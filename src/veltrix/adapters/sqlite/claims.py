@@ -234,7 +234,8 @@ def _due_notices(
 ) -> tuple[list[tuple[Any, ...]], bool]:
     """Return a target's due notices, and whether any were postponed behind an earlier open notice."""
     ready: list[tuple[Any, ...]] = []
-    cursor, wrote = _FROM_START, False
+    cursor = _FROM_START
+    wrote = False
     while needed := max_count - len(ready):
         rows = connection.execute(_DUE, (target, now_ms, *cursor, needed)).fetchall()
         for row in rows:
@@ -334,7 +335,8 @@ def finish(
         if fence != result.fence:
             continue
         del states[result.notice]
-        new_status, at_ms = result.status.value, result.at_ms
+        new_status = result.status.value
+        at_ms = result.at_ms
         deltas[status] -= 1
         deltas[new_status] += 1
         if result.outcome:

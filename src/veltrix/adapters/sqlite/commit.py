@@ -126,7 +126,8 @@ def _prefixed_columns(prefix: str, columns: str) -> list[str]:
 
 def _insert(table: str, prefix: str, columns: str) -> str:
     """Return the INSERT that fills one table from its columns of the batch table."""
-    names, values = _prefixed_columns(prefix, columns), []
+    names = _prefixed_columns(prefix, columns)
+    values = []
     for column, name in zip(columns.split(", "), names, strict=True):
         value = name
         if column in _NULLABLE:
@@ -338,7 +339,8 @@ def _registration_rows(
 ) -> list[tuple[Any, ...]]:
     rows: list[tuple[Any, ...]] = []
     for registration, snapshot in zip(changes.registrations, snapshots, strict=True):
-        deadline_ms, ends_ms = registration.hold_deadline_ms, NONE
+        deadline_ms = registration.hold_deadline_ms
+        ends_ms = NONE
         if deadline_ms is not None:
             # Convert the hold's duration to an end time on the steady clock.
             ends_ms = steady_ms + deadline_ms - registration.changed_ms

@@ -116,7 +116,8 @@ class UnindexedDecisions:
 
     def _refresh(self, connection: sqlite3.Connection) -> None:
         for partition, next_offset in connection.execute(_PARTITIONS).fetchall():
-            start, end = first_unindexed_id(partition, next_offset), row_id_of(partition, next_offset)
+            start = first_unindexed_id(partition, next_offset)
+            end = row_id_of(partition, next_offset)
             cache = self._partitions.get(partition)
             if cache is None or cache.start != start:
                 cache = self._partitions[partition] = _PartitionCache(start, start)

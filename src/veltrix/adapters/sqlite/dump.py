@@ -71,7 +71,8 @@ def _convert_event(row: tuple[Any, ...]) -> tuple[Any, ...]:
         event = Event(
             event_id, organizer, spec, hash_key, created_ms, changed_ms, EventStatus(status), version
         )
-        starts_ms, remind_ms = spec.last_start_ms(), event.remind_ms()
+        starts_ms = spec.last_start_ms()
+        remind_ms = event.remind_ms()
     return (*columns, starts_ms, remind_ms, reminded_ms, spec.one_per_email, encoded_spec)
 
 

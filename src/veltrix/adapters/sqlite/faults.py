@@ -129,7 +129,8 @@ def permission_advice(path: Path) -> str:
             break
         access_mode = os.R_OK | os.W_OK if part in (path, path.parent) else os.F_OK
         if not os.access(part, access_mode | (os.X_OK if part.is_dir() else os.F_OK)):
-            owner, parent_owner = part.stat().st_uid, part.parent.stat().st_uid
+            owner = part.stat().st_uid
+            parent_owner = part.parent.stat().st_uid
             if part == path and owner != parent_owner:  # for example, a file created by root
                 return f"it belongs to {_user_name(owner)}: run chown --reference={part.parent} {part}"
             return f"{part} belongs to {_user_name(owner)}: run this as that user"

@@ -135,7 +135,8 @@ async def _load_unpaid(connection: sqlite3.Connection, state: EventState) -> Non
 
     Unpaid registrations are mostly recent, so the scan starts at the newest and stops at the stored total.
     """
-    uncounted, before_arrival = state.counters.unpaid_tickets, _MAX_ARRIVAL
+    uncounted = state.counters.unpaid_tickets
+    before_arrival = _MAX_ARRIVAL
     while uncounted and (
         page := connection.execute(
             _ACTIVE_NEWEST_FIRST, (state.event.id, before_arrival, SCAN_ROWS)

@@ -160,7 +160,8 @@ class SqliteLog:
         self._scheduled = self._writer.call_after_checkpoint(self._flush)
         if self._scheduled:
             return
-        group, size = _Group(), 0
+        group = _Group()
+        size = 0
         while self._queue and size + len(self._queue[0].records) <= limits.APPEND_BATCH_MAX:
             append = self._queue.popleft()
             if not append.future.done():

@@ -167,7 +167,8 @@ class SqliteQueries:
 
     def __init__(self, snapshots: Snapshots) -> None:
         self._snapshots = snapshots
-        self._blocks, self._unindexed = Blocks(), UnindexedDecisions()
+        self._blocks = Blocks()
+        self._unindexed = UnindexedDecisions()
         self._events: dict[str, Event] = {}
         self._views: dict[str, EventView] = {}
 
@@ -227,7 +228,8 @@ class SqliteQueries:
         matches: list[Registration] = []
         statuses = None if wanted.statuses is None else {status.value for status in wanted.statuses}
         async with self._snapshots.scan() as connection:
-            last_arrival, page_is_full = after, True
+            last_arrival = after
+            page_is_full = True
             while page_is_full:
                 page_is_full = False
                 rows = connection.execute(query, (wanted.event, last_arrival, SCAN_ROWS))
@@ -238,7 +240,8 @@ class SqliteQueries:
                         registration = registration_of(snapshot)
                         if not wanted.reads_tickets or wanted.matches(registration):
                             matches.append(registration)
-                    last_arrival, page_is_full = arrival, number == SCAN_ROWS
+                    last_arrival = arrival
+                    page_is_full = number == SCAN_ROWS
                 await asyncio.sleep(0)
         return matches
 

@@ -71,7 +71,8 @@ def bulk_insert(head: str, rows: Sequence[Sequence[object]], tail: str = "", col
     ignored rows to one of a few sizes, because a connection caches prepared statements, and caching every
     batch size would take a hundred megabytes.
     """
-    width, size = len(rows[0]), _padded_size(len(rows))
+    width = len(rows[0])
+    size = _padded_size(len(rows))
     assert size <= ROWS_MAX and size * width <= VALUES_MAX
     values = list(chain.from_iterable(rows))
     values += [NONE] * ((size - len(rows)) * width)

@@ -97,7 +97,8 @@ class GoogleObjects:
         from joserfc import jwt  # takes long to import
         from joserfc.jwk import RSAKey
 
-        now_s, account = self._clock.now_ms() // 1000, self._account
+        now_s = self._clock.now_ms() // 1000
+        account = self._account
         claims: dict[str, Any] = {"iss": account.client_email, "scope": _SCOPE, "aud": account.token_uri}
         claims |= {"iat": now_s, "exp": now_s + _TOKEN_LIFETIME_S}
         return jwt.encode({"alg": "RS256"}, claims, RSAKey.import_key(account.private_key))

@@ -48,7 +48,8 @@ class MicrosoftTokens:
             "scope": _SCOPE,
         }
         self._lock = asyncio.Lock()
-        self._token, self._renew_s = "", 0.0
+        self._token = ""
+        self._renew_s = 0.0
 
     async def current(self) -> str:
         async with self._lock:

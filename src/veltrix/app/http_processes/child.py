@@ -153,7 +153,8 @@ class _HttpProcess:
             await self._serve(link, setup, stack)
 
     async def _serve(self, link: Link, setup: Setup, stack: AsyncExitStack) -> None:
-        config, metrics = _per_process_config(setup.config, setup.process_count), self._metrics
+        config = _per_process_config(setup.config, setup.process_count)
+        metrics = self._metrics
         self._replies.address = setup.address
         self._update_status(setup.status)
         connections = connections_of(config.http, metrics)
@@ -197,7 +198,8 @@ async def _unpickled(response: asyncio.Future[Any]) -> Any:
 async def _open_ports(
     link: Link, setup: Setup, feed: MemoryFeed, replies: RemoteReplies, stack: AsyncExitStack
 ) -> RegistrationPorts:
-    config, clock = setup.config, SystemClock()
+    config = setup.config
+    clock = SystemClock()
     ledger, vault = await open_ledger_and_vault(config.data.directory, link, clock, stack)
     documents_file = DocumentsFile.for_reading(config.data.directory / "documents.db")
     stack.push_async_callback(documents_file.close)

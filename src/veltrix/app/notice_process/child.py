@@ -51,13 +51,12 @@ class HeldRequestCount:
 
 async def _run(parent_fd: int) -> None:
     """Plan and send notices until the main process requests a stop or exits."""
-    clock, entropy = SystemClock(), SystemEntropy()
-    metrics, feed, decoder, held_requests = (
-        embedded_metrics(clock),
-        MemoryFeed(),
-        FactDecoder(),
-        HeldRequestCount(),
-    )
+    clock = SystemClock()
+    entropy = SystemEntropy()
+    metrics = embedded_metrics(clock)
+    feed = MemoryFeed()
+    decoder = FactDecoder()
+    held_requests = HeldRequestCount()
     stop = asyncio.Event()
     handlers: dict[str, Handler] = {
         "facts": lambda content: feed.broadcast(decoder.decode_published(content)),

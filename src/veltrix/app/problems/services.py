@@ -37,7 +37,8 @@ async def check_mail(
     failing_targets = {
         target.name: target for target in await deliveries.targets() if target.state is not TargetState.CLOSED
     }
-    now_ms, queues = clock.now_ms(), await deliveries.backlog()
+    now_ms = clock.now_ms()
+    queues = await deliveries.backlog()
     if held := sum(queue.held for queue in queues if queue.channel == EMAIL):
         yield Diagnosis(
             ProblemKind.MAIL,
@@ -104,9 +105,11 @@ class PaymentCheck:
         self._failing: set[str] = set()  # organizers whose account is probed until it works again
 
     async def __call__(self) -> AsyncIterator[Diagnosis]:
-        now_ms, unreachable = self._clock.now_ms(), set[str]()
+        now_ms = self._clock.now_ms()
+        unreachable = set[str]()
         for record in await self._accounts.due(now_ms, limits.PAGE_MAX_ROWS):
-            organizer, account = record.document.organizer, record.value
+            organizer = record.document.organizer
+            account = record.value
             if account.provider not in self._providers.keys() - unreachable:
                 continue
             if organizer not in self._failing and not await self._has_failed_checkout(organizer):

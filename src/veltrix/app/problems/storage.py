@@ -75,7 +75,8 @@ class StorageChecks:
     async def _check_replica(self) -> AsyncIterator[Diagnosis]:
         if (status := Status.load(self._directory)) is None:
             return
-        now_ms, cause = self._clock.now_ms(), status.error or "no error"
+        now_ms = self._clock.now_ms()
+        cause = status.error or "no error"
         remedy = "check the storage in replica.url, its credentials, and the network to it"
         if now_ms - status.emptied_ms < limits.REPLICA_EMPTIED_S * 1000:
             problem = f"the replica was deleted: noticed at {_format_time(status.emptied_ms)}"

@@ -31,7 +31,10 @@ def operator_alerts(
     cluster_checks: Checks | None = None,
 ) -> OperatorAlerts:
     """Build the operator alerts. The caller must run both the result and its `monitor`."""
-    documents, signer, entropy, clock = ports.documents, ports.signer, ports.entropy, ports.clock
+    documents = ports.documents
+    signer = ports.signer
+    entropy = ports.entropy
+    clock = ports.clock
     providers = payment_providers_of(config)
     for provider in providers.values():
         stack.push_async_callback(provider.close_connections)

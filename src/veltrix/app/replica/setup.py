@@ -21,7 +21,8 @@ REPLICATED: Final = (VAULT, *SIDE_DATABASES, "ledger.db", LOG)
 
 
 def replica_of(config: Config) -> Replica:
-    storage, directory = _storage(config.replica), config.data.directory
+    storage = _storage(config.replica)
+    directory = config.data.directory
     files = {name: ReplicatedFile(directory / name, storage, limits.REPLICA_WAL_PAGES) for name in REPLICATED}
     if config.vault_replica.url:
         storage = _storage(config.vault_replica)
@@ -43,7 +44,8 @@ def checked_replica(config: Config) -> Replica:
 
     Raises `Superseded`, or `Mismatch` if the machine needs a restore or the master key is not saved.
     """
-    replica, data = replica_of(config), DataDirectory.of(config)
+    replica = replica_of(config)
+    data = DataDirectory.of(config)
     refuse_empty_machine(data, replica)
     with suppress(PortError):  # the replicator reports these errors, and sales continue
         # A session is one run of a replicating server. The sessions show whether another has taken over.
@@ -57,7 +59,8 @@ def checked_replica(config: Config) -> Replica:
 
 
 def _storage(destination: ReplicaDestination) -> Storage:
-    url, password = destination.url or "", destination.password.reveal() if destination.password else None
+    url = destination.url or ""
+    password = destination.password.reveal() if destination.password else None
     if url.startswith("s3:"):
         return S3Storage(url, {"access-key-id": destination.access_key_id, "secret-access-key": password})
     if url.startswith("sftp:"):

@@ -83,7 +83,8 @@ def platform_config(file: Path | None, data: str | None) -> Config:
     from veltrix.config import Source
 
     loaded = load_config(file, data=data)
-    config, is_explicit = loaded.config, loaded.origins["data.directory"].source is not Source.DEFAULT
+    config = loaded.config
+    is_explicit = loaded.origins["data.directory"].source is not Source.DEFAULT
     is_intended = config.clustered or is_explicit or (config.data.directory / "log.db").is_file()
     if not is_intended and any(path.exists() for path in SERVED_FROM):
         raise no_data(config.data.directory, "log.db")

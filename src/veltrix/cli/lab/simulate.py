@@ -250,7 +250,8 @@ def _run_sweep(
     from veltrix.cli.common.output import Progress
     from veltrix.lab.simulator.explore import Sweep, explore
 
-    started_s, sweep = time.monotonic(), Sweep()
+    started_s = time.monotonic()
+    sweep = Sweep()
     with Progress("Exploring", quiet=quiet) as progress:
         try:
             for run in explore(seeds, seconds, jobs):

@@ -158,7 +158,8 @@ def _hypothetical_setup(setup: Setup, overrides: Mapping[str, Any]) -> Setup:
 
 
 async def _build_situation(config: Config, options: PlanOptions) -> Situation:
-    situation, arrival = Situation(people=options.people, seats=0), None
+    situation = Situation(people=options.people, seats=0)
+    arrival = None
     if options.event is not None or options.reference_event is not None:
         if not store_exists(config, "ledger.db"):
             raise no_data(config.data.directory, "ledger.db")

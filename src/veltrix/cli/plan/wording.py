@@ -124,7 +124,8 @@ def _format_estimate(time_s: Range) -> tuple[str, str]:
 
 
 def _describe_verdict(result: PlanResult) -> str:
-    prediction, trouble = result.prediction, result.prediction.trouble
+    prediction = result.prediction
+    trouble = result.prediction.trouble
     if trouble is None:
         likely, range_text = _format_estimate(prediction.total_wait_s)
         wait = f"the longest wait, for {_WAIT_NAMES[prediction.waits_for]}, is about {likely}"
@@ -206,9 +207,11 @@ def _after_and_before(after_s: float, before_s: Range) -> tuple[str, str]:
 def _describe_change(change: Change, prediction: Prediction) -> str:
     value = (change.value or 0) // (_GIB if change.kind is ChangeKind.MEMORY else 1)
     text = _SUGGESTION_TEXTS[change.kind].format(value=value, processes=change.processes)
-    metric, before_s = "an answer takes up to", prediction.longest_wait_s
+    metric = "an answer takes up to"
+    before_s = prediction.longest_wait_s
     if change.kind is ChangeKind.MAIL_LIMIT and prediction.mailed_s:
-        metric, before_s = "the last mail goes after", prediction.mailed_s
+        metric = "the last mail goes after"
+        before_s = prediction.mailed_s
     after, before = _after_and_before(change.after_s, before_s)
     if after != before:
         text += f": {metric} {after} instead of {before}"
@@ -221,7 +224,9 @@ def _describe_change(change: Change, prediction: Prediction) -> str:
 
 def _describe_draw(result: PlanResult) -> str:
     """Return a note about the event's draw, a suggestion to use a draw, or an empty string."""
-    situation, prediction, draw = result.situation, result.prediction, result.prediction.with_draw
+    situation = result.situation
+    prediction = result.prediction
+    draw = result.prediction.with_draw
     if situation.draw is DrawState.PENDING:
         text = "This event has a draw, so nobody has to hurry. The figures are for entering it (see --over)."
         is_full = situation.people > limits.DRAW_ENTRIES_MAX * situation.events
@@ -236,7 +241,8 @@ def _describe_draw(result: PlanResult) -> str:
 
 
 def _describe_basis(result: PlanResult) -> str:
-    setup, day = result.setup, datetime.fromtimestamp(result.calibration.measured_ms / 1000, UTC).date()
+    setup = result.setup
+    day = datetime.fromtimestamp(result.calibration.measured_ms / 1000, UTC).date()
     setup_summary = (
         f"cores: {setup.cores:,}, HTTP processes: {setup.http_processes:,}, TLS: {setup.tls}, "
         f"cache: {'yes' if setup.has_cache else 'no'}, {setup.bandwidth_mbit:,.0f} Mbit/s, "

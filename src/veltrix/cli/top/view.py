@@ -141,10 +141,12 @@ class View:
 
     def _add_incident(self, incident: Incident, time_of_day: str) -> None:
         """Add an incident, newest first. Repeated ones are merged, so that their cause stays visible."""
-        since, count = time_of_day, incident.occurrences
+        since = time_of_day
+        count = incident.occurrences
         for earlier in list(self.incidents):
             if count and (earlier["process"], earlier["what"]) == (incident.process, incident.description):
-                since, count = earlier["since"], count + earlier["count"]
+                since = earlier["since"]
+                count = count + earlier["count"]
                 self.incidents.remove(earlier)
         self.incidents.appendleft(
             {

@@ -58,7 +58,8 @@ class AttemptLimiter:
             if len(times_ms) >= limit:
                 return self._wait_s(times_ms)
             now_ms = self._clock.now_ms()
-            value, expires_ms = RecentAttempts([*times_ms, now_ms]), now_ms + _WINDOW_MS
+            value = RecentAttempts([*times_ms, now_ms])
+            expires_ms = now_ms + _WINDOW_MS
             record_id = self._record_id(name)
             if await self._records.put(
                 _NO_ORGANIZER, record_id, record, value, now_ms, expires_ms=expires_ms
@@ -68,7 +69,8 @@ class AttemptLimiter:
 
     async def _recent(self, name: str) -> tuple[Record[RecentAttempts] | None, list[int]]:
         """Return a counter's record and the attempt times within the window."""
-        record, now_ms = await self._records.get(_NO_ORGANIZER, self._record_id(name)), self._clock.now_ms()
+        record = await self._records.get(_NO_ORGANIZER, self._record_id(name))
+        now_ms = self._clock.now_ms()
         times_ms = [] if record is None else record.value.times_ms
         return record, [time_ms for time_ms in times_ms if time_ms > now_ms - _WINDOW_MS]
 

@@ -49,7 +49,8 @@ class Identities:
 
     async def members(self, identity: Identity) -> list[Member]:
         """The members who are linked with an account, in all organizers."""
-        key, members = _account_key(identity), []
+        key = _account_key(identity)
+        members = []
         for record in await self._index.page(_NO_ORGANIZER, _LINKED_MAX, about=key):
             member = await self._sign_ins.members.member(record.value)
             if member is not None and await self._records.get(member.organizer, f"{key}.{member.id}"):
@@ -58,7 +59,8 @@ class Identities:
 
     async def link(self, member: Member, identity: Identity) -> None:
         """Link a member with an account. Doing so again changes nothing."""
-        key, now_ms = _account_key(identity), self._clock.now_ms()
+        key = _account_key(identity)
+        now_ms = self._clock.now_ms()
         value = LinkedAccount(identity.issuer, identity.subject, identity.name)
         record_id = f"{key}.{member.id}"
         # `about` is the secondary key by which `RecordStore.page` finds a record.

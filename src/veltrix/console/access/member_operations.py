@@ -189,10 +189,8 @@ class MemberHandlers:
         member = await self._member(request)
         role = member.role if body.role is UNSET else body.role
         events = list(member.events) if body.events is UNSET else body.events
-        faults, limit = (
-            list(_event_faults(role, events)),
-            max(limits.EVENTS_PER_MEMBER_MAX, len(member.events)),
-        )
+        faults = list(_event_faults(role, events))
+        limit = max(limits.EVENTS_PER_MEMBER_MAX, len(member.events))
         if len(events) > limit:
             faults.append(FieldFault("/events", "too_many", {"most": limit}))
         if faults:

@@ -84,7 +84,8 @@ class OpenIdPages:
     @open_page("GET", "/sign-in/openid", "openIdBack", Audience.EVERYBODY)
     async def callback(self, request: HttpRequest) -> HttpResponse:
         """Handle the provider's redirect by signing in or linking the account."""
-        attempt, query = self._read_attempt(request), lenient_query(request.scope)
+        attempt = self._read_attempt(request)
+        query = lenient_query(request.scope)
         if attempt is None or not hmac.compare_digest(
             attempt.state.encode(), query.get("state", "").encode()
         ):

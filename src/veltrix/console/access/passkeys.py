@@ -152,7 +152,8 @@ class Passkeys:
         except (WebAuthnException, ValueError) as error:
             raise _refused(error) from None
         value = Passkey(name, verified.credential_id, verified.credential_public_key, verified.sign_count)
-        record_id, now_ms = _record_id(verified.credential_id), self._clock.now_ms()
+        record_id = _record_id(verified.credential_id)
+        now_ms = self._clock.now_ms()
         record = self._records.new(member.organizer, record_id, value, now_ms, about=member.id)
         if not all(await self._records.add(record)):
             raise Problem("passkey_refused")
@@ -211,7 +212,8 @@ class Passkeys:
         except (msgspec.MsgspecError, ValueError) as error:
             raise _refused(error) from None
         content, tag = challenge[: _TIME_BYTES + _RANDOM_BYTES], challenge[_TIME_BYTES + _RANDOM_BYTES :]
-        expires_ms, now_ms = int.from_bytes(content[:_TIME_BYTES], "big"), self._clock.now_ms()
+        expires_ms = int.from_bytes(content[:_TIME_BYTES], "big")
+        now_ms = self._clock.now_ms()
         if not hmac.compare_digest(tag, self._tag(content, purpose)) or expires_ms <= now_ms:
             raise Problem("passkey_refused")
         used_challenge = self._used_challenges.new(

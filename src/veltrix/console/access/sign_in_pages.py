@@ -107,7 +107,8 @@ class SignInPages:
     @open_page("POST", "/sign-in/{token}", "signInForm", Audience.SIGN_IN_LINK)
     async def sign_in(self, request: HttpRequest) -> HttpResponse:
         """Consume a sign-in link and start a session. A setup link first creates the owner."""
-        sign_ins, token = self.console.sign_ins, request.params["token"]
+        sign_ins = self.console.sign_ins
+        token = request.params["token"]
         fields = await self._read_form(request)
         link = await sign_ins.find_valid_link(token)
         if link is None:

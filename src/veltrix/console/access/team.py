@@ -76,7 +76,8 @@ class TeamPages:
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Change or remove a member, or create a sign-in link for them."""
         path = f"/v1/members/{visitor.request.params['member']}"
-        member, action = await visitor.api.read(MemberOut, path), fields.get("action")
+        member = await visitor.api.read(MemberOut, path)
+        action = fields.get("action")
         if action == "remove" and not has_confirmed(fields):
             return ask_confirmation(
                 visitor, None, fields, "remove_member", people=0, who=member.name or member.email
@@ -139,7 +140,8 @@ async def _access_form(
     visitor: Visitor, template: str, fields: Fields, problem: Problem | None = None, **values: Any
 ) -> HttpResponse:
     """A dialog with the fields for a member's role and events."""
-    choices, faults = await _event_choices(visitor, _events_in(fields)), _faults(visitor, problem)
+    choices = await _event_choices(visitor, _events_in(fields))
+    faults = _faults(visitor, problem)
     return visitor.page(
         template, problem, choices=choices, roles=list(Role), fields=fields, faults=faults, **values
     )

@@ -35,7 +35,8 @@ _Response = TypeVar("_Response")
 
 def key_of(member: Member) -> ApiKey:
     """The key that a member uses the API with. It is not stored, and has no secret."""
-    scopes, events = SCOPES_BY_ROLE[member.role], frozenset(member.events)
+    scopes = SCOPES_BY_ROLE[member.role]
+    events = frozenset(member.events)
     return ApiKey(member.id, member.organizer, scopes, "", member.created_ms, "console", events)
 
 

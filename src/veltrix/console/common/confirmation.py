@@ -134,7 +134,8 @@ async def next_settings_confirmation(
     if event.status not in ("open", "closed"):  # a draft concerns nobody, and the API refuses the others
         return None
     people = await count_recipients(visitor, event)
-    current, now_ms = event_json(event), visitor.console.clock.now_ms()
+    current = event_json(event)
+    now_ms = visitor.console.clock.now_ms()
     windows = changes.get("windows", current["windows"])
     closes_sale = _open_at(current["windows"], now_ms) and not _open_at(windows, now_ms)
     existing_ids = {code.id for code in event.access_codes or ()}

@@ -53,7 +53,8 @@ async def events_of_course(visitor: Visitor, series: str) -> dict[str, EventOut]
 
 def prices_for(visitor: Visitor, dates: Sequence[EventOut]) -> list[str]:
     """Describe the total price over all `dates` for each ticket type of the first one."""
-    template, lines = visitor.text["series"]["course_price"], []
+    template = visitor.text["series"]["course_price"]
+    lines = []
     for ticket_type in dates[0].categories:
         prices = [
             candidate.price.amount_minor

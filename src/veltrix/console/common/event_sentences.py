@@ -69,7 +69,8 @@ class EventSentences:
         )
 
     def sale_period(self) -> str:
-        event, zone = self._event, self._event.time_zone
+        event = self._event
+        zone = self._event.time_zone
         if len(event.windows) > 1:
             return self.say("periods", count=len(event.windows))
         opens, closes = next(((window.opens_at, window.closes_at) for window in event.windows), (None, None))
@@ -129,7 +130,8 @@ class EventSentences:
         if not (self.is_paid and event.refund_steps):
             text_key = "cancelling_undecided" if self.is_paid else "cancelling"
             return self.say(text_key, until=self.until(event.returning_until))
-        deadline_hours, steps = event.returning_until or 0, []
+        deadline_hours = event.returning_until or 0
+        steps = []
         for step in event.refund_steps:
             text_key = "full_refund" if step.percent == _FULL_PERCENT else "partial_refund"
             steps.append(

@@ -31,7 +31,8 @@ async def read_event(visitor: Visitor) -> EventOut:
     event = await visitor.api.read(EventOut, f"/v1/events/{visitor.event_id}")
     if event.organizer != visitor.member.organizer:
         raise Problem("unknown_event")
-    series, reader = event.series, visitor.console.series_reader
+    series = event.series
+    reader = visitor.console.series_reader
     if series and not (visitor.api.sees(series) and await reader.exists(event.organizer, series)):
         event.series = None
     return event

@@ -20,7 +20,8 @@ CURRENCIES: Final = sorted(MINOR_DIGITS)
 
 def price_of(fields: Fields, name: str) -> dict[str, Any]:
     """Parse a price field in the event's currency. An empty field means free."""
-    currency, text = fields.get("currency", "") or "EUR", fields.get(name, "")
+    currency = fields.get("currency", "") or "EUR"
+    text = fields.get(name, "")
     minor = parse_amount(text, currency, fields.get("lang", "en")) if text.strip() else 0
     return {"amount_minor": minor, "currency": currency}
 
@@ -53,10 +54,12 @@ def refund_steps(fields: Fields) -> list[dict[str, Any]]:
 
 def unique_key(key: str, taken: set[str]) -> str:
     """Return `key`, with a numeric suffix if it is already taken."""
-    candidate, number = key, 2
+    candidate = key
+    number = 2
     while candidate in taken:
         # Truncate the key to leave room for the suffix within 64 characters.
-        candidate, number = f"{key[:60]}-{number}", number + 1
+        candidate = f"{key[:60]}-{number}"
+        number = number + 1
     return candidate
 
 

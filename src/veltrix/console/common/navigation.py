@@ -139,7 +139,8 @@ class Navigation:
         return self._page in ("", "tickets", "settings", "programme", "slots", "seating")
 
     def sections(self) -> list[Link]:
-        words, section = self._text["nav"], self._section
+        words = self._text["nav"]
+        section = self._section
         links = [Link(words["events"], "/console", current=section in _EVENT_PAGES)]
         if self._member.role is Role.DOOR:
             return links
@@ -199,7 +200,8 @@ class Navigation:
         )
 
     def _series_tabs(self, whole_series: WholeSeries) -> list[Link]:
-        current, tabs = _TAB_OF_PAGE.get(self._page, self._page), []
+        current = _TAB_OF_PAGE.get(self._page, self._page)
+        tabs = []
         hidden = _unused_tabs(whole_series.model) if whole_series.model else set()
         if not (whole_series.model and self._may_write):
             hidden |= {*SERIES_WIDE_PAGES, "door"}
@@ -335,7 +337,8 @@ class Navigation:
             yield from self._ending_actions(event, base_path)
 
     def _ending_actions(self, event: EventOut, base_path: str) -> Iterator[Link]:
-        words, status = self._text["event"], event.status
+        words = self._text["event"]
+        status = event.status
         if status in _FINISHED_STATUSES:
             action = "restore" if event.archived else "archive"
             yield Link(words[action], base_path, "document", action=action)

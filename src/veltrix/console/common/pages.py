@@ -279,7 +279,8 @@ async def _act_on_series(visitor: Visitor) -> bool:
     Return False if the page does not support this, or if the series has no editable occurrence.
     """
     # The path is /console/events/{id}/{page}.
-    console, page = visitor.console, [*str(visitor.request.scope["path"]).split("/"), ""][4]
+    console = visitor.console
+    page = [*str(visitor.request.scope["path"]).split("/"), ""][4]
     if page not in SERIES_WIDE_PAGES:
         return page == "cover"  # the cover image needs only the id
     whole_series = await visitor.enter_series()
@@ -375,10 +376,8 @@ class ConsolePages:
         secret = await self.sign_ins.start_session(
             member, request.headers.get(b"user-agent", b"").decode("latin-1")
         )
-        cookie, return_to = (
-            self.cookie(SESSION_COOKIE, secret, SESSION_LIFETIME_S),
-            unquote(cookies_of(request).get(_RETURN_TO_COOKIE, "")),
-        )
+        cookie = self.cookie(SESSION_COOKIE, secret, SESSION_LIFETIME_S)
+        return_to = unquote(cookies_of(request).get(_RETURN_TO_COOKIE, ""))
         location = return_to if _CONSOLE_PATH.fullmatch(return_to) else "/console"
         headers = [cookie, self.cookie(_RETURN_TO_COOKIE, "", seconds=0), (b"location", location.encode())]
         return HttpResponse(303, b"", [*headers, *SECURITY_HEADERS], HTML)

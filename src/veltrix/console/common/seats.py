@@ -35,7 +35,8 @@ async def taken_seat_keys(visitor: Visitor, event: EventOut) -> set[str]:
         return set()
     plan = await visitor.api.read(SpotsOut, f"/v1/events/{event.id}/spots")
     # `plan.taken` is a bitmap with one bit per seat in plan order, the most significant bit first.
-    bits, hall = b64decode(plan.taken), parse_hall(plan.hall) if plan.hall else Hall(())
+    bits = b64decode(plan.taken)
+    hall = parse_hall(plan.hall) if plan.hall else Hall(())
     taken = [seat for index, seat in enumerate(hall.seats.values()) if bits[index // 8] & 0x80 >> index % 8]
     return {seat.key for seat in (*taken, *map(hall.companion_of, taken)) if seat}
 
@@ -60,7 +61,8 @@ async def saved_halls(visitor: Visitor) -> list[SavedHall]:
     """Return the organizer's distinct seating plans, each labelled with the last listed event that uses
     it.
     """
-    halls, cursor = dict[str, SavedHall](), ""
+    halls = dict[str, SavedHall]()
+    cursor = ""
     while True:
         page = await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS, cursor=cursor)
         for event in page.items:

@@ -119,7 +119,8 @@ class SignIns:
 
     def with_profile(self, member: Member, profile: Profile) -> Member:
         """Return a copy of the member that holds the encrypted profile."""
-        nonce, content = self._entropy.token(NONCE_BYTES), msgspec.json.encode(profile)
+        nonce = self._entropy.token(NONCE_BYTES)
+        content = msgspec.json.encode(profile)
         encrypted = encrypt_secret(content, self._key, nonce, member.organizer, member.id)
         return replace(member, address=self.address_hash(profile.email), sealed=encrypted)
 
@@ -218,7 +219,8 @@ class SignIns:
 
     async def start_session(self, member: Member, agent: str) -> str:
         """Start a session and return its cookie secret. Expired and excess sessions are ended."""
-        token, now_ms = self._token(), self._clock.now_ms()
+        token = self._token()
+        now_ms = self._clock.now_ms()
         sessions = await self.members.sessions(member.id)
         for number, session in enumerate(sessions, 1):
             if session.seen_ms + _SESSION_LIFETIME_MS <= now_ms or number >= limits.SESSIONS_PER_MEMBER_MAX:
@@ -239,7 +241,8 @@ class SignIns:
 
         If `used` is true, the session's lifetime is extended.
         """
-        stored, now_ms = await self.members.session(session), self._clock.now_ms()
+        stored = await self.members.session(session)
+        now_ms = self._clock.now_ms()
         if stored is None or stored.seen_ms + _SESSION_LIFETIME_MS <= now_ms:
             return None
         member = await self.members.member(stored.member)

@@ -84,7 +84,8 @@ def _group_price_steps(event: EventOut, *, extras: bool) -> list[SteppedTicketTy
         and (step := by_key.get(ticket_type.after or ""))
         and _is_step_of(step, ticket_type, pool_use_counts)
     }
-    step_keys, types = {step.key for step in previous_steps.values()}, []
+    step_keys = {step.key for step in previous_steps.values()}
+    types = []
     shared_pools = {venue_pool(event), *price_areas(event), *(day.key for day in event.days)}
     for key, last in by_key.items():
         if key not in step_keys:

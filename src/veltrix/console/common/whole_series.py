@@ -180,7 +180,8 @@ class SeriesAsEventApi(MemberApi):
 
     async def _share_branding(self) -> None:
         """Move the branding that was just saved for the model to the series."""
-        organizer, series_id = self._model.organizer, self._whole_series.series.id
+        organizer = self._model.organizer
+        series_id = self._whole_series.series.id
         await self._brandings.save(
             organizer, series_id, await self._brandings.stored(organizer, self._model.id)
         )

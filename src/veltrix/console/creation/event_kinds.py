@@ -102,11 +102,9 @@ def _set_up_appointments(form: KindForm, event: _Body) -> Blueprint:
     opens, closes = (_parse_time_field(name, form.text(name)) for name in ("time", "until"))
     period = resolve_period(form.first_day, opens, closes, form.text("time_zone"))
     minutes, slot_capacity = form.count("minutes", period.minutes), form.count("seats", limits.CAPACITY_MAX)
-    slot_count, ticket, language = (
-        period.minutes // minutes,
-        event["categories"][0],
-        event["title"]["default"],
-    )
+    slot_count = period.minutes // minutes
+    ticket = event["categories"][0]
+    language = event["title"]["default"]
     slot_settings: _Body = {"minutes": minutes, "count": slot_count, "capacity": slot_capacity}
     hosts = parse_row_titles(form.text("titles"), set())
     total = (len(hosts) or 1) * slot_count * slot_capacity
@@ -180,7 +178,8 @@ def _sale_by_area(tickets: list[_Body], areas: Mapping[str, int]) -> _Body:
         for ticket in tickets:
             ticket_type = ticket | {"pools": [area]}
             if len(areas) > 1:
-                name, titles = area.replace("-", " ").title(), ticket["title"]["values"]
+                name = area.replace("-", " ").title()
+                titles = ticket["title"]["values"]
                 values = {language: f"{name} · {title}" for language, title in titles.items()}
                 ticket_type |= {
                     "key": f"{ticket['key']}-{number}",
@@ -199,7 +198,8 @@ def _set_up_tours(form: KindForm, event: _Body) -> Blueprint:
     times = sorted(
         {_parse_time_field("times", text) for text in re.split("[,;]", form.text("times").strip(",;"))}
     )
-    rule, slot_capacity = f"FREQ=WEEKLY;BYDAY={','.join(weekdays)}", form.count("seats", limits.CAPACITY_MAX)
+    rule = f"FREQ=WEEKLY;BYDAY={','.join(weekdays)}"
+    slot_capacity = form.count("seats", limits.CAPACITY_MAX)
     first = rrulestr(rule, dtstart=datetime.combine(form.first_day, times[0]))[0]
     event |= form.period(first, datetime.combine(first, times[-1]) + form.length)
     event["pools"][0]["capacity"] = len(times) * slot_capacity
@@ -219,7 +219,8 @@ def _set_up_course(form: KindForm, event: _Body) -> Blueprint:
     if form.text("children"):
         event |= _children_course_settings(form, event["languages"])
     # `meets` is how often the course takes place, such as daily or weekly.
-    start, rule = form.local_time("begins"), _COURSE_RULES.get(form.text("meets"))
+    start = form.local_time("begins")
+    rule = _COURSE_RULES.get(form.text("meets"))
     end = form.local_time("ends") if form.text("ends") else start
     if rule is None or end.date() <= start.date():
         return Blueprint(event, needs_days=form.text("meets") != _OVERNIGHT)

@@ -158,7 +158,8 @@ class NewEventPages:
         fields = _expand_payment_methods(convert_legacy_form(fields))
         fields["pay"] = " ".join(filter(fields.get, PAYMENT_METHOD_FIELDS))
         fields.setdefault("draft", visitor.new_key())
-        kind, halls = _kind_of(fields), await _halls(visitor, fields)
+        kind = _kind_of(fields)
+        halls = await _halls(visitor, fields)
         if kind == ONE_EVENT and fields.get("kind") not in SINGLE_EVENT_PRESETS:
             fields["kind"] = "other" if fields.get("price") else FREE_PRESET
         submitted = fields | {"lang": visitor.language}
@@ -196,7 +197,8 @@ async def _halls(visitor: Visitor, fields: Fields) -> list[SavedHall]:
 
 def _blueprint(fields: Fields, halls: list[SavedHall], now: datetime) -> Blueprint:
     """Build the request bodies from the form. Raises `Problem`."""
-    kind, zone = _kind_of(fields), fields.get("time_zone", "")
+    kind = _kind_of(fields)
+    zone = fields.get("time_zone", "")
     if kind != ONE_EVENT and not is_time_zone(zone):
         raise invalid_body(FieldFault("/time_zone", "no_time_zone", {"given": zone}))
     form = KindForm(fields, {hall.event: hall.plan for hall in halls})
@@ -230,7 +232,8 @@ class PreviewCard(NamedTuple):
 
 
 def _build_preview_card(visitor: Visitor, fields: Fields, event: dict[str, Any]) -> PreviewCard:
-    fmt, words = visitor.fmt, visitor.text["new_event"]
+    fmt = visitor.fmt
+    words = visitor.text["new_event"]
     when = ""
     with suppress(ValueError, OverflowError):
         when = fmt.when(event["starts_at"], "UTC", event["ends_at"], short=True)
@@ -284,7 +287,8 @@ async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fiel
     During an upgrade, the server may still decide by older rules and reject newer settings. The request is
     then retried with fewer defaults.
     """
-    key, base_defaults = fields.get("key", ""), dict[str, Any](unpaid_limit=_unpaid_limit(body, fields))
+    key = fields.get("key", "")
+    base_defaults = dict[str, Any](unpaid_limit=_unpaid_limit(body, fields))
     if _kind_of(fields) == ONE_EVENT:
         base_defaults["days"] = split_into_days(body["starts_at"], body["ends_at"])
     for defaults in (base_defaults | _NEWEST_DEFAULTS, base_defaults):

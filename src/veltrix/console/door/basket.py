@@ -50,7 +50,8 @@ class Basket:
 
         `list_key` narrows the offers to one list, provided that this list admits any ticket.
         """
-        spec, free = view.event.spec, {pool.key: pool.free for pool in view.pools}
+        spec = view.event.spec
+        free = {pool.key: pool.free for pool in view.pools}
         self._fields, self._spec = fields, spec
         self.offers: list[Offer] = []
         for ticket_type in spec.categories:
@@ -60,7 +61,8 @@ class Basket:
                 is_sold_now(spec, ticket_type, now_ms, free) or self._count(ticket_type)
             ):
                 continue
-            steps, slots = price_steps(spec, ticket_type.key), event_slots(spec, ticket_type.key)
+            steps = price_steps(spec, ticket_type.key)
+            slots = event_slots(spec, ticket_type.key)
             available = max(
                 min((free.get(pool, 0) for pool in step.pools), default=limits.CAPACITY_MAX) for step in steps
             )
@@ -149,7 +151,8 @@ class Basket:
         """
         tickets: list[DoorSeatIn] = []
         for ticket_type, _, _ in sorted(self.offers, key=lambda offer: offer.category.addon_to is not None):
-            count, slot = self._count(ticket_type), self._fields.get(f"slot.{ticket_type.key}") or None
+            count = self._count(ticket_type)
+            slot = self._fields.get(f"slot.{ticket_type.key}") or None
             if ticket_type.addon_to is None:
                 tickets += with_whole_groups(
                     self._spec, [DoorSeatIn(ticket_type.key, slot) for _ in range(count)]

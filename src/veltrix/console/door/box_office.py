@@ -105,12 +105,14 @@ class BoxOfficePages:
     async def sell(self, request: HttpRequest) -> HttpResponse:
         """Sell the basket if `action` is a payment source, `unpaid` or `reserve`; otherwise redisplay it."""
         helper, fields = await self._form(request)
-        basket, action = await self._basket(request, helper, fields), fields.get("action")
+        basket = await self._basket(request, helper, fields)
+        action = fields.get("action")
         seat_map = await self._seat_map(helper, basket, fields)
         redisplay = partial(
             self._render, request, helper, "box_office.html", fields, basket=basket, seat_map=seat_map
         )
-        words, name = texts(helper.language, "console")["box_office"], fields.get("name", "").strip()
+        words = texts(helper.language, "console")["box_office"]
+        name = fields.get("name", "").strip()
         is_paid = action in list(MoneySource)
         if not is_paid and action not in ("unpaid", "reserve"):
             return await redisplay()
@@ -151,7 +153,9 @@ class BoxOfficePages:
     async def change(self, request: HttpRequest) -> HttpResponse:
         """Undo the sale, check its tickets in, or take or reverse a payment."""
         helper, fields = await self._form(request)
-        sale, action, scan_id = request.params["sale"], fields.get("action"), fields.get("key", "")
+        sale = request.params["sale"]
+        action = fields.get("action")
+        scan_id = fields.get("key", "")
         try:
             if action == "undo":
                 undo = {"scan_id": scan_id, "paid_minor": _amount(fields, "paid_minor")}
@@ -206,7 +210,8 @@ class BoxOfficePages:
 
     async def _date_tabs(self, helper: Helper) -> list[Occurrence]:
         """Return the occurrences to offer as tabs: those not yet over, then cancelled ones, for refunds."""
-        spec, dates = helper.cached_event.event.spec, await self._devices.dates(helper)
+        spec = helper.cached_event.event.spec
+        dates = await self._devices.dates(helper)
         # An occurrence is over if it started more than the event's duration ago.
         since_ms = self.console.clock.now_ms() - (spec.ends_ms() - spec.starts_ms())
         shown = (
@@ -227,7 +232,8 @@ class BoxOfficePages:
 
     async def _seat_map(self, helper: Helper, basket: Basket, fields: Fields) -> SeatMap | None:
         """Return the seat map if the cashier has opened it and not yet gone back to the tickets."""
-        event, tickets = helper.cached_event.event, basket.map_tickets(helper.language)
+        event = helper.cached_event.event
+        tickets = basket.map_tickets(helper.language)
         hall = hall_of(event.spec)
         if not (hall and tickets and "map" in fields) or fields.get("action") == "back":
             return None

@@ -68,7 +68,8 @@ class Devices:
         device = await self.access.authenticate_device(cached_event, secret)
         if device is None:
             return None
-        organizer, created_ms = cached_event.event.organizer, device.document.created_ms
+        organizer = cached_event.event.organizer
+        created_ms = device.document.created_ms
         # The device calls the API as an unstored team member who may only work this event's door.
         member = Member(device.id, organizer, Role.DOOR, created_ms, events=(event,))
         api = MemberApi(self._console.router, member, request)
@@ -103,7 +104,8 @@ class Devices:
         """
         if existing := await self.helper_for_occurrence(request, helper, event):
             return self.cookie(event, existing.secret, existing.device.value.until_ms)
-        device, cached_event = helper.device.value, await self._event_cache.find(event)
+        device = helper.device.value
+        cached_event = await self._event_cache.find(event)
         link = (
             await self.access.links.get(cached_event.event.organizer, device.link)
             if device.of_series

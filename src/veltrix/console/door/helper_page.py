@@ -117,11 +117,13 @@ class HelperPages:
     @_page("POST", "/door/{event}/join/{secret}", "join", Audience.HELPER)
     async def join(self, request: HttpRequest) -> HttpResponse:
         """Register this browser as a door device of the event."""
-        access, event = self._devices.access, request.params["event"]
+        access = self._devices.access
+        event = request.params["event"]
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         raw = await request.body(self.console.settings.current.body_max_bytes)
         fields = dict(parse_qsl(raw.decode("latin-1"), max_num_fields=_FIELDS_MAX))
-        name, event = fields.get("name", "").strip(), fields.get("date", event)
+        name = fields.get("name", "").strip()
+        event = fields.get("date", event)
         cached_event = await self._event_cache.find(event)
         link = await access.find_link(cached_event, request.params["secret"])
         if link is None:
@@ -151,7 +153,8 @@ class HelperPages:
         link = await self._devices.access.find_link(cached_event, request.params["secret"])
         language = self.console.language(request)
         title = cached_event.event.spec.title.best(language)
-        spec, fmt = cached_event.event.spec, Formatter(language, self.console.clock.now_ms())
+        spec = cached_event.event.spec
+        fmt = Formatter(language, self.console.clock.now_ms())
         running_since_ms = fmt.now_ms - (spec.ends_ms() - spec.starts_ms())
         all_dates = await self._devices.access.dates_of(
             cached_event.event.organizer, link.value.series if link else ""
@@ -202,7 +205,8 @@ class HelperPages:
 
     async def other_dates_path(self, helper: Helper) -> str:
         """The page on which a helper chooses another date; empty unless the link is for a series."""
-        event, device = helper.cached_event.event, helper.device.value
+        event = helper.cached_event.event
+        device = helper.device.value
         link = (
             await self._devices.access.links.get(event.organizer, device.link) if device.of_series else None
         )
@@ -217,7 +221,8 @@ class HelperPages:
     async def tickets(self, request: HttpRequest) -> HttpResponse:
         """List all tickets or, given a cursor, the changes since then."""
         helper = await self._devices.require_helper(request)
-        event, cursor = helper.cached_event.event, lenient_query(request.scope).get("cursor", "")
+        event = helper.cached_event.event
+        cursor = lenient_query(request.scope).get("cursor", "")
         query = {"limit": str(limits.PAGE_MAX_ROWS)} | ({"cursor": cursor} if cursor else {})
         response = await helper.api.send("GET", f"/v1/events/{event.id}/check-ins", query=query)
         assert isinstance(response, HttpResponse), "this operation does not stream"
@@ -270,7 +275,8 @@ class HelperPages:
         registration_ids = (
             await request.json(_namesakes_decoder, self.console.settings.current.body_max_bytes)
         ).registrations
-        reader, hints = self._devices.read_only_api(helper, request), {}
+        reader = self._devices.read_only_api(helper, request)
+        hints = {}
         for registration_id in registration_ids:
             view = await reader.read(RegistrationView, f"/v1/registrations/{registration_id}")
             for ticket in view.registration.seats:
@@ -331,16 +337,21 @@ class HelperPages:
         claim = await verify_ticket(self._links, self._queries, event, ticket)
         if claim is None or cached_event.event.status is EventStatus.DRAFT:
             raise Problem("invalid_ticket")
-        spec, language = cached_event.event.spec, self.console.language(request)
-        title, venue = spec.title.best(language), "" if spec.venue is None else spec.venue.best(language)
+        spec = cached_event.event.spec
+        language = self.console.language(request)
+        title = spec.title.best(language)
+        venue = "" if spec.venue is None else spec.venue.best(language)
         return self.console.render(
             request, "ticket_link.html", ticket=ticket, spec=spec, title=title, venue=venue
         )
 
     async def _settings(self, helper: Helper, request: HttpRequest) -> dict[str, Any]:
         """Return the event and device settings for the check-in page."""
-        event, device, language = helper.cached_event.event, helper.device, self.console.language(request)
-        spec, now_ms = event.spec, self.console.clock.now_ms()
+        event = helper.cached_event.event
+        device = helper.device
+        language = self.console.language(request)
+        spec = event.spec
+        now_ms = self.console.clock.now_ms()
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
         fmt = Formatter(language, now_ms)

@@ -50,7 +50,8 @@ def _offer(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: dict[str
     requested_keys = [ticket_type.key] * spec.seats_per_registration
     # A large order may exhaust one price step, such as early bird, and continue at the next.
     steps = ticket_types_across_steps(spec, requested_keys, now_ms, free)
-    remaining, tickets = Counter(free), []
+    remaining = Counter(free)
+    tickets = []
     keys = steps if steps[0] == requested_keys[0] else requested_keys
     for key, price_minor in zip(keys, marginal_prices(spec, keys, None, now_ms), strict=True):
         pools = (spec.ticket_type(key) or ticket_type).pools

@@ -55,7 +55,8 @@ class DoorPages:
     @console_page("GET", "/events/{event}/door", "door", Scope.CHECK_IN)
     async def page(self, visitor: Visitor) -> HttpResponse:
         """Show the tab, or the dialog or helper link named by the `show` parameter."""
-        event, dialog = await read_event(visitor), visitor.query.get("show", "")
+        event = await read_event(visitor)
+        dialog = visitor.query.get("show", "")
         if dialog == "ticket":
             day = (await self._event_cache.latest(event.id)).event.spec.current_day(visitor.fmt.now_ms)
             unclosed_list_keys = (
@@ -157,7 +158,8 @@ class DoorPages:
         lists.
         """
         event = await read_event(visitor)
-        path, action = f"/v1/events/{event.id}", fields.get("action", "")
+        path = f"/v1/events/{event.id}"
+        action = fields.get("action", "")
         try:
             if action == "link":
                 lists = [key for key in _list_titles(visitor, event) if fields.get(f"list.{key}")]
@@ -259,7 +261,8 @@ def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
     """Return the titles of all check-in lists by key: event days, custom lists, and add-ons with time
     slots.
     """
-    fmt, cancelled = visitor.fmt, {day.key for day in event.days if day.cancelled}
+    fmt = visitor.fmt
+    cancelled = {day.key for day in event.days if day.cancelled}
     titles = {day.key: fmt.when(day.starts_at, event.time_zone, short=True) for day in event.days}
     titles |= {
         check_in_list.key: text_of(check_in_list.title, visitor) for check_in_list in event.check_in_lists
@@ -284,7 +287,9 @@ def _can_scan(base_url: str) -> bool:
 
 def _describe_list_rules(visitor: Visitor, event: EventOut, check_in_list: CheckInListOut) -> Iterator[str]:
     """Yield descriptions of whom a list admits, how often and when."""
-    words, fmt, zone = visitor.text["door"], visitor.fmt, event.time_zone
+    words = visitor.text["door"]
+    fmt = visitor.fmt
+    zone = event.time_zone
     titles = ticket_type_titles(visitor, event) if check_in_list.categories else {}
     yield ", ".join(titles[key] for key in check_in_list.categories) or words["everybody"]
     yield words["often"].format(count=check_in_list.times) if check_in_list.times else words["any_times"]

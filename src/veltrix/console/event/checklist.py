@@ -76,11 +76,10 @@ async def checklist_of(visitor: Visitor, event: EventOut) -> Checklist:
 
 
 async def missing_seller_details(visitor: Visitor, event_id: str) -> list[str]:
-    brandings, organizer = visitor.console.brandings, visitor.member.organizer
-    organizer_branding, event_branding = (
-        await brandings.stored(organizer),
-        await brandings.stored(organizer, event_id),
-    )
+    brandings = visitor.console.brandings
+    organizer = visitor.member.organizer
+    organizer_branding = await brandings.stored(organizer)
+    event_branding = await brandings.stored(organizer, event_id)
     return [
         name
         for name in SELLER_FIELDS
@@ -165,7 +164,9 @@ class _StepBuilder:
 
     async def _account(self) -> Step | None:
         """Return a step for a problem with online payments, if the member may see the account."""
-        visitor, payment, words = self._visitor, self._event.payment, self._words
+        visitor = self._visitor
+        payment = self._event.payment
+        words = self._words
         if visitor.member.events or payment is None or payment.online is None:
             return None
         account = await payment_account(visitor, self._event)
@@ -185,7 +186,8 @@ class _StepBuilder:
         return self._step("account", detail, href, "warning", "go_live", dialog=is_test_mode)
 
     async def _vat(self) -> Step:
-        href, sentences = f"{self._event_path}/vat", self._sentences
+        href = f"{self._event_path}/vat"
+        sentences = self._sentences
         details = None if sentences.tax_rates_bp else await invoice_details(self._visitor)
         if sentences.tax_rates_bp or (details and (details.exempt or details.receipts)):
             return self._step("vat", sentences.vat(), href)
@@ -214,7 +216,8 @@ class _StepBuilder:
         )
 
     def _mail(self) -> Step:
-        visitor, state = self._visitor, self._visitor.request.mail_state
+        visitor = self._visitor
+        state = self._visitor.request.mail_state
         href = "" if visitor.member.events else "/console/mail-account"
         if state is MailState.WORKING:
             return self._step("mail", "", href, action="test", dialog=False)

@@ -112,7 +112,8 @@ class DayPages:
 
     @console_page("GET", "/events/{event}/attendance", "attendance", Scope.READ)
     async def attendance(self, visitor: Visitor) -> HttpResponse:
-        event, cursor = await read_event(visitor), visitor.query.get("cursor", "")
+        event = await read_event(visitor)
+        cursor = visitor.query.get("cursor", "")
         if not event.days:
             return visitor.redirect(f"/console/events/{event.id}/people")
         path = f"/v1/events/{event.id}/attendance"
@@ -176,12 +177,15 @@ def _has_passed(visitor: Visitor, event: EventOut, local: str) -> bool:
 
 
 def _row(visitor: Visitor, event: EventOut, day: DayOut) -> DayRow:
-    fmt, zone, badge = visitor.fmt, event.time_zone, None
+    fmt = visitor.fmt
+    zone = event.time_zone
+    badge = None
     if day.cancelled:
         badge = Badge(visitor.text["status"]["cancelled"], "bad")
     elif _has_passed(visitor, event, day.ends_at):
         badge = Badge(visitor.text["series"]["past"], "plain")
-    date, hours = fmt.day(day.starts_at, zone, weekday=True), fmt.hours(day.starts_at, day.ends_at, zone)
+    date = fmt.day(day.starts_at, zone, weekday=True)
+    hours = fmt.hours(day.starts_at, day.ends_at, zone)
     may_move = not day.cancelled and (badge is None or event.status == "draft")
     return DayRow(
         day.key, date, hours, badge, may_move, not day.cancelled and len(_uncancelled_days(event)) > 1

@@ -63,18 +63,24 @@ def draw_card(
 
 def requested_by_type(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[tuple[str, int]]:
     """Return the title and the requested quantity of each ticket type or add-on in the pending draw."""
-    requested, titles = totals.draw.requested if totals.draw else {}, ticket_type_titles(visitor, event)
+    requested = totals.draw.requested if totals.draw else {}
+    titles = ticket_type_titles(visitor, event)
     counts = ((ticket, sum(requested.get(key, 0) for key in ticket.keys)) for ticket in ticket_types(event))
     return [(titles[ticket.key], count) for ticket, count in counts if count]
 
 
 def _sentences(visitor: Visitor, event: Event) -> list[str]:
-    words, fmt, draw_settings, progress = visitor.text["draw"], visitor.fmt, event.spec.draw, event.draw
+    words = visitor.text["draw"]
+    fmt = visitor.fmt
+    draw_settings = event.spec.draw
+    progress = event.draw
     assert draw_settings is not None, "the event has a draw"
-    zone, has_beacon = event.spec.time_zone, draw_settings.beacon and not (progress and progress.given_up_ms)
+    zone = event.spec.time_zone
+    has_beacon = draw_settings.beacon and not (progress and progress.given_up_ms)
     if progress and progress.finished_ms:
         # `place` is the last position in the drawn order that still got seats.
-        time, place = fmt.when(progress.finished_ms, zone, short=True), progress.last_seated_place
+        time = fmt.when(progress.finished_ms, zone, short=True)
+        place = progress.last_seated_place
         sentences = [
             words["done" if progress.entries else "done_zero"].format(count=progress.entries, time=time)
         ]

@@ -77,9 +77,11 @@ class EventListPages:
     @console_page("GET", "", "events", ANY_ROLE)
     async def list_events(self, visitor: Visitor) -> HttpResponse:
         """List one page of the events under a filter. A search ignores the filter."""
-        query, groups = visitor.query, await _group_by_filter(visitor)
+        query = visitor.query
+        groups = await _group_by_filter(visitor)
         search = query.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]
-        search_words, active_filter = fold_name(search).split(), query.get("show", "")
+        search_words = fold_name(search).split()
+        active_filter = query.get("show", "")
         if active_filter not in _FILTERS:
             active_filter = next((name for name in _FILTERS if groups[name]), "coming")
         events = groups[active_filter]
@@ -91,7 +93,8 @@ class EventListPages:
         may_create = visitor.api.may(Scope.WRITE) and not visitor.member.events
         shows_saved_forms = may_create and not search_words and page_number == 1
         page_url_prefix = f"/console?{urlencode({'show': active_filter, 'q': search})}&page="
-        tasks, search_result = OpenTasks([], complete=True), SearchResult([])
+        tasks = OpenTasks([], complete=True)
+        search_result = SearchResult([])
         if visitor.api.may(Scope.READ) and page_number == 1:
             if search_words:
                 search_result = await visitor.api.read(
@@ -124,13 +127,12 @@ class EventListPages:
 
     async def _cards(self, visitor: Visitor, events: list[EventOrSeries]) -> tuple[list[EventListCard], bool]:
         """Return the list entries, and whether their revenue was computed within the time budget."""
-        now_s, fmt, cards, is_complete = (
-            self.console.clock.monotonic_s,
-            visitor.fmt,
-            list[EventListCard](),
-            True,
-        )
-        deadline_s, summaries_left = now_s() + _REVENUE_BUDGET_S, limits.SEARCHED_EVENTS_MAX
+        now_s = self.console.clock.monotonic_s
+        fmt = visitor.fmt
+        cards = list[EventListCard]()
+        is_complete = True
+        deadline_s = now_s() + _REVENUE_BUDGET_S
+        summaries_left = limits.SEARCHED_EVENTS_MAX
         for event in events:
             if isinstance(event, ListedSeries):
                 cards.append(await _series_card(visitor, event.series))
@@ -151,18 +153,21 @@ class EventListPages:
 
 
 def _event_card(visitor: Visitor, event: EventOut, occupancy: Occupancy, figure: str) -> EventListCard:
-    fmt, zone = visitor.fmt, event.time_zone
+    fmt = visitor.fmt
+    zone = event.time_zone
     when = fmt.days(event.start_time, event.end_time, zone)
     if schedule := schedule_of(event, fmt):
         when = schedule.brief
     elif when == fmt.day(event.start_time, zone):
         when = fmt.when(event.start_time, zone, short=True)
-    title, status = text_of(event.title, visitor), visitor.navigation.status(event)
+    title = text_of(event.title, visitor)
+    status = visitor.navigation.status(event)
     return EventListCard(event.id, f"/console/events/{event.id}", title, status, when, occupancy, figure)
 
 
 async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
-    words, dates = visitor.text["events"], []
+    words = visitor.text["events"]
+    dates = []
     if series.next_at:
         query = {"from": series.next_at[:10], "limit": _NEXT_DATES}
         dates = (await visitor.api.read(SeriesDatePage, f"/v1/series/{series.id}/dates", **query)).items
@@ -217,7 +222,8 @@ async def earlier_dates(visitor: Visitor, event: EventOut) -> list[EventOut]:
     if not event.series:
         return []
     starts = datetime.fromisoformat(event.starts_at)
-    path, first = f"/v1/series/{event.series}/dates", starts - timedelta(days=_LOOKBACK_DAYS)
+    path = f"/v1/series/{event.series}/dates"
+    first = starts - timedelta(days=_LOOKBACK_DAYS)
     days = {"from": f"{first:%Y-%m-%d}", "to": f"{starts - timedelta(days=1):%Y-%m-%d}"}
     try:
         dates = (await visitor.api.read(SeriesDatePage, path, **days, limit=200)).items

@@ -70,7 +70,8 @@ class ImportPages:
         if fields.get("arrangement"):
             body["arrangement"] = fields["arrangement"]
         uploaded = await _read_upload(visitor)
-        ticket_column, statuses = _column(uploaded, fields, "categories"), _statuses(uploaded, fields)
+        ticket_column = _column(uploaded, fields, "categories")
+        statuses = _statuses(uploaded, fields)
         if any(not status.suggested and field not in fields for field, status in statuses.items()):
             return await self._render_mapping_page(
                 visitor, fields
@@ -98,13 +99,15 @@ class ImportPages:
     async def _render_mapping_page(
         self, visitor: Visitor, fields: Fields | None = None, problem: Problem | None = None
     ) -> HttpResponse:
-        event, upload = await read_event(visitor), await _read_upload(visitor)
+        event = await read_event(visitor)
+        upload = await _read_upload(visitor)
         required = {f"answers.{question.key}" for question in event.form.questions if question.required}
         if fields is None:
             fields = {f"column.{column.column}": column.field or "" for column in upload.columns}
             fields["incomplete"] = "" if required <= set(fields.values()) else "1"
             fields["arrangement"] = Arrangement.PAY_LATER
-        titles, words = ticket_type_titles(visitor, event), visitor.text["columns"]
+        titles = ticket_type_titles(visitor, event)
+        words = visitor.text["columns"]
         tickets = [(ticket.key, titles[ticket.key]) for ticket in event.categories if ticket.addon_to is None]
         statuses = _statuses(upload, fields)
         return visitor.page(

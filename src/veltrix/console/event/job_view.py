@@ -76,7 +76,8 @@ def kind_of(job: JobOut) -> JobKind:
 
 
 def job_title(visitor: Visitor, event: EventOut, job: JobOut) -> str:
-    params, text = job.order, visitor.text
+    params = job.order
+    text = visitor.text
     name = text["bulk"].get(params.get("action")) or text["jobs"]["kinds"].get(job.kind, job.kind)
     ticket_type = (
         ticket_type_titles(visitor, event).get(params.get("category", "")) if "action" in params else ""
@@ -94,7 +95,9 @@ def job_status(visitor: Visitor, job: JobOut) -> Badge:
 
 
 async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
-    kind, path, is_preview = kind_of(job), f"/v1/jobs/{job.id}/report", job.status == "preview"
+    kind = kind_of(job)
+    path = f"/v1/jobs/{job.id}/report"
+    is_preview = job.status == "preview"
     notable_page = planned_page = ReportPage([], None)
     unusual_results = sorted(job.counts.keys() - _SUCCESS_RESULTS)
     if is_preview or (unusual_results and job.begun and job.status in _ENDED_STATUSES):
@@ -107,14 +110,16 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
         for row in (*notable_page.items, *planned_page.items)
         if row.result == "accepted" and row.person
     ]
-    action, button_label = job.order.get("action"), ""
+    action = job.order.get("action")
+    button_label = ""
     if is_preview and (count := sum(job.counts.get(result, 0) for result in _CHANGING_RESULTS)):
         button_label = visitor.text["bulk"]["buttons"].get(action) or visitor.text["jobs"]["import"].format(
             count=count
         )
     consequences = list(_consequences(visitor, event, job)) if is_preview and action else []
     if consequences and action == Action.APPROVE:
-        words, seats = visitor.text["applications"], await read_seats(visitor, event)
+        words = visitor.text["applications"]
+        seats = await read_seats(visitor, event)
         overflow_text = words["rest_waits" if event.waitlist else "rest_stays"]
         consequences.append(f"{seats_left(visitor, event, seats)}. {overflow_text}")
     return JobView(
@@ -136,7 +141,9 @@ async def job_view(visitor: Visitor, event: EventOut, job: JobOut) -> JobView:
 
 def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[str]:
     """Yield sentences that describe the effects of a bulk action."""
-    words, discontinuation_words, params = visitor.text["bulk"], visitor.text["end_tickets"], job.order
+    words = visitor.text["bulk"]
+    discontinuation_words = visitor.text["end_tickets"]
+    params = job.order
     amounts = [(words["unsent"], job.unsent_minor), (words["records"], job.record_minor)]
     if job.seats:
         yield words["seats"].format(count=job.seats)
@@ -168,7 +175,8 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
 
 
 def _hold_warning(visitor: Visitor, event: EventOut) -> str:
-    terms, words = event.payment, visitor.text["jobs"]
+    terms = event.payment
+    words = visitor.text["jobs"]
     if terms and terms.online:
         return str(words["held_online"].format(count=terms.online.minutes))
     return str(words["held_transfer"].format(count=terms.transfer.days)) if terms and terms.transfer else ""

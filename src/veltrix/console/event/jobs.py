@@ -64,7 +64,8 @@ class JobPages:
     async def _render_action_dialog(
         self, visitor: Visitor, fields: Fields, problem: Problem | None = None
     ) -> HttpResponse:
-        event, selection = await read_event(visitor), selection_of(visitor)
+        event = await read_event(visitor)
+        selection = selection_of(visitor)
         if fields.get("action") == "end_tickets":
             return visitor.page(
                 "choose_ticket_type.html", event=event, titles=ticket_type_titles(visitor, event)
@@ -128,7 +129,8 @@ class JobPages:
         if job.event not in (None, event.id):
             raise Problem("unknown_job")
         view = await job_view(visitor, event, job)
-        titles, amount = ticket_type_titles(visitor, event), partial(amount_paid_elsewhere, visitor, event)
+        titles = ticket_type_titles(visitor, event)
+        amount = partial(amount_paid_elsewhere, visitor, event)
         return visitor.page("job.html", event=event, job=job, view=view, titles=titles, listed_amount=amount)
 
     @console_form("/events/{event}/jobs/{job}", "jobAction", Scope.WRITE)

@@ -75,7 +75,8 @@ class MessagePages:
     @console_page("GET", "/events/{event}/messages", "messages", Scope.READ)
     async def list_messages(self, visitor: Visitor) -> HttpResponse:
         """All messages of the event, the newest first."""
-        event, cursor = await read_event(visitor), visitor.query.get("cursor", "")
+        event = await read_event(visitor)
+        cursor = visitor.query.get("cursor", "")
         page = await visitor.api.read(MessagePage, f"/v1/events/{event.id}/messages", limit=50, cursor=cursor)
         return visitor.page(
             "messages.html",
@@ -93,7 +94,9 @@ class MessagePages:
 
         A new message goes to all upcoming ones.
         """
-        whole_series, api, rows = await visitor.enter_series(), visitor.api, []
+        whole_series = await visitor.enter_series()
+        api = visitor.api
+        rows = []
         since = datetime.fromisoformat(whole_series.now).date() - timedelta(
             days=limits.SERIES_MESSAGES_PAST_DAYS
         )
@@ -115,7 +118,8 @@ class MessagePages:
     @console_page("GET", "/events/{event}/messages/new", "newMessage", Scope.WRITE)
     async def new(self, visitor: Visitor) -> HttpResponse:
         """Show an empty form, or a copy of the message named by `again`. The query may select recipients."""
-        event, selection = await read_event(visitor), selection_of(visitor)
+        event = await read_event(visitor)
+        selection = selection_of(visitor)
         if original := visitor.query.get("again"):
             view = await visitor.api.read(
                 MessageView, f"/v1/events/{event.id}/messages/{quote(original, '')}"
@@ -135,7 +139,8 @@ class MessagePages:
     @console_page("GET", "/events/{event}/messages/{message}", "message", Scope.READ)
     async def show(self, visitor: Visitor) -> HttpResponse:
         """Show a message's form while it is editable, otherwise its delivery status."""
-        event, view = await read_event(visitor), await visitor.api.read(MessageView, _path(visitor))
+        event = await read_event(visitor)
+        view = await visitor.api.read(MessageView, _path(visitor))
         status = _status(view.message)
         if status in _EDITABLE_STATUSES and visitor.api.may(Scope.WRITE):
             return await _form(visitor, event, fields_of(view.message, event), message=view.message)
@@ -177,7 +182,9 @@ async def _handle_form(visitor: Visitor, fields: Fields, message: MessageOut | N
     sends or schedules it. Any other action refreshes the preview.
     """
     event = await read_event(visitor)
-    action, body, base = fields.get("action", ""), body_of(visitor, fields, event), f"/v1/events/{event.id}"
+    action = fields.get("action", "")
+    body = body_of(visitor, fields, event)
+    base = f"/v1/events/{event.id}"
     try:
         if action == "test":
             test = {"texts": body["texts"], "email": fields.get("email", "")}
@@ -225,12 +232,11 @@ async def _form(
     past_audience = await read_past_audience(visitor, event, fields)
     count_texts, count = visitor.text["messages"], people.total
     if fields.get("audience") == PAST_ATTENDEES_AUDIENCE:
-        count_texts, count = (
-            visitor.text["news"] if past_audience.complete else visitor.text["news"]["about"],
-            past_audience.people,
-        )
+        count_texts = visitor.text["news"] if past_audience.complete else visitor.text["news"]["about"]
+        count = past_audience.people
     elif "dates" in body and not problem:
-        count_texts, count = visitor.text["news"]["about"], await _count_in_series(visitor, event, body)
+        count_texts = visitor.text["news"]["about"]
+        count = await _count_in_series(visitor, event, body)
     fields.setdefault("when", "now")
     fields["key"] = fields.get("key") or visitor.new_key()
     action = "" if problem else fields.get("action", "")
@@ -364,7 +370,8 @@ async def _sample_body(visitor: Visitor, event: EventOut, message: MessageOut) -
     Fall back to the text as typed if the API rejects it, as it may for a message saved by an earlier release.
     """
     locale = _locale(visitor, event, message)
-    path, body = f"/v1/events/{event.id}/message-preview", {"texts": {locale: message.texts[locale]}}
+    path = f"/v1/events/{event.id}/message-preview"
+    body = {"texts": {locale: message.texts[locale]}}
     try:
         return mail_body((await visitor.api.call(MessagePreview, "POST", path, body)).html)
     except Problem:

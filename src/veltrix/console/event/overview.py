@@ -132,7 +132,8 @@ class OverviewPages:
         success_key = "date_cancel" if _CANCEL_DATE in fields["sure"].split() else f"event_{action}"
         if action == "cancel" and (refund := fields.get("return_money")):
             # The refund job is a second request, so it needs a different idempotency key.
-            body, key = {"action": "return_money", "at_once": True}, f"{fields['key']}+"
+            body = {"action": "return_money", "at_once": True}
+            key = f"{fields['key']}+"
             if refund == "remaining":
                 body["from_day"] = fields.get("from_day", "")
             elif refund == "unused":
@@ -152,7 +153,8 @@ class OverviewPages:
 
     async def _archive(self, visitor: Visitor, fields: Fields, action: str) -> HttpResponse:
         """Put an event that is over into the archive, or take it out."""
-        event, change = visitor.event_id, {"archived": _ARCHIVED_BY_ACTION[action]}
+        event = visitor.event_id
+        change = {"archived": _ARCHIVED_BY_ACTION[action]}
         try:
             await visitor.api.patch(f"/v1/events/{event}", change, key=fields["key"])
         except Problem as problem:
@@ -170,10 +172,8 @@ class OverviewPages:
         curve = curve_of(event, totals.hours if totals else [])
         others = [*await all_events(visitor), *await earlier_dates(visitor, event)]
         choices = comparable_events(event, others, limits.COMPARED_EVENTS_MAX)
-        compared, same_hour_yesterday = (
-            _comparison_event(visitor, event, choices),
-            visitor.fmt.now_ms // HOUR_MS - _HOURS_PER_DAY,
-        )
+        compared = _comparison_event(visitor, event, choices)
+        same_hour_yesterday = visitor.fmt.now_ms // HOUR_MS - _HOURS_PER_DAY
         response = visitor.page(
             "event.html",
             problem,
@@ -193,7 +193,8 @@ class OverviewPages:
             chart=await _chart(visitor, event, curve, compared),
         )
         if "beside" in visitor.query:
-            value, page = _NO_COMPARISON if compared is None else compared.id, f"/console/events/{event.id}"
+            value = _NO_COMPARISON if compared is None else compared.id
+            page = f"/console/events/{event.id}"
             response.headers.append(
                 self.console.cookie(_COMPARISON_COOKIE, value, _COMPARISON_COOKIE_S, path=page)
             )
@@ -225,10 +226,12 @@ async def _seats(visitor: Visitor, event: EventOut) -> tuple[Seats, Occupancy]:
 
 def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[SalesRow]:
     """Return a row for each ticket type and add-on, omitting types whose sale ended with nothing sold."""
-    titles, lines = ticket_type_titles(visitor, event), []
+    titles = ticket_type_titles(visitor, event)
+    lines = []
     types = ticket_types(event)
     for ticket in types:
-        counts, last = [row for row in totals.tickets if row.category in ticket.keys], ticket.last
+        counts = [row for row in totals.tickets if row.category in ticket.keys]
+        last = ticket.last
         taken, waiting = sum(row.taken for row in counts), sum(row.waiting for row in counts)
         if not (counts and (taken or waiting or not is_over(last.closes_at, visitor.fmt.now_ms))):
             continue

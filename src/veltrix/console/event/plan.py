@@ -27,13 +27,17 @@ class PlanPages:
     @console_page("GET", "/events/{event}/plan", "plan", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         """Show the prediction. `arrival` is the rush's duration in seconds, or the id of an earlier event."""
-        event, query = await read_event(visitor), visitor.query
-        words, fmt = visitor.text["plan"], visitor.fmt
+        event = await read_event(visitor)
+        query = visitor.query
+        words = visitor.text["plan"]
+        fmt = visitor.fmt
         fields = {
             "people": query.get("people", fmt.count(limits.PLAN_PEOPLE_DEFAULT)),
             "arrival": query.get("arrival") or "0",
         }
-        people, plan, faults = parse_count(fields["people"]), None, {}
+        people = parse_count(fields["people"])
+        plan = None
+        faults = {}
         if not isinstance(people, int) or not 1 <= people <= limits.PLAN_PEOPLE_MAX:
             faults["people"] = words["wrong_people"].format(most=fmt.count(limits.PLAN_PEOPLE_MAX))
         else:
@@ -71,7 +75,8 @@ async def _arrival_options(visitor: Visitor, event: EventOut) -> list[tuple[str,
     """Return the options for how buyers arrive: all at once, within some minutes, or as at an earlier
     event.
     """
-    words, others = visitor.text["plan"], [*await all_events(visitor), *await earlier_dates(visitor, event)]
+    words = visitor.text["plan"]
+    others = [*await all_events(visitor), *await earlier_dates(visitor, event)]
     arrivals = [("0", words["at_once"])]
     arrivals += [(str(minutes * 60), words["within"].format(count=minutes)) for minutes in _WITHIN_MINUTES]
     for earlier in comparable_events(event, others, limits.COMPARED_EVENTS_MAX):

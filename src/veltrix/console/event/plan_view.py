@@ -68,7 +68,9 @@ class PredictionPresenter:
         self._words = texts(fmt.language, "console")["plan"]
 
     def view(self, prediction: PredictionOut, plan: PlanOut) -> PlanView:
-        trouble, verdict, seats = prediction.trouble, prediction.verdict, plan.seats
+        trouble = prediction.trouble
+        verdict = prediction.verdict
+        seats = plan.seats
         headline, detail = (
             self._describe_trouble(trouble, verdict) if trouble else self._describe_success(prediction, seats)
         )
@@ -99,7 +101,8 @@ class PredictionPresenter:
         return str(self._words["range" if low else "up_to"].format(low=low, high=self.duration(seconds.high)))
 
     def _describe_success(self, prediction: PredictionOut, seats: int) -> tuple[str, str]:
-        words, sold_out = self._words, prediction.sold_out_s
+        words = self._words
+        sold_out = prediction.sold_out_s
         sentence = (
             words["yes"] if prediction.verdict is Verdict.HOLDS else words["slow"][prediction.waits_for]
         )
@@ -126,7 +129,8 @@ class PredictionPresenter:
         return self._fmt.count(round(round(count), 2 - len(str(round(count)))))
 
     def _rows(self, prediction: PredictionOut, seats: int) -> Iterator[tuple[str, str]]:
-        labels, memory = self._words["rows"], prediction.memory_bytes
+        labels = self._words["rows"]
+        memory = prediction.memory_bytes
         yield labels["seats"], self._fmt.count(seats)
         times = {
             "half": prediction.half_answered_s,
@@ -182,7 +186,8 @@ class PredictionPresenter:
 
     def _chart(self, prediction: PredictionOut) -> QueueChart | None:
         """Build the queue chart; None if nobody has to wait."""
-        curve, words = prediction.curve, self._words
+        curve = prediction.curve
+        words = self._words
         if not prediction.bottleneck or not (peak := max(curve.waiting)):
             return None
         best = next(
@@ -190,10 +195,8 @@ class PredictionPresenter:
         )
         seconds = (len(curve.waiting) - 1) * curve.step_s
         unit = _unit_of(seconds)
-        time_ticks, count_ticks = (
-            round_scale(max(1, math.ceil(seconds / _SECONDS_PER_UNIT[unit]))),
-            round_scale(peak),
-        )
+        time_ticks = round_scale(max(1, math.ceil(seconds / _SECONDS_PER_UNIT[unit])))
+        count_ticks = round_scale(peak)
         end_s = time_ticks[0] * _SECONDS_PER_UNIT[unit]
         return QueueChart(
             _path(curve, end_s, count_ticks[0]),

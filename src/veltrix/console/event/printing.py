@@ -69,7 +69,8 @@ class PrintPages:
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Preview or save the design. The action "print" saves it and then redirects to the PDF."""
         event = await read_event(visitor)
-        kind, action = _kind(fields), fields.get("action", "")
+        kind = _kind(fields)
+        action = fields.get("action", "")
         if action == "preview":
             return await self._page(visitor, event, kind, fields)
         with on_problem(self._page, visitor, event, kind, fields):
@@ -93,7 +94,8 @@ class PrintPages:
     @console_page("GET", "/events/{event}/print/{name}", "printFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:
         """Return a PDF, or a preview image of the design in the query string."""
-        name, parameters = visitor.request.params["name"], visitor.query
+        name = visitor.request.params["name"]
+        parameters = visitor.query
         base = f"/v1/events/{visitor.event_id}"
         if name == "preview":
             kind = _kind(parameters)
@@ -118,7 +120,8 @@ class PrintPages:
         visitor: Visitor, event: EventOut, kind: str, fields: Fields, problem: Problem | None = None
     ) -> HttpResponse:
         faults = visitor.faults(problem)
-        selection, parameters = selection_of(visitor), visitor.query
+        selection = selection_of(visitor)
+        parameters = visitor.query
         page = f"/console/events/{event.id}/print"
         design_fields = {name: text for name, text in fields.items() if name not in ("csrf", "key", "action")}
         return visitor.page(
@@ -151,7 +154,8 @@ class PrintPages:
 
 
 def _label_options(visitor: Visitor) -> list[tuple[str, str]]:
-    words, options = visitor.text["print"], []
+    words = visitor.text["print"]
+    options = []
     for name, sheet in LABEL_SHEETS.items():
         paper = "A4" if sheet.page_height > _LETTER_HEIGHT_MM else "Letter"
         size = f"{sheet.width:.0f} × {sheet.height:.0f} mm"

@@ -53,8 +53,11 @@ class ReportPages:
         The query parameter `question` opens a dialog with all answers to one question, and `print` opens the
         print dialog.
         """
-        event, query = await read_event(visitor), visitor.query
-        path, ticket_type, problem = f"/v1/events/{event.id}/report", query.get("category", ""), None
+        event = await read_event(visitor)
+        query = visitor.query
+        path = f"/v1/events/{event.id}/report"
+        ticket_type = query.get("category", "")
+        problem = None
         try:
             report = await visitor.api.read(Report, path, category=ticket_type)
         except Problem as error:
@@ -87,7 +90,8 @@ class ReportPages:
     @console_page("GET", "/events/{event}/reports/{name}", "reportFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:
         """The report as a spreadsheet, or some of its answers as PDF."""
-        name, parameters = visitor.request.params["name"], visitor.query
+        name = visitor.request.params["name"]
+        parameters = visitor.query
         if name not in _ENDPOINT_BY_FILE:
             raise Problem("not_found")
         query = {"category": parameters["category"]} if parameters.get("category") else {}
@@ -117,7 +121,9 @@ async def short_answers(visitor: Visitor, event: EventOut) -> Answers | None:
 def _answers(
     visitor: Visitor, event: EventOut, question: QuestionTotals, limit: int | None = None
 ) -> Answers:
-    words, answers, unanswered = visitor.text["reports"], question.answers[:limit], question.unanswered
+    words = visitor.text["reports"]
+    answers = question.answers[:limit]
+    unanswered = question.unanswered
     # Add a line for the people who gave no answer. `places` counts those who have seats.
     if question.kind != "file" and unanswered and unanswered.places + unanswered.waiting:
         answers.append(

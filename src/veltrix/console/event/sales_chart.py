@@ -57,7 +57,8 @@ def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -
     """
     if not any(current.hours.values()):
         return None
-    now_hour, start_hour = fmt.now_ms // HOUR_MS, current.starts_ms // HOUR_MS
+    now_hour = fmt.now_ms // HOUR_MS
+    start_hour = current.starts_ms // HOUR_MS
     # The earlier event's sales, moved in time so that both events start at the same hour.
     shifted = {}
     if earlier is not None:
@@ -69,7 +70,8 @@ def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -
 
     def line(tickets_by_hour: dict[int, int], until: int) -> str:
         """Return the SVG path of the cumulative sales, as a step line."""
-        steps, total = [f"M0 {_HEIGHT}"], 0
+        steps = [f"M0 {_HEIGHT}"]
+        total = 0
         for hour in sorted(tickets_by_hour):
             total += tickets_by_hour[hour]
             steps.append(

@@ -26,7 +26,8 @@ class AccountingPages:
     @console_page("GET", "/events/{event}/payments/online", "onlinePayments", Scope.READ)
     async def list_online_payments(self, visitor: Visitor) -> HttpResponse:
         """Show an event's online payments and their totals."""
-        event, cursor = await read_event(visitor), visitor.query.get("cursor", "")
+        event = await read_event(visitor)
+        cursor = visitor.query.get("cursor", "")
         path = f"/v1/events/{event.id}"
         page = await visitor.api.read(PaymentList, f"{path}/online-payments", cursor=cursor, limit=_PAGE_SIZE)
         return visitor.page(

@@ -56,7 +56,8 @@ class BankRefundPages:
     @console_form("/events/{event}/payments/refunds", "changeBankRefunds", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create or discard a transfer file, mark refunds as sent or returned, or request bank details."""
-        action, event = fields.get("action", ""), await read_event(visitor)
+        action = fields.get("action", "")
+        event = await read_event(visitor)
         with on_problem(_page, visitor):
             if action in _ACTIONS_TO_CONFIRM and not has_confirmed(fields):
                 question, people, money = await _confirmation_details(visitor, fields)
@@ -125,14 +126,17 @@ async def _ask_for_accounts(visitor: Visitor) -> None:
 
 
 async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
-    event, query, files = await read_event(visitor), visitor.query, await _files(visitor)
+    event = await read_event(visitor)
+    query = visitor.query
+    files = await _files(visitor)
     for file in files:
         if file.id == query.get("file") and file.state == "sent":
             transfers = await _transfers(visitor, file.id)
             return visitor.page("refund_file.html", problem, event=event, file=file, transfers=transfers)
     page = await _refunds(visitor, query.get("cursor", ""))
     unconfirmed = [refund for refund in page.items if refund.unconfirmed and not refund.file]
-    unsent, backup_time = [file for file in files if file.state != "sent"], ""
+    unsent = [file for file in files if file.state != "sent"]
+    backup_time = ""
     if unconfirmed or any(file.unconfirmed for file in files):
         tasks = await visitor.api.read(RestoreTasks, f"{_event_path(visitor)}/restore-tasks")
         backup_time = visitor.fmt.when(tasks.backup_at or 0, event.time_zone, short=True)

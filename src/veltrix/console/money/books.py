@@ -87,7 +87,8 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
     """Render the page with the result of the latest export job, whose parameters are in `job.order`."""
     jobs = (await visitor.api.read(JobPage, "/v1/jobs", limit=_JOBS_SEARCHED)).items
     job = next((job for job in jobs if job.kind == "invoice_books"), None)
-    unpaid, chosen = (job.open_invoices or []) if job else [], chosen_month(visitor)
+    unpaid = (job.open_invoices or []) if job else []
+    chosen = chosen_month(visitor)
     months = [present_month(visitor)]
     while len(months) < _MONTHS_OFFERED:
         months.append((months[-1] - timedelta(days=1)).replace(day=1))

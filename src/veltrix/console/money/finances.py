@@ -75,13 +75,13 @@ def present_month(visitor: Visitor) -> date:
 async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | None = None) -> HttpResponse:
     if dialog := await question_dialog(visitor, rejected_fields, problem):
         return dialog
-    first_day, cursor = chosen_month(visitor), visitor.query.get("cursor", "")
+    first_day = chosen_month(visitor)
+    cursor = visitor.query.get("cursor", "")
     shows_all = "all" in visitor.query
-    month, limit = f"{first_day:%Y-%m}", _PAGE_ROWS if shows_all else _NEWEST_ROWS
-    totals, transfers = (
-        await visitor.api.read(JournalTotalList, _TOTALS, month=month),
-        await read_unmatched_payments(visitor),
-    )
+    month = f"{first_day:%Y-%m}"
+    limit = _PAGE_ROWS if shows_all else _NEWEST_ROWS
+    totals = await visitor.api.read(JournalTotalList, _TOTALS, month=month)
+    transfers = await read_unmatched_payments(visitor)
     refunds = [(total.currency, owed) for total in totals.items for owed in total.events if owed.refund_minor]
     return visitor.page(
         "finances.html",

@@ -60,7 +60,8 @@ class InvoiceSettingPages:
     @console_page("GET", "/invoices", "invoices", Scope.READ)
     async def show(self, visitor: Visitor) -> HttpResponse:
         """Show the summary, the initial setup, or the dialog named by the `part` parameter."""
-        saved, part = await invoice_details(visitor), visitor.query.get("part", "")
+        saved = await invoice_details(visitor)
+        part = visitor.query.get("part", "")
         may_save = visitor.api.may(Scope.ADMIN)
         if may_save and saved is None:
             return await _form(visitor, await _seller_of_branding(visitor))
@@ -80,7 +81,8 @@ class InvoiceSettingPages:
         # These actions start the monthly accounting export instead of saving settings.
         if fields.get("action") in ("archive", "workbook"):
             return await start_accounting_export(visitor, fields)
-        saved, part = await invoice_details(visitor), fields.get("part", "")
+        saved = await invoice_details(visitor)
+        part = fields.get("part", "")
         part = part if saved and part in _FIELDS_BY_PART else ""
         body = msgspec.structs.asdict(saved or InvoiceDetails(""))
         for name in _FIELDS_BY_PART.get(part, InvoiceDetails.__struct_fields__):
@@ -124,10 +126,8 @@ async def _form(
     is_dialog = bool(part) and faults.keys() <= set(_FIELDS_BY_PART[part])
     required_fields = [] if is_dialog else [*await _vat_questions(visitor, values), *faults]
     extra_fields = [name for name in dict.fromkeys(required_fields) if name not in _SETUP_FIELDS]
-    visible_fields, origin = (
-        _FIELDS_BY_PART[part] if is_dialog else (*_SETUP_FIELDS, *extra_fields),
-        origin_of(visitor),
-    )
+    visible_fields = _FIELDS_BY_PART[part] if is_dialog else (*_SETUP_FIELDS, *extra_fields)
+    origin = origin_of(visitor)
     address_parts = [values.get(name) for name in ("name", "street", "postal_code", "city")]
     is_address_complete = all(address_parts) and not faults.keys() & {
         *_FIELDS_BY_PART["seller"],
@@ -156,7 +156,8 @@ async def _form(
 
 def _settings(visitor: Visitor, details: InvoiceDetails) -> Iterator[Setting]:
     words = visitor.text["invoices"]
-    summary_texts, seller = words["summary"], details.seller
+    summary_texts = words["summary"]
+    seller = details.seller
     country = country_names(visitor.language).get(seller.country, "")
     town = f"{seller.postal_code} {seller.city}".strip()
     yield Setting(
@@ -183,7 +184,8 @@ def _settings(visitor: Visitor, details: InvoiceDetails) -> Iterator[Setting]:
 
 
 async def _warnings(visitor: Visitor, details: InvoiceDetails) -> list[str]:
-    words, warnings = document_words(visitor, receipts=details.receipts), []
+    words = document_words(visitor, receipts=details.receipts)
+    warnings = []
     if details.receipts and (ticket := await _find_ticket_type(visitor, _has_vat, "draft", "open")):
         warnings.append(words["vat_shown"].format(ticket=ticket))
     if _profile(details) is Profile.FRANCE:

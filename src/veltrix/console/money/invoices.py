@@ -72,10 +72,8 @@ async def _invoice_dialog(
     visitor: Visitor, fields: Fields | None, problem: Problem | None = None
 ) -> HttpResponse:
     """Render the invoice form, by default prefilled with the buyer of the order's last invoice."""
-    event, view = (
-        await read_event(visitor),
-        await visitor.api.read(RegistrationView, _registration_path(visitor)),
-    )
+    event = await read_event(visitor)
+    view = await visitor.api.read(RegistrationView, _registration_path(visitor))
     if view.registration.event != event.id or view.contact is None:
         raise Problem("unknown_registration")
     invoices = await visitor.api.read(InvoiceList, f"{_registration_path(visitor)}/invoices")

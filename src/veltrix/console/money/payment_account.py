@@ -43,7 +43,8 @@ class PaymentAccountPages:
     @console_page("GET", "/payment-account", "paymentAccount", Scope.READ)
     async def show(self, visitor: Visitor) -> HttpResponse:
         """Show the account page, or the dialog selected by the `provider` and `part` parameters."""
-        account, query = await _account(visitor), visitor.query
+        account = await _account(visitor)
+        query = visitor.query
         provider = query.get("provider", "")
         if provider not in METHODS or not visitor.api.may(Scope.ADMIN):
             return await _page(visitor, account)
@@ -81,7 +82,8 @@ class PaymentAccountPages:
             if provider in METHODS:
                 return _dialog(visitor, account, fields, problem)
             return await _page(visitor, account, problem)
-        origin, account = origin_of(visitor), await _account(visitor)
+        origin = origin_of(visitor)
+        account = await _account(visitor)
         if origin and account and account.provider == "stripe" and not account.notice_secret_set:
             return _dialog(visitor, account, fields | {"part": "webhook"})
         return visitor.redirect(origin or _PAGE, "saved")

@@ -104,7 +104,8 @@ async def _confirm_manual_refund(visitor: Visitor, fields: Fields) -> HttpRespon
 async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | None = None) -> HttpResponse:
     if dialog := await question_dialog(visitor, rejected_fields, problem):
         return dialog
-    event, cursor = await read_event(visitor), visitor.query.get("cursor", "")
+    event = await read_event(visitor)
+    cursor = visitor.query.get("cursor", "")
     transfers = await read_unmatched_payments(visitor)
     page = await visitor.api.read(
         PaymentPage, f"/v1/events/{event.id}/payments", cursor=cursor, limit=_PAGE_SIZE
@@ -135,7 +136,8 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
         return visitor.fmt.money(minor, sums.currency)
 
     def orders_link(state: str) -> Link | None:
-        count, href = sums.registrations.get(state), f"/console/events/{event.id}/people?payment={state}"
+        count = sums.registrations.get(state)
+        href = f"/console/events/{event.id}/people?payment={state}"
         return Link(words["orders"].format(count=count), href) if count else None
 
     sources = " · ".join(f"{words['sources'][name]} {money(minor)}" for name, minor in sums.received.items())
@@ -147,7 +149,9 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
         )
     ]
     # A refund is undecided until the organizer grants it or keeps the money as a fee.
-    label, refund_minor, undecided_note = words["to_return"], sums.refund_minor, ""
+    label = words["to_return"]
+    refund_minor = sums.refund_minor
+    undecided_note = ""
     if event.status == "cancelled":
         refund_minor = sums.paid_minor - sums.fee_minor
     else:

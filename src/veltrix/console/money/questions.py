@@ -49,11 +49,13 @@ def transfer_question(visitor: Visitor, question: PaymentQuestion) -> Question:
     """Build the question for a bank transfer that could not be matched to an order."""
     words = visitor.text["payments"]
     # `suggestion` lists the orders to which the transfer probably belongs, each with its share.
-    explanation, parts = words["reasons"][question.reason], question.suggestion
+    explanation = words["reasons"][question.reason]
+    parts = question.suggestion
     if parts:
         explanation += f" {words['by'][question.suggested_by]}"
     elif question.taken_from:
-        explanation, parts = f"{explanation} {words['taken_from']}", [question.taken_from]
+        explanation = f"{explanation} {words['taken_from']}"
+        parts = [question.taken_from]
     text = words["erased"] if question.text is None else question.text
     day = question.day and visitor.fmt.day(question.day, short=True)
     is_dismissed_by_answer = question.reason in ("recorded_before", "other_currency")
@@ -72,7 +74,8 @@ def transfer_question(visitor: Visitor, question: PaymentQuestion) -> Question:
 
 
 def _person(visitor: Visitor, question: PaymentQuestion, part: SuggestedPart) -> PersonLink:
-    words, notes = visitor.text["payments"], []
+    words = visitor.text["payments"]
+    notes = []
     if part.event.id != visitor.request.params.get("event"):
         notes.append(event_name(visitor, part.event))
     if question.suggestion and part.due_minor != question.amount_minor:
@@ -83,7 +86,8 @@ def _person(visitor: Visitor, question: PaymentQuestion, part: SuggestedPart) ->
 
 def _transfer_answers(visitor: Visitor, question: PaymentQuestion) -> list[Link]:
     """Return the possible answers for an unmatched transfer, the suggested one first."""
-    words, reason = visitor.text["payments"], question.reason
+    words = visitor.text["payments"]
+    reason = question.reason
 
     def answer(label_key: str, action: str) -> Link:
         """Return a button that posts `action`."""
@@ -125,7 +129,8 @@ def concerned_registration(payment: PaymentShown) -> str:
 
 def online_question(visitor: Visitor, event: EventOut, payment: PaymentShown, name: str | None) -> Question:
     """Build the question for an online payment that is disputed or whose refund failed."""
-    words, failed = visitor.text["payments"], failed_refunds(payment)
+    words = visitor.text["payments"]
+    failed = failed_refunds(payment)
     amount_minor = (
         payment.withdrawn_minor or payment.amount_minor
         if payment.is_contested

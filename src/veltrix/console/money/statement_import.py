@@ -88,7 +88,8 @@ async def _dialog(
     template: str = "bank_file.html",
     **values: Any,
 ) -> HttpResponse:
-    event, back = await event_in_path(visitor), payments_page(visitor)
+    event = await event_in_path(visitor)
+    back = payments_page(visitor)
     questions = [payment for payment in report.payments if payment.question] if report else []
     concerns_other_events = any(
         event and payment.event and payment.event.id != event.id for payment in questions
@@ -109,7 +110,8 @@ async def _dialog(
 
 def _outcome(visitor: Visitor, report: BankReport) -> Iterator[str]:
     """Yield sentences that summarize the import, starting with the recorded payments."""
-    words, sums = visitor.text["bank_report"]["outcome"], report.summary
+    words = visitor.text["bank_report"]["outcome"]
+    sums = report.summary
     if sums.recorded:
         money = visitor.fmt.money(sums.recorded_minor, sums.currency)
         yield words["would_record" if report.dry_run else "recorded"].format(count=sums.recorded, sum=money)
@@ -123,10 +125,12 @@ def _outcome(visitor: Visitor, report: BankReport) -> Iterator[str]:
 async def _columns_dialog(
     visitor: Visitor, fields: Fields | None, problem: Problem | None = None, report: BankReport | None = None
 ) -> HttpResponse:
-    upload, words = await visitor.api.read(BankUploadOut, _upload_path(visitor)), visitor.text["bank_file"]
+    upload = await visitor.api.read(BankUploadOut, _upload_path(visitor))
+    words = visitor.text["bank_file"]
     if fields is None:
         fields = {f"column.{column.column}": column.field or "" for column in upload.columns}
-    faults, others = {}, []
+    faults = {}
+    others = []
     for pointer, text in visitor.faults(problem).items():
         if pointer.startswith(("/columns/", "/decimal")):
             faults[pointer[1:].replace("columns/", "column.")] = text

@@ -79,10 +79,8 @@ async def _ask_before_refund(visitor: Visitor, fields: Fields, excess_minor: int
         )
     )
     note = f"{words['excess'].format(paid=paid, due=due)} {words['assign_text']}" if excess_minor else ""
-    payer, confirmed_fields = (
-        payment.name or payment.email or words["unnamed"],
-        fields | {"sure": str(excess_minor)},
-    )
+    payer = payment.name or payment.email or words["unnamed"]
+    confirmed_fields = fields | {"sure": str(excess_minor)}
     return ask_confirmation(
         visitor, None, confirmed_fields, "refund_unaccounted", people=0, who=payer, money=refund, note=note
     )
@@ -101,11 +99,10 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
 
 async def _assign_dialog(visitor: Visitor, payment: UnaccountedOut, problem: Problem | None) -> HttpResponse:
     """Render the dialog in which the member searches for the order to assign a payment to."""
-    events, query = await paid_events(visitor), visitor.query
-    search_text, ids = (
-        query.get("find", payment.email or payment.name or "").strip(),
-        [event.id for event in events],
-    )
+    events = await paid_events(visitor)
+    query = visitor.query
+    search_text = query.get("find", payment.email or payment.name or "").strip()
+    ids = [event.id for event in events]
     same_title_ids = [event.id for event in events if payment.title in event.title.values.values()]
     event = next(
         (
@@ -132,16 +129,15 @@ async def _assign_dialog(visitor: Visitor, payment: UnaccountedOut, problem: Pro
 
 def _question(visitor: Visitor, payment: UnaccountedOut) -> Question:
     """Describe a payment, including the id by which the organizer can find it at the provider."""
-    words, amount = visitor.text["unaccounted"], visitor.fmt.money(payment.amount_minor, payment.currency)
+    words = visitor.text["unaccounted"]
+    amount = visitor.fmt.money(payment.amount_minor, payment.currency)
     explanation = words[payment.kind if payment.state == "open" else "waiting"]
     answers = [Link(visitor.text["payments"]["dealt_with"], "", action="handled")]
     if payment.kind == "unknown_payment":
         assign = Link(words["assign"], f"{UNACCOUNTED_PAGE}?payment={payment.id}", dialog=True)
         answers[:0] = assign, Link(words["refund"].format(amount=amount), "", dialog=True, action="refund")
-    at_provider, day = (
-        f"{payment.provider.capitalize()} {payment.provider_id}",
-        visitor.fmt.day(payment.at, short=True),
-    )
+    at_provider = f"{payment.provider.capitalize()} {payment.provider_id}"
+    day = visitor.fmt.day(payment.at, short=True)
     return Question(
         payment.id,
         amount,

@@ -48,7 +48,8 @@ async def read_unmatched_payments(visitor: Visitor, *, dismissed: bool = False) 
 
 async def resolve_unmatched_payment(visitor: Visitor, fields: Fields) -> None:
     """Record a payment as suggested or for the chosen people, or dismiss or reopen it. Raises `Problem`."""
-    path, action = f"{_api_path(visitor)}/{quote(fields.get('payment', ''))}", fields.get("action", "")
+    path = f"{_api_path(visitor)}/{quote(fields.get('payment', ''))}"
+    action = fields.get("action", "")
     if action in ("dismiss", "reopen"):
         await visitor.api.post(f"{path}/{action}", {})
         return
@@ -122,7 +123,8 @@ async def _candidates(
 
     These are the API's suggestions, the search results, and the registrations already in the submitted form.
     """
-    candidates, search_text = {}, params.get("find", "").strip()
+    candidates = {}
+    search_text = params.get("find", "").strip()
     for part in question.suggestion:
         view = await visitor.api.read(RegistrationView, f"/v1/registrations/{part.registration}")
         share = format_amount_input(part.amount_minor, question.currency, visitor.language)

@@ -42,7 +42,8 @@ def fault_texts(visitor: Visitor, problem: Problem | None) -> list[str]:
 
 async def paid_events(visitor: Visitor) -> list[EventOut]:
     """The member's events that take payments, the latest first."""
-    events, cursor = list[EventOut](), ""
+    events = list[EventOut]()
+    cursor = ""
     while True:
         page = await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS, cursor=cursor)
         events += [event for event in page.items if event.payment and event.status != "draft"]

@@ -40,10 +40,8 @@ class MailTextPages:
     @console_page("GET", "/templates", "templates", Scope.READ)
     async def list_templates(self, visitor: Visitor) -> HttpResponse:
         """List the custom templates, or redirect to the one selected in the query."""
-        templates, query = (
-            await visitor.api.read(TemplateList, "/v1/templates"),
-            visitor.query,
-        )
+        templates = await visitor.api.read(TemplateList, "/v1/templates")
+        query = visitor.query
         if query.get("kind") in templates.kinds and query.get("locale"):
             return visitor.redirect(
                 f"/console/templates/{query['kind']}/{quote(query['locale'][:35], safe='')}"
@@ -52,10 +50,8 @@ class MailTextPages:
 
     @console_page("GET", "/templates/new", "newTemplate", Scope.READ)
     async def choose(self, visitor: Visitor) -> HttpResponse:
-        kinds, names = (
-            (await visitor.api.read(TemplateList, "/v1/templates")).kinds,
-            visitor.text["mail_kinds"],
-        )
+        kinds = (await visitor.api.read(TemplateList, "/v1/templates")).kinds
+        names = visitor.text["mail_kinds"]
         return visitor.page(
             "choose_template.html",
             kinds=[(kind, names.get(kind, kind)) for kind in kinds],
@@ -79,7 +75,8 @@ class MailTextPages:
     @console_form("/templates/{kind}/{locale}", "saveTemplate", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Preview, test, save or delete the text."""
-        action, path = fields.get("action", ""), _api_path(visitor)
+        action = fields.get("action", "")
+        path = _api_path(visitor)
         if action == "delete" and not has_confirmed(fields):
             return ask_confirmation(visitor, None, {"action": action}, "delete_template", people=0)
         if fields.get("own_html") == "":
@@ -122,7 +119,8 @@ class MailTextPages:
 
         The field `seen` holds hashes of the stored texts, by which saving detects concurrent edits.
         """
-        preview, saved_fields = None, _fields(saved)
+        preview = None
+        saved_fields = _fields(saved)
         try:
             preview = await visitor.api.call(Preview, "POST", f"{_api_path(visitor)}/preview", _body(fields))
         except Problem as error:

@@ -115,7 +115,8 @@ def _dialog(
     """Render the dialog for one part or, if `part` is empty, for all."""
     fields = {name: getattr(seller.branding, name) for names in _BRANDING_FIELDS.values() for name in names}
     fields |= {name: legal.text or legal.url for name, legal in seller.texts.items()}
-    faults, origin = visitor.faults(problem), origin_of(visitor)
+    faults = visitor.faults(problem)
+    origin = origin_of(visitor)
     return visitor.page(
         "seller.html",
         problem,

@@ -29,7 +29,9 @@ class SuppressionPages:
     async def page(self, visitor: Visitor) -> HttpResponse:
         """List the suppressed and bounced addresses, or look up the address in the `find` parameter."""
         query = visitor.query
-        email, problem, page = query.get("find", ""), None, SuppressionPage([], None)
+        email = query.get("find", "")
+        problem = None
+        page = SuppressionPage([], None)
         try:
             cursor = query.get("cursor", "")
             page = await visitor.api.read(

@@ -75,11 +75,9 @@ class WebhookPages:
         """Change, test, enable or delete an endpoint, or replace its secret."""
         path = _api_path(visitor)
         endpoint = await visitor.api.read(EndpointOut, path)
-        action, key, page = (
-            fields.get("action", ""),
-            fields.get("key", ""),
-            f"/console/webhooks/{endpoint.id}",
-        )
+        action = fields.get("action", "")
+        key = fields.get("key", "")
+        page = f"/console/webhooks/{endpoint.id}"
         if action in ("delete", "rotate") and not has_confirmed(fields):
             return ask_confirmation(visitor, None, fields, f"{action}_webhook", people=0)
         if action == "delete":

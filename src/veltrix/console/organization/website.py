@@ -60,7 +60,8 @@ class WebsitePages:
 
     @console_page("GET", "/website/code/{offer}", "websiteCode", Scope.READ)
     async def code(self, visitor: Visitor) -> HttpResponse:
-        offer, website = await _offer(visitor), await visitor.api.read(Website, _WEBSITE)
+        offer = await _offer(visitor)
+        website = await visitor.api.read(Website, _WEBSITE)
         base_url = self.console.settings.current.base_url
         return visitor.page("website_code.html", offer=offer, website=website, base_url=base_url)
 

@@ -105,7 +105,8 @@ class AddPersonPages:
         return visitor.redirect(f"/console/events/{event.id}/people/{registered.registration.id}", "added")
 
     async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        faults, event = visitor.faults(problem), await read_event(visitor)
+        faults = visitor.faults(problem)
+        event = await read_event(visitor)
         may_arrange = _has_price(event) and await self.console.supports_journal(event.id)
         seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
         rows = await read_slot_rows(visitor, event)

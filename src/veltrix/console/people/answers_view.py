@@ -48,7 +48,8 @@ def sort_with_extras(tickets: Sequence[SeatOut]) -> list[SeatOut]:
 
 def amount_paid_elsewhere(visitor: Visitor, event: EventOut, imported_text: str) -> str:
     """Format an imported amount: the sum in the event's currency if it is numeric, else the original text."""
-    currency, parts = event.categories[0].price.currency, imported_text.split(" + ")
+    currency = event.categories[0].price.currency
+    parts = imported_text.split(" + ")
     amounts = [
         parse_amount(part, currency, visitor.language) for part in parts if _PLAIN_AMOUNT.fullmatch(part)
     ]
@@ -104,7 +105,8 @@ def _format_answers(
     The answer to a consent question includes when the consent was given or withdrawn.
     """
     questions = {question.key: question for question in event.form.questions}
-    words, lines = visitor.text["people"], []
+    words = visitor.text["people"]
+    lines = []
     for key, answer in answers.items():
         question = questions.get(key)
         choices = question.former_choices | question.choices if question else {}
@@ -178,7 +180,8 @@ def pass_change(event: EventOut, order: RegistrationOut, fields: Fields) -> dict
         for ticket_type in event.categories
         if ticket_type.key == ticket.category and ticket_type.card and ticket.status == "active"
     )
-    visits, until = parse_count(fields.get("visits", "")), fields.get("until", "")
+    visits = parse_count(fields.get("visits", ""))
+    until = fields.get("until", "")
     # The API takes the difference from the number of visits bought.
     body: dict[str, Any] = {"more": visits - purchased_visits if isinstance(visits, int) else visits}
     return body | {"valid_until": typed_instant(until, event.time_zone, end_of_day=True)}

@@ -77,7 +77,8 @@ def can_decide_applications(event: EventOut) -> bool:
 
 
 def seats_left(visitor: Visitor, event: EventOut, seats: Seats) -> str:
-    occupancy, words = occupancy_of(event, seats), visitor.text["applications"]
+    occupancy = occupancy_of(event, seats)
+    words = visitor.text["applications"]
     left = max(0, occupancy.capacity - occupancy.taken)
     return str(words["seats_left"].format(count=left, capacity=visitor.fmt.count(occupancy.capacity)))
 
@@ -101,7 +102,8 @@ def outlook_of(event: EventOut, seats: Seats, registration: RegistrationOut) -> 
 def _application(
     visitor: Visitor, event: EventOut, seats: Seats, registration: RegistrationOut
 ) -> Application:
-    contact, titles = registration.contact, ticket_type_titles(visitor, event)
+    contact = registration.contact
+    titles = ticket_type_titles(visitor, event)
     active = [ticket for ticket in registration.seats if ticket.status != "cancelled"]
     counts = Counter(titles.get(ticket.category, ticket.category) for ticket in active)
     tickets = " · ".join(f"{count} × {title}" if count > 1 else title for title, count in counts.items())

@@ -44,13 +44,15 @@ def editable_sections(event: EventOut, view: RegistrationView) -> list[FormSecti
     for question in event.form.questions:
         if question.kind not in _ATTENDEE_ONLY_KINDS:
             by_scope[question.scope].append(question)
-    contact, answers = view.contact or ContactOut("", "", ""), view.answers
+    contact = view.contact or ContactOut("", "", "")
+    answers = view.answers
     questions = _with_former_choices(by_scope["registration"], answers)
     sections = [FormSection("", "", questions, answers, contact.name, email=contact.email)]
     for ticket in view.registration.seats:
         attendee = ticket.attendee or AttendeeOut("", None)
         if ticket.status != "cancelled" and not (ticket.addon_to or ticket.donation) and not attendee.email:
-            pointer, prefix = f"/seats/{len(sections) - 1}", f"{ticket.number}."
+            pointer = f"/seats/{len(sections) - 1}"
+            prefix = f"{ticket.number}."
             ticket_answers = ticket.answers or {}
             type_keys = {
                 other.category
@@ -108,7 +110,8 @@ def current_field_values(sections: Sequence[FormSection]) -> Fields:
         if section.seat is None:
             fields["email"] = section.email
         for question in section.questions:
-            name, answer = f"{section.prefix}answer.{question.key}", section.current_answers.get(question.key)
+            name = f"{section.prefix}answer.{question.key}"
+            answer = section.current_answers.get(question.key)
             if question.kind == "multiple":
                 fields[name] = ""
                 fields |= {f"{name}.{choice}": "1" for choice in answer or ()}

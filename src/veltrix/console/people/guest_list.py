@@ -60,9 +60,11 @@ class GuestListPages:
 
 
 async def guest_list_page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
-    event, query = await read_event(visitor), visitor.query
+    event = await read_event(visitor)
+    query = visitor.query
     totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
-    applications, application_count = None, totals.registrations.get("applied", 0)
+    applications = None
+    application_count = totals.registrations.get("applied", 0)
     if application_count or takes_applications(event):
         applications = await read_applications(visitor, event, application_count, query.get("cursor", ""))
     shows_invitations = event.invited_only or totals.has_invitations or applications is None

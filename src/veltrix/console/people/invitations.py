@@ -90,7 +90,8 @@ class InvitationPages:
         event = await read_event(visitor)
         if fields.pop("change", ""):
             return await _form(visitor, event, fields)
-        base, body = f"/v1/events/{event.id}", _body(fields)
+        base = f"/v1/events/{event.id}"
+        body = _body(fields)
         with on_problem(_form, visitor, event, fields):
             if has_confirmed(fields):
                 # The value of the confirmation field `sure` also serves as the idempotency key.
@@ -107,17 +108,16 @@ class InvitationPages:
 
     @console_page("GET", "/events/{event}/invitations", "invitations", Scope.READ)
     async def list_invitations(self, visitor: Visitor) -> Sendable:
-        event, query = await read_event(visitor), visitor.query
+        event = await read_event(visitor)
+        query = visitor.query
         if query.get("format") == "csv":
             return await visitor.api.send("GET", f"/v1/events/{event.id}/invitation-export")
         selection = {name: query[name] for name in ("answer", "delivery", "q") if query.get(name)}
         cursor = query.get("cursor", "")
         invited = await read_invitations(visitor, event, limits.PAGE_DEFAULT_ROWS, cursor=cursor, **selection)
-        words, count, answer_filter = (
-            visitor.text["invitations"],
-            visitor.fmt.count,
-            selection.get("answer", ""),
-        )
+        words = visitor.text["invitations"]
+        count = visitor.fmt.count
+        answer_filter = selection.get("answer", "")
         filters = [Link(f"{words['all']} {count(invited.total)}", "?", current=selection.keys() <= {"q"})] + [
             Link(
                 f"{label} {count(getattr(invited.counts, answer))}",
@@ -142,7 +142,8 @@ class InvitationPages:
         replied.
         """
         event = await read_event(visitor)
-        base, page_path = f"/v1/events/{event.id}", f"/console/events/{event.id}/invitations"
+        base = f"/v1/events/{event.id}"
+        page_path = f"/console/events/{event.id}/invitations"
         if fields.get("revoke"):
             if not has_confirmed(fields):
                 return ask_confirmation(
@@ -153,10 +154,8 @@ class InvitationPages:
         if email := fields.get("erase"):
             if not has_confirmed(fields):
                 money, note = await erasure_preview(visitor, event, email)
-                question, submitted = (
-                    "erase_owed" if money else "erase_person",
-                    fields | {"key": visitor.new_key()},
-                )
+                question = "erase_owed" if money else "erase_person"
+                submitted = fields | {"key": visitor.new_key()}
                 return ask_confirmation(
                     visitor,
                     event,

@@ -77,7 +77,8 @@ async def money_view(visitor: Visitor, order: Order, payment: BalanceOut) -> Mon
     for online in order.online:
         for is_problem, text in _online_remarks(visitor, order, online):
             (problems if is_problem else remarks).append(text)
-    lines, menu = _lines(visitor, order, payment), _menu(visitor, order, payment, reversals)
+    lines = _lines(visitor, order, payment)
+    menu = _menu(visitor, order, payment, reversals)
     return MoneyView(list(lines), destinations, remarks, problems, list(menu))
 
 
@@ -96,7 +97,8 @@ def refundable_minor(order: Order, online: PaymentShown) -> int:
 
 
 def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> DocumentsView:
-    words, documents = document_words(visitor, receipts=invoices.receipts), invoices.items
+    words = document_words(visitor, receipts=invoices.receipts)
+    documents = invoices.items
     # A cancellation document names the number of the invoice that it cancels in `about`.
     voided = {(document.about, document.total_minor) for document in documents if document.cancels}
     latest = {document.order: document for document in documents}
@@ -109,7 +111,8 @@ def documents_view(visitor: Visitor, order: Order, invoices: InvoiceList) -> Doc
             badge = Badge(words["void"], "plain")
         is_last_of_previous_holder = document.order != invoices.order and document is latest[document.order]
         rows.append(DocumentRow(document, badge, is_last_of_previous_holder and not document.cancels))
-    current, issue_action = latest.get(invoices.order), None
+    current = latest.get(invoices.order)
+    issue_action = None
     # No document is issued for an erased contact, a free order, or an order in test mode (`practice`).
     if order.view.contact and invoices.total_minor and not order.registration.practice:
         label = "write" if current is None else "add_address" if current.lacks_address else "again"
@@ -131,7 +134,8 @@ def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[Mone
             return
     fee = [words["fee"].format(amount=visitor.fmt.money(payment.fee_minor or 0, payment.currency))]
     yield line("total", payment.total_minor, fee if payment.fee_minor else ())
-    refunded_minor, payments = payment.returned_minor or 0, payment.money or []
+    refunded_minor = payment.returned_minor or 0
+    payments = payment.money or []
     # Individual amounts are net of refunds, so after a refund they would not add up to the "paid" line.
     with_amounts = len(payments) > 1 and not refunded_minor
     details = [
@@ -161,10 +165,8 @@ def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[Mone
 def _arranged_lines(visitor: Visitor, order: Order) -> Iterator[MoneyLine]:
     """Yield lines for tickets that were paid elsewhere or are complimentary."""
     arrangements = {ticket.arrangement for ticket in order.registration.seats}
-    words, imported_amount = (
-        visitor.text["jobs"]["arrangements"],
-        (order.view.metadata or {}).get(AMOUNT_KEY, ""),
-    )
+    words = visitor.text["jobs"]["arrangements"]
+    imported_amount = (order.view.metadata or {}).get(AMOUNT_KEY, "")
     if Arrangement.PAID_ELSEWHERE in arrangements or imported_amount:
         yield MoneyLine(words["paid_elsewhere"], amount_paid_elsewhere(visitor, order.event, imported_amount))
     if Arrangement.FREE in arrangements and not (order.payment and order.payment.total_minor):
@@ -211,7 +213,8 @@ def _menu(
 
 def _online_remarks(visitor: Visitor, order: Order, online: PaymentShown) -> Iterator[tuple[bool, str]]:
     """Yield (is_problem, text) for the refunds and the dispute of an online payment."""
-    words, money = visitor.text["online_payment"], visitor.fmt.money
+    words = visitor.text["online_payment"]
+    money = visitor.fmt.money
     for refund in online.refunds:
         if refund.registration == order.registration.id or refund.state == "failed":
             state = words["awaits_balance" if refund.awaits_balance else refund.state]

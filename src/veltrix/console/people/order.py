@@ -98,7 +98,8 @@ def api_path(visitor: Visitor) -> str:
 
 async def read_order(visitor: Visitor) -> Order:
     """Load the order named in the URL. Raises `Problem` if it belongs to another event."""
-    event, path = await read_event(visitor), api_path(visitor)
+    event = await read_event(visitor)
+    path = api_path(visitor)
     view = await visitor.api.read(RegistrationView, path)
     if view.registration.event != event.id:
         raise Problem("unknown_registration")

@@ -26,7 +26,8 @@ async def plan_reversal(visitor: Visitor, order: Order, fields: Fields) -> Field
     otherwise empty. For "dates", `amount` is set to the whole payment. The confirmation form carries both
     fields, so that resubmitting it repeats the same request.
     """
-    balance, payment_id = order.payment, fields.get("mistake", "")
+    balance = order.payment
+    payment_id = fields.get("mistake", "")
     if balance is None:
         return fields | {"route": ""}
     if _is_newest_cash(balance, payment_id):
@@ -58,7 +59,8 @@ async def reverse_payment(visitor: Visitor, order: Order, fields: Fields) -> Non
 
     The latest cash payment is reversed as a door payment, to correct the door's totals.
     """
-    key, currency = fields.get("key", ""), order.payment.currency if order.payment else "EUR"
+    key = fields.get("key", "")
+    currency = order.payment.currency if order.payment else "EUR"
     amount_minor = parse_amount(fields.get("amount", ""), currency, visitor.language)
     if fields["route"] == _DOOR_ROUTE or not isinstance(amount_minor, int):
         cash = {"registration": order.registration.id, "amount_minor": amount_minor, "scan_id": key}

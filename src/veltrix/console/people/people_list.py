@@ -49,20 +49,23 @@ class PeoplePages:
     @console_page("GET", "/events/{event}/people", "people", Scope.READ)
     async def list_people(self, visitor: Visitor) -> HttpResponse:
         """List the people who match the query string, or show the filter dialog for `open=filters`."""
-        event, query = await read_event(visitor), visitor.query
+        event = await read_event(visitor)
+        query = visitor.query
         totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
         selection = _normalize_addon_filter(event, selection_of(visitor) or default_selection(event))
         if query.get("open") == "filters":
             filters = await filter_fields(visitor, event, totals.tags, selection)
             return visitor.page("people_filters.html", event=event, fields=selection, filters=filters)
-        problem, page = None, RegistrationPage([], None, 0, complete=True)
+        problem = None
+        page = RegistrationPage([], None, 0, complete=True)
         try:
             page = await search_orders(visitor, selection, _ORDERS_PER_PAGE, query.get("cursor", ""))
         except Problem as error:
             problem = error
         row_builder = PersonRows(visitor, event, selection)
         rows = [row for order in page.items for row in row_builder.for_order(order)]
-        shortcuts, words = list(shortcuts_of(visitor, event, totals, selection)), visitor.text["people"]
+        shortcuts = list(shortcuts_of(visitor, event, totals, selection))
+        words = visitor.text["people"]
         result = ""
         if not any(shortcut.current for shortcut in shortcuts):
             count = (
@@ -97,21 +100,27 @@ class PeoplePages:
         selection = (
             ticked_orders(fields) or selection_of(visitor) or default_selection(await read_event(visitor))
         )
-        action, event = fields.get("action", ""), visitor.event_id
+        action = fields.get("action", "")
+        event = visitor.event_id
         if action in _PAGE_BY_ACTION:
             return visitor.redirect(
                 f"/console/events/{event}/{_PAGE_BY_ACTION[action]}?{urlencode(selection)}"
             )
         if action == "download":
-            kind, body = "exports", {"by": "registration"}
+            kind = "exports"
+            body = {"by": "registration"}
         elif action == "paid":
-            kind, body = "actions", {"action": "confirm"}
+            kind = "actions"
+            body = {"action": "confirm"}
         elif action == "release":
-            kind, body = "actions", {"action": "release_unpaid"}
+            kind = "actions"
+            body = {"action": "release_unpaid"}
         elif action in TASK_ACTIONS:
-            kind, body = "actions", {"action": action}
+            kind = "actions"
+            body = {"action": action}
         elif action == "ask":
-            kind, body = "actions", {"action": "ask_to_confirm"}
+            kind = "actions"
+            body = {"action": "ask_to_confirm"}
         else:
             raise Problem("not_found")
         job = await visitor.api.call(

@@ -104,7 +104,8 @@ class PersonPages:
     @console_page("GET", "/events/{event}/people/{registration}", "person", Scope.READ)
     async def show(self, visitor: Visitor) -> HttpResponse:
         """Show an order, or the dialog named by the `open` parameter."""
-        order, query = await read_order(visitor), visitor.query
+        order = await read_order(visitor)
+        query = visitor.query
         if query.get("open") in DIALOGS and visitor.api.may(Scope.WRITE):
             fields = {name: query[name] for name in _LINK_FIELDS if name in query}
             return await person_dialog(visitor, self._queries, order, query["open"], fields)
@@ -146,7 +147,8 @@ async def _change_date(visitor: Visitor, fields: Fields) -> HttpResponse:
 
 def _check_refund(visitor: Visitor, order: Order, fields: Fields) -> None:
     """Raise `Problem` for a refund of more than was paid."""
-    payment, amount = order.payment, _amount(visitor, order, fields)
+    payment = order.payment
+    amount = _amount(visitor, order, fields)
     is_refund = fields["action"] == "paid" and fields.get("refund")
     if is_refund and payment and isinstance(amount, int) and abs(amount) > payment.paid_minor:
         maximum = MoneyParam(payment.paid_minor, payment.currency)
@@ -239,7 +241,8 @@ async def _is_removal_published(order: Order, queries: Queries) -> bool:
 
 
 async def _describe_price_change(visitor: Visitor, order: Order, fields: Fields, queries: Queries) -> str:
-    view, stored = await queries.event(order.event.id), await queries.registration(order.registration.id)
+    view = await queries.event(order.event.id)
+    stored = await queries.registration(order.registration.id)
     return await describe_change(visitor, view.event, stored, fields) if view and stored else ""
 
 
@@ -251,7 +254,8 @@ def _is_paid_elsewhere(order: Order, number: str) -> bool:
 
 def _confirmation_name(order: Order, fields: Fields, amount: int | ParseFailure) -> str | None:
     """Return the name of an action's confirmation; None if it needs none or its amount is invalid."""
-    action, payment = fields["action"], order.payment
+    action = fields["action"]
+    payment = order.payment
     if action in ("paid", "paid_all") and fields.get("refund"):
         return "refund" if isinstance(amount, int) else None
     if action == "give_back":
@@ -276,7 +280,9 @@ def _amount(visitor: Visitor, order: Order, fields: Fields) -> int | ParseFailur
 
 
 async def _perform_action(visitor: Visitor, order: Order, fields: Fields) -> None:
-    action, base, key = fields["action"], api_path(visitor), fields.get("key", "")
+    action = fields["action"]
+    base = api_path(visitor)
+    key = fields.get("key", "")
     if request := _post_request_for(visitor, order, fields):
         await visitor.api.post(f"{base}/{request[0]}", request[1], key=key)
     elif action == "take_back":
@@ -317,7 +323,8 @@ def _post_request_for(
     """Return the API path (relative to the registration) and the body, or None if the action is not a
     single POST.
     """
-    action, ticket_number = fields["action"], whole_number(fields.get("seat", ""))
+    action = fields["action"]
+    ticket_number = whole_number(fields.get("seat", ""))
     for_ticket: dict[str, Any] = {} if ticket_number is None else {"seat": ticket_number}
     if action in ("paid", "paid_all"):
         return _payment_request(visitor, order, fields)
@@ -370,7 +377,8 @@ def _payment_request(visitor: Visitor, order: Order, fields: Fields) -> tuple[st
 
 async def _remind(visitor: Visitor, order: Order, key: str) -> None:
     """Mail a reminder of the amount due for all occurrences of the booking."""
-    booking, localized = order.booking, {}
+    booking = order.booking
+    localized = {}
     for language in written_languages(visitor.offered_languages, order.event.languages):
         words = texts(language, "console")["payment_reminder"]
         amount_due = Formatter(regional(language, visitor.request.branding.region), visitor.fmt.now_ms).money(

@@ -137,7 +137,8 @@ async def _seats_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
     tickets_by_seat = {ticket.spot: ticket for ticket in order.tickets if ticket.spot}
     if not (tickets_by_seat and order.event.hall):
         raise Problem("not_found")
-    hall, tickets = parse_hall(order.event.hall), []
+    hall = parse_hall(order.event.hall)
+    tickets = []
     for seat, ticket in tickets_by_seat.items():
         field = f"spot.{ticket.number}"
         requested = fields.get(field, "")

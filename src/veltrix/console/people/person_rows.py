@@ -59,7 +59,8 @@ class PersonRows:
 
     def for_order(self, order: RegistrationOut) -> list[PersonRow]:
         """Return the rows for the people in an order who match the selection."""
-        contact, selection = order.contact, self._selection
+        contact = order.contact
+        selection = self._selection
         erased = self._visitor.text["people"]["erased"]
         buyer = _Holder(contact.name if contact else erased, contact.email if contact else "", is_buyer=True)
         tickets = [ticket for ticket in order.seats if ticket.status != "cancelled"] or order.seats
@@ -132,7 +133,8 @@ class PersonRows:
         self, order: RegistrationOut, tickets: Sequence[SeatOut], *, with_amounts: bool
     ) -> list[Badge]:
         """Return badges for a notable status, an open balance and check-in."""
-        words, payment = self._visitor.text["standing"], order.payment
+        words = self._visitor.text["standing"]
+        payment = order.payment
         status = status_of(self._event, order)
         owes = bool(payment and payment.due_minor > 0 and status != "waitlisted")
         badges = []
@@ -170,7 +172,8 @@ def status_badge(visitor: Visitor, status: str) -> Badge:
 
 
 def _money_badge(visitor: Visitor, payment: BalanceOut, words: Mapping[str, str]) -> Badge:
-    text_key, amount_minor = "due", payment.due_minor
+    text_key = "due"
+    amount_minor = payment.due_minor
     if amount_minor < 0:
         undecided_minor = (payment.undecided_minor or 0) - (payment.promised_minor or 0)
         unsent_minor = unsent_refund_minor(payment)

@@ -55,7 +55,9 @@ class HistoryRow:
 
 
 async def person_page(visitor: Visitor, order: Order, problem: Problem | None = None) -> HttpResponse:
-    path, registration, event = api_path(visitor), order.registration, order.event
+    path = api_path(visitor)
+    registration = order.registration
+    event = order.event
     invoices = await visitor.api.read(InvoiceList, f"{path}/invoices")
     history = await visitor.api.read(History, f"{path}/history")
     answers = answers_of(visitor, event, order.view, (AMOUNT_KEY,) if order.payment else ())
@@ -84,7 +86,9 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
 
 def _entry_text(visitor: Visitor, order: Order) -> str:
     """Describe the order's entry in the draw (ticket lottery); empty if it has no entry."""
-    entry, status, words = order.registration.entry, order.registration.status, visitor.text["draw"]
+    entry = order.registration.entry
+    status = order.registration.status
+    words = visitor.text["draw"]
     if entry and entry.listed:
         return str(
             words["placed" if entry.place else "listed"].format(
@@ -95,7 +99,9 @@ def _entry_text(visitor: Visitor, order: Order) -> str:
 
 
 def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
-    words, registration, may_write = visitor.text["person"], order.registration, visitor.api.may(Scope.WRITE)
+    words = visitor.text["person"]
+    registration = order.registration
+    may_write = visitor.api.may(Scope.WRITE)
     may_change = may_write and order.can_change
     if may_change:
         if registration.status == "confirmed" and order.view.contact and order.view.contact.email:
@@ -125,7 +131,8 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
 
 
 def _ticket(visitor: Visitor, order: Order, ticket: SeatOut, answers: QuestionAnswerPairs) -> TicketRow:
-    words, badge = visitor.text["person"], None
+    words = visitor.text["person"]
+    badge = None
     if ticket.passed_on:
         badge = Badge(words["passed_on"], "plain")
     elif ticket.status != "active":
@@ -139,7 +146,8 @@ def _ticket(visitor: Visitor, order: Order, ticket: SeatOut, answers: QuestionAn
 
 
 def _ticket_menu(visitor: Visitor, order: Order, ticket: SeatOut) -> Iterator[Action]:
-    words, ticket_types = visitor.text["person"], order.event.categories
+    words = visitor.text["person"]
+    ticket_types = order.event.categories
     extras = sum(ticket_type.addon_to is not None for ticket_type in ticket_types)
     kinds = {
         ticket_type.key: (ticket_type.addon_to is None, ticket_type.admits) for ticket_type in ticket_types
@@ -164,7 +172,9 @@ def _ticket_menu(visitor: Visitor, order: Order, ticket: SeatOut) -> Iterator[Ac
 
 
 def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: HistoryEntry) -> HistoryRow:
-    text, words, colon = visitor.text, visitor.text["person"], texts(visitor.language, "formats")["colon"]
+    text = visitor.text
+    words = visitor.text["person"]
+    colon = texts(visitor.language, "formats")["colon"]
     if entry.kind == "mail":
         is_future = datetime.fromisoformat(entry.time).timestamp() * 1000 > visitor.fmt.now_ms
         state = (

@@ -34,10 +34,13 @@ class PersonalDataPages:
     @console_page("GET", "/events/{event}/people/{registration}/data", "personalData", Scope.READ)
     async def data(self, visitor: Visitor) -> Sendable:
         """Export a person's data, across all events if the member has access to all of them."""
-        path, query = api_path(visitor), {}
-        event, contact = await read_event(visitor), (await visitor.api.read(RegistrationView, path)).contact
+        path = api_path(visitor)
+        query = {}
+        event = await read_event(visitor)
+        contact = (await visitor.api.read(RegistrationView, path)).contact
         if contact is not None and contact.email and not visitor.member.events:
-            path, query = "/v1/people", {"email": contact.email}
+            path = "/v1/people"
+            query = {"email": contact.email}
         if visitor.query.get("format") == "json":
             return await visitor.api.send("GET", f"{path}/export", query=query)
         export = await visitor.api.read(PersonExport, f"{path}/export", **query)

@@ -55,7 +55,10 @@ async def slot_options(visitor: Visitor, event: EventOut, chosen: str = "") -> d
 
     If there are too many slots, only the slots of the item that `chosen` refers to are listed.
     """
-    rows, options, fmt, zone = await read_slot_rows(visitor, event), {}, visitor.fmt, event.time_zone
+    rows = await read_slot_rows(visitor, event)
+    options = {}
+    fmt = visitor.fmt
+    zone = event.time_zone
     has_few_slots = sum(len(row.slots) for row in rows.values()) <= limits.SLOT_FILTER_TIMES_MAX
     for key, (item, _, slots) in rows.items():
         title = text_of(item.title, visitor)
@@ -71,7 +74,9 @@ async def filter_fields(
     visitor: Visitor, event: EventOut, tags: Iterable[str], chosen: Fields
 ) -> list[FilterField]:
     """Return the filters that are relevant to this event. A value in `chosen` is always among the options."""
-    text, words, titles = visitor.text, visitor.text["people"], ticket_type_titles(visitor, event)
+    text = visitor.text
+    words = visitor.text["people"]
+    titles = ticket_type_titles(visitor, event)
     extras = {
         ticket_type.key: titles[ticket_type.key]
         for ticket_type in event.categories
@@ -115,7 +120,9 @@ async def describe_selection(visitor: Visitor, event: EventOut, selection: Field
 
 
 def _describe_value(visitor: Visitor, event: EventOut, titles: dict[str, str], name: str, value: str) -> str:
-    text, words, values = visitor.text, visitor.text["people"], value.split(",")
+    text = visitor.text
+    words = visitor.text["people"]
+    values = value.split(",")
     if name == "registrations":
         return str(words["chosen_orders"].format(count=len(values)))
     if name == "status" and set(values) == set(default_selection(event)["status"].split(",")):

@@ -48,7 +48,8 @@ class TicketDiscontinuationPages:
         return visitor.redirect(f"/console/events/{event.id}/jobs/{job.id}")
 
     async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        event, key = await read_event(visitor), visitor.request.params["category"]
+        event = await read_event(visitor)
+        key = visitor.request.params["category"]
         ticket_types = {ticket_type.key: ticket_type for ticket_type in event.categories}
         if key not in ticket_types:
             raise Problem("not_found")

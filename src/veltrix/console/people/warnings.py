@@ -39,7 +39,8 @@ class Alert:
 
 async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
     """Return an order's alerts, the most important first."""
-    contact, words = order.view.contact, visitor.text["asks"]
+    contact = order.view.contact
+    words = visitor.text["asks"]
     if contact is None:
         return []
     alerts = list(_MoneyAlerts(visitor, order, order.payment).all()) if order.payment else []
@@ -97,12 +98,14 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
 
 
 async def _application_alert(visitor: Visitor, order: Order) -> Alert:
-    words, seats = visitor.text["applications"], await read_seats(visitor, order.event)
+    words = visitor.text["applications"]
+    seats = await read_seats(visitor, order.event)
     outlook = outlook_of(order.event, seats, order.registration)
     approve = Action(
         words["approve" if outlook == "seats" else "approve_waitlist"], post={"action": "approve"}
     )
-    actions, free_seats_text = [] if outlook == "full" else [approve], seats_left(visitor, order.event, seats)
+    actions = [] if outlook == "full" else [approve]
+    free_seats_text = seats_left(visitor, order.event, seats)
     if order.registration.status == "declined":
         return Alert(words["still_approvable"], free_seats_text, actions, "plain")
     return Alert(
@@ -149,7 +152,9 @@ class _MoneyAlerts:
 
     def _booking_due(self) -> Alert | None:
         """Return the alert for an outstanding bank transfer that covers a whole booking, if any."""
-        booking, payment, words = self._order.booking, self._payment, self._words
+        booking = self._order.booking
+        payment = self._payment
+        words = self._words
         if (
             len(booking.dates) <= 1
             or not booking.due_minor
@@ -192,10 +197,12 @@ class _MoneyAlerts:
 
         Return None if nothing is owed, or if the refund is automatic and needs no decision.
         """
-        refund, words = self._order.booking.refund, self._words
+        refund = self._order.booking.refund
+        words = self._words
         if not refund or (refund.online and not refund.undecided):
             return None
-        owed_minor, promised_minor = refund.refund_minor, refund.refund_minor - refund.keepable_minor
+        owed_minor = refund.refund_minor
+        promised_minor = refund.refund_minor - refund.keepable_minor
         actions = []
         if refund.undecided:
             actions.append(
@@ -221,12 +228,15 @@ class _MoneyAlerts:
         payment, words = self._payment, self._words
         if not (refund_minor := unsent_refund_minor(payment)):
             return None
-        undecided_minor, promised_minor = payment.undecided_minor or 0, payment.promised_minor or 0
-        retainable_minor, is_automatic = undecided_minor - promised_minor, self._is_automatic()
+        undecided_minor = payment.undecided_minor or 0
+        promised_minor = payment.promised_minor or 0
+        retainable_minor = undecided_minor - promised_minor
+        is_automatic = self._is_automatic()
         title = self._format_text(
             "undecided" if retainable_minor else "give_back", retainable_minor or refund_minor
         )
-        notes, decisions = list(self._previous_holders()), []
+        notes = list(self._previous_holders())
+        decisions = []
         if retainable_minor:
             decisions = [
                 self._post_action(

@@ -135,7 +135,8 @@ async def settings_of(visitor: Visitor, whole_series: WholeSeries, sale: CardSal
     ]
     if whole_series.model is None:
         return settings
-    options_path, event_pages_path = f"{whole_series.path}/options", f"/console/events/{series.id}"
+    options_path = f"{whole_series.path}/options"
+    event_pages_path = f"/console/events/{series.id}"
     hours = fmt.hours(whole_series.model.starts_at, whole_series.model.ends_at, series.time_zone)
     warn = series.warn
     settings += [
@@ -226,7 +227,8 @@ async def _dialog(
 ) -> HttpResponse:
     if option not in _OPTIONS:
         raise Problem("not_found")
-    series, tickets = whole_series.series, _tickets(whole_series)
+    series = whole_series.series
+    tickets = _tickets(whole_series)
     sale = await visitor.api.read(CardSaleOut, f"{whole_series.api_path}/cards")
     current = () if series.changeable_until is None else (series.changeable_until,)
     hours = sorted({*_REBOOKING_HOURS, *current})

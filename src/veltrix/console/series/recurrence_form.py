@@ -57,9 +57,11 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
     """Return the RRULE, without interval and end, of each repeat choice for a series that begins at
     `starts`.
     """
-    weekday, nth = WEEKDAY_CODES[starts.weekday()], (starts.day - 1) // len(WEEKDAY_CODES) + 1
+    weekday = WEEKDAY_CODES[starts.weekday()]
+    nth = (starts.day - 1) // len(WEEKDAY_CODES) + 1
     days_left = monthrange(starts.year, starts.month)[1] - starts.day
-    is_fifth, is_last = starts.day > SHORTEST_MONTH_DAYS, days_left < len(WEEKDAY_CODES)
+    is_fifth = starts.day > SHORTEST_MONTH_DAYS
+    is_last = days_left < len(WEEKDAY_CODES)
     nth_weekday = f"{-1 if is_fifth else nth}{weekday}"
     weekdays = [day for day in WEEKDAY_CODES if fields.get(f"day.{day}")] or [weekday]
     positions = [str(position) for position in _POSITIONS if fields.get(f"position.{position}")]
@@ -67,7 +69,8 @@ def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
     set_positions = ",".join(positions) or "1"
     numbers = re.findall(r"(?<!\d)-1\b|\d+", fields.get("day_numbers", "")) or [str(starts.day)]
     month_end = ",".join(map(str, range(SHORTEST_MONTH_DAYS, starts.day + 1)))
-    monthly, yearly = "FREQ=MONTHLY", f"FREQ=YEARLY;BYMONTH={starts.month}"
+    monthly = "FREQ=MONTHLY"
+    yearly = f"FREQ=YEARLY;BYMONTH={starts.month}"
     rules = {
         "day": "FREQ=DAILY",
         "workdays": f"FREQ=WEEKLY;BYDAY={_WORKDAYS}",
@@ -123,7 +126,8 @@ def position_labels(language: str) -> dict[str, str]:
 
 def fields_of(calendar: Recurrence, zone: str) -> Fields:
     """Convert a recurrence to form fields."""
-    starts, parts = datetime.fromisoformat(calendar.starts), split_rule(calendar.rule)
+    starts = datetime.fromisoformat(calendar.starts)
+    parts = split_rule(calendar.rule)
     fields = {"repeat": "none", "every": parts.get("INTERVAL", "1"), "end": "never"}
     if "COUNT" in parts:
         fields |= {"end": "count", "count": parts["COUNT"]}
@@ -150,8 +154,10 @@ def rule_of(fields: Fields, calendar: Recurrence, zone: str) -> str:
 
     The days, interval and end of the stored rule each keep their spelling unless the form changes them.
     """
-    starts, stored_fields = datetime.fromisoformat(calendar.starts), fields_of(calendar, zone)
-    parts, repeat = split_rule(calendar.rule), fields.get("repeat", "")
+    starts = datetime.fromisoformat(calendar.starts)
+    stored_fields = fields_of(calendar, zone)
+    parts = split_rule(calendar.rule)
+    repeat = fields.get("repeat", "")
     chosen_rule = _choices(fields, starts).get(repeat)
     if not chosen_rule and (repeat != _KEEP_STORED_RULE or not parts):
         return ""

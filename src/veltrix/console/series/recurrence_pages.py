@@ -130,7 +130,8 @@ class RecurrencePages:
         if event.status != "draft":
             return visitor.redirect(f"/console/events/{event.id}/days")
         subject = replace(_event_subject(visitor, event), is_for_days=True)
-        plan, words = subject.plan(visitor, fields), visitor.text["series"]
+        plan = subject.plan(visitor, fields)
+        words = visitor.text["series"]
         if not _is_confirmed(fields, plan):
             return await _form(visitor, subject, fields)
         starts = [datetime.fromisoformat(planned_at) for planned_at, ticked in plan.dates if ticked]
@@ -192,7 +193,8 @@ class RecurrencePages:
     @console_form("/series/{series}/new-date", "addSeriesDate", Scope.WRITE)
     async def add_date(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         whole_series = await visitor.enter_series()
-        subject, start = _series_subject(whole_series), parse_local_time(fields.get("add", ""))
+        subject = _series_subject(whole_series)
+        start = parse_local_time(fields.get("add", ""))
         plan = subject.plan(
             visitor, fields_of(subject.recurrence, subject.zone) | {"add": fields.get("add", "")}
         )
@@ -216,7 +218,8 @@ def _weekly(subject: _FormSubject, count: int) -> Fields:
 
 
 def _series_subject(whole_series: WholeSeries) -> _FormSubject:
-    series, known = whole_series.series, {date.planned_at: date for date in whole_series.upcoming}
+    series = whole_series.series
+    known = {date.planned_at: date for date in whole_series.upcoming}
     now = datetime.fromisoformat(whole_series.now)
     return _FormSubject(recurrence_of(series), series.time_zone, now, known, series=series)
 
@@ -247,7 +250,8 @@ def _date_form(
 async def _form(
     visitor: Visitor, subject: _FormSubject, fields: Fields, problem: Problem | None = None, fault: str = ""
 ) -> HttpResponse:
-    plan, words = subject.plan(visitor, fields), visitor.text["series"]
+    plan = subject.plan(visitor, fields)
+    words = visitor.text["series"]
     ticked_starts = [
         planned_at for planned_at, ticked in plan.dates if ticked and not subject.is_cancelled(planned_at)
     ]

@@ -66,8 +66,10 @@ class SeriesTabs:
 
     @console_page("GET", "/series/{series}", "series", Scope.READ)
     async def dates(self, visitor: Visitor) -> HttpResponse:
-        whole_series, query = await visitor.enter_series(), visitor.query
-        is_past, cursor = _is_past(whole_series, query), query.get("cursor", "")
+        whole_series = await visitor.enter_series()
+        query = visitor.query
+        is_past = _is_past(whole_series, query)
+        cursor = query.get("cursor", "")
         page = await _dates(
             visitor, whole_series, is_past, _ROWS if cursor or is_past else _FIRST_PAGE_ROWS, cursor
         )
@@ -93,11 +95,15 @@ class SeriesTabs:
     @console_page("GET", "/series/{series}/attendees", "seriesAttendees", Scope.READ)
     async def people(self, visitor: Visitor) -> HttpResponse:
         """List the attendees of one page of occurrences, with one row per person."""
-        whole_series, query = await visitor.enter_series(), visitor.query
-        is_past, search = _is_past(whole_series, query), query.get("q", "").strip()
+        whole_series = await visitor.enter_series()
+        query = visitor.query
+        is_past = _is_past(whole_series, query)
+        search = query.get("q", "").strip()
         page = await _dates(visitor, whole_series, is_past, _ROWS, query.get("cursor", ""))
         booked = [item for item in page.items if item.status != "cancelled" and (item.taken or item.waiting)]
-        people, is_complete, slot = dict[str, PersonRow](), True, query.get("slot", "")
+        people = dict[str, PersonRow]()
+        is_complete = True
+        slot = query.get("slot", "")
         for occurrence in booked:
             orders = await visitor.api.read(
                 RegistrationPage,
@@ -130,7 +136,8 @@ class SeriesTabs:
 
     @console_page("GET", "/series/{series}/money", "seriesMoney", Scope.READ)
     async def money(self, visitor: Visitor) -> HttpResponse:
-        whole_series, api = await visitor.enter_series(), visitor.api
+        whole_series = await visitor.enter_series()
+        api = visitor.api
         first_page = await api.read(
             SeriesDatePage, f"{whole_series.api_path}/dates", limit=_SUMMED_AT_ONCE_MAX
         )
@@ -195,7 +202,9 @@ def _filters(visitor: Visitor, whole_series: WholeSeries, is_past: bool) -> list
 
 
 def _date_row(visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDateOut) -> DateRow:
-    starts, zone, fmt = occurrence.starts_at, whole_series.series.time_zone, visitor.fmt
+    starts = occurrence.starts_at
+    zone = whole_series.series.time_zone
+    fmt = visitor.fmt
     href = f"/console/events/{occurrence.event}" if occurrence.event else ""
     # Times are ISO strings: [:10] is the date, and [11:16] the time of day.
     is_today = starts[:10] == whole_series.now[:10]
@@ -239,7 +248,8 @@ def _badges(visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDateO
 def _menu(
     visitor: Visitor, whole_series: WholeSeries, occurrence: SeriesDateOut, href: str
 ) -> Iterator[Link]:
-    words, later_dates_url = visitor.text["series"], f"{whole_series.path}/later?event={occurrence.event}"
+    words = visitor.text["series"]
+    later_dates_url = f"{whole_series.path}/later?event={occurrence.event}"
     yield Link(words["see_people"], f"{href}/people", "people")
     if not visitor.api.may(Scope.WRITE) or occurrence.status in ("cancelled", "ended"):
         return

@@ -96,7 +96,8 @@ def next_times(starts_at: str, ends_at: str, now_ms: int) -> tuple[datetime, dat
     """
     starts, ends = datetime.fromisoformat(starts_at), datetime.fromisoformat(ends_at)
     while ends.timestamp() * 1000 < now_ms + limits.DAY_MS:
-        starts, ends = starts + _YEAR, ends + _YEAR
+        starts = starts + _YEAR
+        ends = ends + _YEAR
     return starts, ends
 
 

@@ -53,7 +53,8 @@ def fields_of(event: _EventJson, organizer_languages: tuple[str, ...] = ()) -> F
     zone = event["time_zone"]
     window = event["windows"][0] if event["windows"] else {"opens_at": None, "closes_at": None}
     payment = event["payment"] or {"at_door": False, "transfer": None, "online": None}
-    transfer, draw = payment["transfer"] or {}, event.get("draw") or {}
+    transfer = payment["transfer"] or {}
+    draw = event.get("draw") or {}
     reminders = limits.REMINDERS_DEFAULT_H if event["reminders"] is None else event["reminders"]
     return {
         **{name: _setting_text(event[name]) for name in SETTINGS},
@@ -99,10 +100,8 @@ def fields_of(event: _EventJson, organizer_languages: tuple[str, ...] = ()) -> F
 
 def patch_of(fields: Fields, event: _EventJson, organizer_languages: tuple[str, ...]) -> Patch:
     """Return a patch with only the changed settings."""
-    submitted, unchanged = (
-        _parse_all(fields, event),
-        _parse_all(fields_of(event, organizer_languages), event).body,
-    )
+    submitted = _parse_all(fields, event)
+    unchanged = _parse_all(fields_of(event, organizer_languages), event).body
     changes = {name: value for name, value in submitted.body.items() if unchanged.get(name, ...) != value}
     return Patch(changes, submitted.field_by_pointer)
 
@@ -154,7 +153,8 @@ def _parse_times(fields: Fields, event: _EventJson) -> dict[str, str]:
 
 def _parse_rules(fields: Fields, event: _EventJson) -> Patch:
     """Parse the sale period, waitlist, refund steps, reminders and answer retention."""
-    zone, size = event["time_zone"], fields.get("waitlist", "").strip()
+    zone = event["time_zone"]
+    size = fields.get("waitlist", "").strip()
     window = {
         "opens_at": typed_instant(fields.get("opens", ""), zone),
         "closes_at": typed_instant(fields.get("closes", ""), zone),
@@ -189,7 +189,8 @@ def _default_draw_payment_days(event: _EventJson) -> int:
 
 def _parse_draw(fields: Fields, event: _EventJson) -> Patch:
     """Parse the draw settings. An unedited closing time keeps its seconds."""
-    zone, closes_at = event["time_zone"], (event.get("draw") or {}).get("closes_at")
+    zone = event["time_zone"]
+    closes_at = (event.get("draw") or {}).get("closes_at")
     if fields.get("draw_closes") != _format_local_time(closes_at, zone):
         closes_at = typed_instant(fields.get("draw_closes", ""), zone)
     draw = {

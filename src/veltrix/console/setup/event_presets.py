@@ -155,7 +155,8 @@ def _build_ticket_types(
 
 def _scale_price(price_minor: int, percent: int, currency: str) -> int:
     """Return `percent` of a price, rounding a reduced price down to whole units unless that gives 0."""
-    scaled_minor, unit = price_minor * percent // 100, 10 ** MINOR_DIGITS.get(currency, 2)
+    scaled_minor = price_minor * percent // 100
+    unit = 10 ** MINOR_DIGITS.get(currency, 2)
     return price_minor if percent == _FULL_PERCENT else scaled_minor // unit * unit or scaled_minor
 
 

@@ -53,7 +53,8 @@ async def create(visitor: Visitor, body: dict[str, Any], idempotency_key: str) -
 
 def validate_basics(fields: Fields, messages: Mapping[str, Any]) -> dict[str, str]:
     """Return error messages by field for a missing title, time or payment method."""
-    times, faults = parse_start_and_end(fields), {}
+    times = parse_start_and_end(fields)
+    faults = {}
     if not fields.get("title", "").strip():
         faults["title"] = messages["needs_title"]
     if not all(times.values()):
@@ -67,10 +68,12 @@ def validate_basics(fields: Fields, messages: Mapping[str, Any]) -> dict[str, st
 
 def build_event_body(fields: Fields, now: datetime) -> dict[str, Any]:
     """Build the API request body that creates an event from the submitted form."""
-    title, price = fields.get("title", ""), _price(fields)
+    title = fields.get("title", "")
+    price = _price(fields)
     languages = languages_of(fields)
     preset_name = fields["kind"] if fields.get("kind") in PRESETS else DEFAULT_PRESET
-    times, zone = parse_start_and_end(fields), fields.get("time_zone", "")
+    times = parse_start_and_end(fields)
+    zone = fields.get("time_zone", "")
     is_online = fields.get("join_url", "").strip() and not fields.get("venue", "").strip()
     default_seats = limits.ONLINE_SEATS if is_online else PRESETS[preset_name].seats
     seats = parse_count(fields["seats"]) if fields.get("seats", "").strip() else default_seats

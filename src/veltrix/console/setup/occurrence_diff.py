@@ -35,19 +35,22 @@ def diff_with_later_occurrences(
     visitor: Visitor, event: Mapping[str, Any], preview: Mapping[str, Any]
 ) -> list[FieldChange]:
     """Return the fields in which an event differs from later occurrences, according to the API's preview."""
-    formatter, changes = _ValueFormatter(visitor, event), []
+    formatter = _ValueFormatter(visitor, event)
+    changes = []
     for name in preview["fields"]:
         old, new = preview["before"].get(name), event.get(name)
         old_text, new_text = formatter.format_value(name, old, new), formatter.format_value(name, new, old)
         if old_text == new_text:
-            old_text, new_text = "", formatter.words["other"]
+            old_text = ""
+            new_text = formatter.words["other"]
         changes.append(FieldChange(name, old_text, new_text))
     return changes
 
 
 def describe_patch(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[str, Any]) -> list[FieldChange]:
     """Return the visible changes that a merge patch makes to an event."""
-    formatter, patched = _ValueFormatter(visitor, event), merge_patch(event, patch)
+    formatter = _ValueFormatter(visitor, event)
+    patched = merge_patch(event, patch)
     changes = []
     for name in visitor.text["later"]["fields"]:
         old, new = event.get(name), patched.get(name)
@@ -103,7 +106,8 @@ class _ValueFormatter:
 
         After a merge patch, disabled methods may have no key.
         """
-        words, transfer = self.words, payment.get("transfer")
+        words = self.words
+        transfer = payment.get("transfer")
         if payment.get("online"):
             yield words["online"]
         if transfer:
@@ -148,7 +152,8 @@ class _ValueFormatter:
                 yield title if isinstance(title, str) else localize_text(title, self._visitor)
 
     def _format_price(self, ticket_type: Mapping[str, Any]) -> str:
-        language, cost = self._visitor.language, ticket_type["price"]
+        language = self._visitor.language
+        cost = ticket_type["price"]
         price = self._visitor.fmt.price(cost["amount_minor"], cost["currency"])
         if not cost["amount_minor"]:
             return price

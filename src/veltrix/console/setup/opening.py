@@ -42,7 +42,8 @@ class OpeningPages:
         """Show the draft's public page as buyers will see it."""
         event = await read_event(visitor)
         body = msgspec.json.encode(copy_request_body(event_json(event)))
-        query, headers = {"event": event.id}, {"accept-language": visitor.language}
+        query = {"event": event.id}
+        headers = {"accept-language": visitor.language}
         return await visitor.api.send("POST", "/v1/preview", body, query=query, headers=headers)
 
     @console_page("GET", "/events/{event}/opening", "opening", Scope.READ)
@@ -84,7 +85,8 @@ class OpeningPages:
 
 async def _dialog(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
     event = await read_event(visitor)
-    drafts, checklist_event = None, event
+    drafts = None
+    checklist_event = event
     if event.series and fields.get("all"):
         path = f"/v1/series/{event.series}/changes"
         drafts = await visitor.api.read(LaterDates, path, event=event.id, what="open")

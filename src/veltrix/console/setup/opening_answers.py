@@ -22,11 +22,13 @@ from veltrix.schemas.events import EventOut
 
 async def save_answers(visitor: Visitor, event: EventOut, fields: Fields) -> None:
     """Save the seller details, VAT rate and refund terms. Raises `Problem`."""
-    is_taxed, may_cancel = fields["tax"] != "none", fields.get("returning") != "no"
+    is_taxed = fields["tax"] != "none"
+    may_cancel = fields.get("returning") != "no"
     hundredths = parse_percent(fields.get("percent", ""), fields["lang"]) if is_taxed else 0
     rate = hundredths / 100 if isinstance(hundredths, int) else hundredths
     await _save_seller(visitor, event.id, fields)
-    details, exemption_reason = await invoice_details(visitor), fields.get("exempt", "").strip()
+    details = await invoice_details(visitor)
+    exemption_reason = fields.get("exempt", "").strip()
     if details and exemption_reason and not is_taxed and visitor.api.may(Scope.ADMIN):
         await save_exemption_reason(visitor, details, exemption_reason)
     changes = {

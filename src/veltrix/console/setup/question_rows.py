@@ -82,7 +82,8 @@ def parse_questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str,
     parsed: list[dict[str, Any]] = []
     field_by_pointer: dict[str, str] = {}
     for row in rows_of(fields):
-        label, existing = fields[f"q{row}.label"].strip(), existing_by_key.get(fields.get(f"q{row}.key", ""))
+        label = fields[f"q{row}.label"].strip()
+        existing = existing_by_key.get(fields.get(f"q{row}.key", ""))
         if not label or fields.get(f"q{row}.gone"):
             continue
         pointer = f"/form/questions/{len(parsed)}"

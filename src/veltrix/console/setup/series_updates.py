@@ -56,7 +56,9 @@ class LaterDatePages:
 
     @staticmethod
     async def _page(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        series, action, api = await visitor.enter_series(), _requested_action(fields), visitor.api
+        series = await visitor.enter_series()
+        action = _requested_action(fields)
+        api = visitor.api
         event = await api.read(EventOut, f"/v1/events/{fields.get('event', '')}")
         preview = await api.read(LaterDates, f"{series.api_path}/changes", event=event.id, what=action)
         paid = is_paid(event)

@@ -263,7 +263,8 @@ def _with_row_action(fields: Fields, part: str) -> Fields:
     """Return the fields after applying `action` (move or remove) to the row whose key is in the field
     `row`.
     """
-    action, row_letter = fields.get("action", ""), SETTINGS_DIALOGS[part].row_letter if part else ""
+    action = fields.get("action", "")
+    row_letter = SETTINGS_DIALOGS[part].row_letter if part else ""
     if not (action and row_letter):
         return fields
     row = row_number(fields, row_letter, fields.get("row", ""))
@@ -386,7 +387,8 @@ async def _dialog(
 
 def _prefix_dialog_title(visitor: Visitor, field: str, fault: str) -> str:
     """Prefix an error with the title of the dialog that contains its field."""
-    titles, colon = visitor.text["settings"]["parts"], texts(visitor.language, "formats")["colon"]
+    titles = visitor.text["settings"]["parts"]
+    colon = texts(visitor.language, "formats")["colon"]
     return next(
         (
             f"{titles[name]}{colon} {fault}"

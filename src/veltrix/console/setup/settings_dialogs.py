@@ -230,12 +230,14 @@ class DialogView:
         if not (self.is_paid and self._fields.get("returning")):
             return ""
         starts_ms = round(datetime.fromisoformat(self._event.start_time).timestamp() * 1000)
-        steps, deadline_hours = refund_steps(self._fields), parse_cancellation_deadline(self._fields) or 0
+        steps = refund_steps(self._fields)
+        deadline_hours = parse_cancellation_deadline(self._fields) or 0
         numbers = [deadline_hours, *(value for step in steps for value in step.values())]
         if not isinstance(deadline_hours, int) or not all(isinstance(number, int) for number in numbers):
             return ""
         promised = [PromisedRefund(starts_ms - step["hours"] * _HOUR_MS, step["percent"]) for step in steps]
-        terms, fmt = cap_refund_deadlines(promised, starts_ms - deadline_hours * _HOUR_MS), self._visitor.fmt
+        terms = cap_refund_deadlines(promised, starts_ms - deadline_hours * _HOUR_MS)
+        fmt = self._visitor.fmt
         return refund_terms(terms, fmt.now_ms, self._event.time_zone, fmt.language)
 
 

@@ -43,7 +43,8 @@ class SettingsSummary:
         self._is_series = event.id.startswith(SERIES)
 
     async def sections(self) -> dict[str, list[SummaryRow]]:
-        sentences, member = self._sentences, self._visitor.member
+        sentences = self._sentences
+        member = self._visitor.member
         branding = await self._visitor.console.brandings.find(member.organizer, self._event.id)
         sections = {
             "event": list(self._event_rows(has_picture=bool(branding.picture))),
@@ -73,7 +74,8 @@ class SettingsSummary:
         return sections | {"mail": [await self._contact_row(branding.contact), *self._attendance_rows()]}
 
     def advanced(self) -> Iterator[SummaryRow]:
-        event, say = self._event, self._sentences.say
+        event = self._event
+        say = self._sentences.say
         names = language_names()
         yield self._dialog_row(
             "languages",
@@ -114,8 +116,11 @@ class SettingsSummary:
         return SummaryRow(name, value, f"{self._event_path}/settings/{name}")
 
     def _event_rows(self, *, has_picture: bool) -> Iterator[SummaryRow]:
-        event, sentences, fmt = self._event, self._sentences, self._visitor.fmt
-        title, times = sentences.translated(event.title), (event.start_time, event.end_time, event.time_zone)
+        event = self._event
+        sentences = self._sentences
+        fmt = self._visitor.fmt
+        title = sentences.translated(event.title)
+        times = (event.start_time, event.end_time, event.time_zone)
         yield self._dialog_row(
             "details", title if event.description else sentences.say("no_description", title=title)
         )
@@ -163,7 +168,8 @@ class SettingsSummary:
 
     async def _contact_row(self, email: str) -> SummaryRow:
         """Return the contact row, which links to the organizer's contact unless the event overrides it."""
-        member, say = self._visitor.member, self._sentences.say
+        member = self._visitor.member
+        say = self._sentences.say
         event_branding = await self._visitor.console.brandings.stored(member.organizer, self._event.id)
         organizer_href = with_origin("/console/legal/contact", f"{self._event_path}/settings")
         href = f"{self._event_path}/branding" if event_branding.contact or member.events else organizer_href
@@ -175,7 +181,8 @@ class SettingsSummary:
             yield SummaryRow("check_in", self._sentences.check_in(), f"{self._event_path}/door", dialog=False)
 
     def _describe_unpaid_limit(self) -> str:
-        limit, say = self._event.unpaid_limit, self._sentences.say
+        limit = self._event.unpaid_limit
+        say = self._sentences.say
         if not limit:
             return say("no_unpaid_limit")
         seats = max(limit.mailbox_seats, self._event.seats_per_registration)

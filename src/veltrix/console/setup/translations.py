@@ -48,7 +48,8 @@ class TranslationPages:
     @console_form("/events/{event}/settings/translations", "saveTranslations", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
-        language, body = _requested_language(visitor, event), event_json(event)
+        language = _requested_language(visitor, event)
+        body = event_json(event)
         texts = _texts(body, language)
         current = _fields(texts, language)
         merged = merge_form(fields, current)
@@ -136,7 +137,8 @@ def _page(
     faults: dict[str, str],
     problem: Problem | None = None,
 ) -> HttpResponse:
-    language, names = _requested_language(visitor, event), language_names()
+    language = _requested_language(visitor, event)
+    names = language_names()
     texts = _texts(event_json(event), language)
     current = _fields(texts, language)
     return visitor.page(

@@ -48,7 +48,8 @@ IS_EXTRA_BY_LETTER: Final = {"t": False, "x": True}
 
 def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
     """Return all form fields with their current values. Amounts are formatted for `language`."""
-    capacities, types = _capacities(event), ticket_types(event)
+    capacities = _capacities(event)
+    types = ticket_types(event)
     fields = {
         "currency": currency_of(event),
         "seats_each": str(event.seats_per_registration),
@@ -101,8 +102,10 @@ def _shared_pools(event: EventOut, types: list[SteppedTicketType]) -> list[str]:
 def _ticket_type_fields(
     ticket_type: SteppedTicketType, event: EventOut, language: str, now_ms: int
 ) -> Fields:
-    final_step, zone = ticket_type.last, event.time_zone
-    currency, has_ended = final_step.price.currency, is_over(final_step.closes_at, now_ms)
+    final_step = ticket_type.last
+    zone = event.time_zone
+    currency = final_step.price.currency
+    has_ended = is_over(final_step.closes_at, now_ms)
     tax_part = final_step.tax_parts[0] if final_step.tax_parts else None
     return {
         "title": default_text(final_step.title),
@@ -152,7 +155,8 @@ def _price_step_fields(
 ) -> Fields:
     fields: Fields = {}
     for row, step in enumerate(ticket_type.steps):
-        title, pool = default_text(step.title), step_pool(step, ticket_type.last)
+        title = default_text(step.title)
+        pool = step_pool(step, ticket_type.last)
         fields |= {
             f"s{row}.key": step.key,
             f"s{row}.until": last_day(step.closes_at, zone),
@@ -164,12 +168,15 @@ def _price_step_fields(
 
 
 def _code_fields(code: Code, event: EventOut, language: str) -> Fields:
-    discount, currency = code.discount, currency_of(event)
+    discount = code.discount
+    currency = currency_of(event)
     kind, value = "", ""
     if discount and discount.percent is not None:
-        kind, value = PERCENT, percent_text(discount.percent, language)
+        kind = PERCENT
+        value = percent_text(discount.percent, language)
     elif discount and discount.amount_minor is not None:
-        kind, value = AMOUNT_OFF, amount_text(discount.amount_minor, currency, language)
+        kind = AMOUNT_OFF
+        value = amount_text(discount.amount_minor, currency, language)
     elif discount:
         value = amount_text(discount.price_minor, currency, language)
         kind = FIXED_PRICE if value else FREE

@@ -318,7 +318,8 @@ class TicketTypesParser:
     def _set_price(self, row: Row, body: TicketTypeBody) -> None:
         """Set the price and, if buyers choose what to pay, the minimum."""
         currency = self._currency if self._currency_changed else body["price"]["currency"]
-        price, minimum = row.amount("price", currency), None
+        price = row.amount("price", currency)
+        minimum = None
         if row.text("least"):
             minimum = row.amount("least", currency)
             price = price or minimum

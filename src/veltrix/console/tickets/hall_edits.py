@@ -158,7 +158,8 @@ def with_edit(hall: Hall, seats: Iterable[Seat], edit: SeatEdit) -> str:
 
     A removed seat leaves a gap. Empty rows and sections are dropped.
     """
-    sections, keys = [], {seat.key for seat in seats}
+    sections = []
+    keys = {seat.key for seat in seats}
     for section in hall.sections:
         edited = (_edited_row(row, keys, edit) for row in section.rows)
         if rows := tuple(row for row in edited if any(row.cells)):

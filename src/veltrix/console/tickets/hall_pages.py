@@ -186,7 +186,8 @@ def _render(
 async def _plan_page(
     visitor: Visitor, event: EventOut, fields: Fields, problem: Problem | None = None
 ) -> HttpResponse:
-    hall, types_by_area = _hall(event), dict[str, list[CategoryOut]]()
+    hall = _hall(event)
+    types_by_area = dict[str, list[CategoryOut]]()
     for ticket in ticket_types(event):
         if not ticket.is_extra and not (
             ticket.last.hidden and is_over(ticket.last.closes_at, visitor.fmt.now_ms)
@@ -256,7 +257,10 @@ async def _file_dialog(visitor: Visitor, event: EventOut, upload: Upload) -> Htt
         upload = upload._replace(content=b64decode(upload.fields["content"]))
     letters = map(column_letters, range(limits.SPREADSHEET_COLUMNS_MAX))
     column_mapping = ",".join(upload.fields.get(f"column.{letter}", "") for letter in letters).rstrip(",")
-    fields, unused, hall, problem = {}, [], None, None
+    fields = {}
+    unused = []
+    hall = None
+    problem = None
     try:
         plan = await post_file(
             visitor, SeatingPlanOut, "/v1/seating-plans", upload, {"columns": column_mapping}

@@ -31,7 +31,8 @@ def with_hall(event: EventOut, text: str) -> EventOut:
     """
     if not text.strip():
         return replace(event, hall=msgspec.UNSET, choose_spots=False)
-    capacities, areas = {pool.key: pool.capacity for pool in event.pools}, parse_hall(text).capacities
+    capacities = {pool.key: pool.capacity for pool in event.pools}
+    areas = parse_hall(text).capacities
     removed = [pool for pool in price_areas(event) or [venue_pool(event)] if pool and pool not in areas]
     added = [pool for pool in areas if pool not in capacities and pool != WHEELCHAIR_POOL]
     changed = replace(event, hall=text)

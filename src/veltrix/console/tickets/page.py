@@ -63,7 +63,8 @@ class TicketPages:
     @console_page("GET", "/events/{event}/tickets", "tickets", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
         """Show the page. `edit` opens a row or dialog, and `add` a new row, optionally for a price `area`."""
-        event, query = await read_event(visitor), visitor.query
+        event = await read_event(visitor)
+        query = visitor.query
         edit, add = query.get("edit", ""), query.get("add", "")
         if add or edit in _DIALOG_PREFIXES or edit.startswith("c-"):  # a code's form reveals the code
             visitor.require(Scope.WRITE)
@@ -89,7 +90,8 @@ class TicketPages:
             if "do" in submitted:
                 fields, added = with_option(fields, submitted["do"])
                 return await _page(visitor, event, fields, added=added)
-            patch, sales = Patch({}, {}), await _sales(visitor, event)
+            patch = Patch({}, {})
+            sales = await _sales(visitor, event)
             try:
                 if "action" in submitted:
                     deleted = TicketsView(visitor, event, sales).deleted_keys
@@ -121,7 +123,9 @@ class TicketPages:
     @console_page("GET", "/events/{event}/tickets/codes/{batch}/file", "codesFile", Scope.WRITE)
     async def codes_file(self, visitor: Visitor) -> HttpResponse:
         """Download a batch's codes as CSV, each with a link that applies the code."""
-        event, batch, words = await read_event(visitor), await _batch(visitor), visitor.text["tickets"]
+        event = await read_event(visitor)
+        batch = await _batch(visitor)
+        words = visitor.text["tickets"]
         table = io.StringIO()
         writer = csv.writer(table)
         writer.writerow([words["code"], words["used"], words["code_address"]])
@@ -178,7 +182,8 @@ async def _page(
     *,
     added: str = "",
 ) -> HttpResponse:
-    view, faults = TicketsView(visitor, event, await _sales(visitor, event)), faults or {}
+    view = TicketsView(visitor, event, await _sales(visitor, event))
+    faults = faults or {}
     fields = fields | {"lang": visitor.language}
     hidden_inputs = {"key": visitor.new_key(), "version": event.version}
     # Hashes of the stored values, by which saving detects concurrent edits.

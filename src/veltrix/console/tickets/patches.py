@@ -119,7 +119,8 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
 
 def default_payment(event: EventOut) -> dict[str, Any]:
     """Return a patch that ensures a usable payment method: at the door, or online for an online event."""
-    venue, payment = Text(event.venue.default, event.venue.values) if event.venue else None, event.payment
+    venue = Text(event.venue.default, event.venue.values) if event.venue else None
+    payment = event.payment
     if not event.join_url or attendance_with(venue, event.join_url) is not Attendance.ONLINE:
         return {} if payment else {"payment": {"at_door": True}}
     if payment and (payment.online or payment.transfer):
@@ -193,7 +194,8 @@ def _discount_rows(form: Row) -> list[Row]:
 
 def _parse_discount(row: Row, event: EventOut, parser: TicketTypesParser) -> dict[str, Any]:
     existing = {f"d{index}.": discount.categories for index, discount in enumerate(event.quantity_discounts)}
-    percent, chosen = row.text("percent").removesuffix("%").strip(), parser.checked_types(row)
+    percent = row.text("percent").removesuffix("%").strip()
+    chosen = parser.checked_types(row)
     is_changed = chosen != parser.checked_types(row, before=True)
     return {
         "min_tickets": parse_count(row.text("min_tickets")),

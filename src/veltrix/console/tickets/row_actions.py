@@ -81,5 +81,6 @@ def with_action(fields: Fields, action: str, row_name: str, hidden_keys: set[str
     prefixes = [other.prefix for other in rows if other.text("key") not in hidden_keys - {row.text("key")}]
     index = min(max(prefixes.index(row.prefix) + _MOVE_OFFSETS[action], 0), len(prefixes) - 1)
     # Swap the sort positions (`place`) of the two rows.
-    own, other = f"{row.prefix}place", f"{prefixes[index]}place"
+    own = f"{row.prefix}place"
+    other = f"{prefixes[index]}place"
     return fields | {own: fields.get(other, ""), other: fields.get(own, "")}

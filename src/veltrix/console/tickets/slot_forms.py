@@ -51,7 +51,8 @@ def parse_row_titles(lines: str, used_keys: set[str]) -> list[tuple[str, str, st
 
     The new keys are added to `used_keys`. Raises `Problem`.
     """
-    rows, nonempty_lines = [], [text for line in lines.splitlines() if (text := line.strip(" \t,"))]
+    rows = []
+    nonempty_lines = [text for line in lines.splitlines() if (text := line.strip(" \t,"))]
     if len(nonempty_lines) > limits.PROGRAMME_MAX:
         raise invalid_body(
             FieldFault(
@@ -72,7 +73,8 @@ def add_rows_patch(event: EventOut, form: Row, addon_title: str) -> _Body:
     """Return a patch that adds a row of slots for each line of the field `titles`. Raises `Problem`."""
     used_keys = {item.slots.key for item in event.programme if item.slots}
     used_keys |= {entry.key for entry in event.check_in_lists} | {day.key for day in event.days}
-    body, rows = _editable_fields(event), parse_row_titles(form.text("titles"), used_keys)
+    body = _editable_fields(event)
+    rows = parse_row_titles(form.text("titles"), used_keys)
     if not rows:
         raise invalid_body(FieldFault("/titles", "missing"))
     type_keys = _ticket_type_keys(event, body, form, addon_title)
@@ -94,7 +96,8 @@ def change_row_patch(event: EventOut, form: Row, row: SlotRowOut, times: RowTime
 def close_slots_patch(event: EventOut, row: SlotRowOut, numbers: Collection[int]) -> _Body:
     """Return a patch that closes unbooked slots. A draft drops a fully closed row and its unused add-ons."""
     body = _editable_fields(event)
-    item, closed = _programme_item(body, row), {*row.closed, *numbers}
+    item = _programme_item(body, row)
+    closed = {*row.closed, *numbers}
     item["slots"]["closed"] = sorted(closed)
     if event.status == "draft" and len(closed) == row.count:
         body["programme"].remove(item)

@@ -76,7 +76,8 @@ class SlotPages:
     async def row(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
         rows = await read_slot_rows(visitor, event)
-        row, bookings = _row_in_path(visitor, rows), defaultdict(list)
+        row = _row_in_path(visitor, rows)
+        bookings = defaultdict(list)
         for booking in await _bookings(visitor, event, row.slots):
             bookings[booking.slot].append(booking)
         return visitor.page(
@@ -170,7 +171,9 @@ async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields
 
 
 async def _bookings(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut]) -> list[SlotBooking]:
-    keys, bookings, cursor = {slot.key for slot in slots}, list[SlotBooking](), ""
+    keys = {slot.key for slot in slots}
+    bookings = list[SlotBooking]()
+    cursor = ""
     while slots and _can_have_bookings(event):
         path = f"/v1/events/{event.id}/slots/bookings"
         page = await visitor.api.read(
@@ -188,7 +191,8 @@ def _submitted_times(event: EventOut, row: SlotRowView | None, fields: Fields) -
 
 
 def _format_times(visitor: Visitor, event: EventOut, times: RowTimes) -> str:
-    starts_ms, fmt = times.starts_ms, visitor.fmt
+    starts_ms = times.starts_ms
+    fmt = visitor.fmt
     if event.id.startswith(SERIES):
         when = fmt.hours(starts_ms.start, starts_ms.stop, event.time_zone)
     else:
@@ -224,7 +228,8 @@ async def _form(
         for day in event.days
         if not day.cancelled
     ]
-    faults, fallback = {}, "title" if row else "titles"
+    faults = {}
+    fallback = "title" if row else "titles"
     for pointer, text in visitor.faults(problem).items():
         name = _FORM_FIELD_BY_API_FIELD.get(api_field := pointer.rpartition("/")[2], api_field)
         faults[name if name in fields and name != "key" else fallback] = text

@@ -64,11 +64,9 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
         raise invalid_body(
             FieldFault("/minutes", "outside_one_to", {"given": minutes, "most": period.minutes})
         )
-    starts_ms, length_ms, count = (
-        instant_ms(period.starts_at, event.time_zone),
-        minutes * 60_000,
-        period.minutes // minutes,
-    )
+    starts_ms = instant_ms(period.starts_at, event.time_zone)
+    length_ms = minutes * 60_000
+    count = period.minutes // minutes
     return RowTimes(
         range(starts_ms, starts_ms + count * length_ms, length_ms),
         {"time": f"{start_time:%H:%M}", "day": day_number}

@@ -41,7 +41,8 @@ class VatPages:
     @console_form("/events/{event}/vat", "saveVat", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
-        rate, details = Row(fields, {}).percent("percent"), await invoice_details(visitor)
+        rate = Row(fields, {}).percent("percent")
+        details = await invoice_details(visitor)
         error_field = "exempt" if rate == 0 and lacks_exemption_reason(visitor, details) else "percent"
         if error_field == "exempt" and not fields.get(error_field, "").strip():
             faults = {error_field: visitor.text["faulty"]["needed"]}

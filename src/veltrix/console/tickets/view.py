@@ -161,7 +161,9 @@ class TicketsView:
         }
 
     def editor(self, row: Row, fields: Fields, faults: Collection[str]) -> Editor:
-        letter, key, requested = row.prefix[0], row.text("key"), row.text("options").split()
+        letter = row.prefix[0]
+        key = row.text("key")
+        requested = row.text("options").split()
         checked_types = [name for name in self.names if row.text(f"for.{name}")]
         # The option `for` selects ticket types. A code for a single type uses the field `only` instead.
         used_options = {"for"} if len(checked_types) > (0 if letter == "x" else 1) else set()
@@ -280,7 +282,10 @@ class TicketsView:
         )
 
     def _details(self, ticket: SteppedTicketType) -> Iterator[str]:
-        words, last, fmt, zone = self._words, ticket.last, self._fmt, self._event.time_zone
+        words = self._words
+        last = ticket.last
+        fmt = self._fmt
+        zone = self._event.time_zone
         if last.summary:
             yield Text(last.summary.default, last.summary.values).best(fmt.language)
         if last.admits != 1:
@@ -328,7 +333,9 @@ class TicketsView:
         )
 
     def _describe_code_effect(self, code: Code) -> str:
-        words, discount, currency = self._words, code.discount, currency_of(self._event)
+        words = self._words
+        discount = code.discount
+        currency = currency_of(self._event)
         targets = self._names_of(code.categories) or words["everything"]
         if discount is None:
             locked = self._locked_keys | {ticket.key for ticket in self._types if ticket.last.hidden}

@@ -12,7 +12,9 @@ def split_proportionally(
     amount_minor: int, weights: Mapping[_Key, int], coin_minor: int = 1
 ) -> dict[_Key, int]:
     """Split an amount in proportion to the weights. All parts but the last are multiples of `coin_minor`."""
-    total_weight, weight_so_far, minor_so_far = sum(weights.values()), 0, 0
+    total_weight = sum(weights.values())
+    weight_so_far = 0
+    minor_so_far = 0
     parts: dict[_Key, int] = {}
     for key, weight in weights.items():
         weight_so_far += weight

@@ -270,7 +270,8 @@ def _entries(
         yield from _entries(payment, _TRANSIT, target, amount_minor, today)
         return
     external_side = target if origin.order else origin
-    refund, day = external_side.refund, ""
+    refund = external_side.refund
+    day = ""
     if external_side.kind is EntryKind.PAYMENT:
         day = payment.day
     elif external_side.kind is EntryKind.REFUND and refund is not None:

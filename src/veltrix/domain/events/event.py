@@ -502,7 +502,8 @@ class EventSpec:
         )
         if not self.days:
             return self.check_in_lists + slot_lists
-        custom_lists, days = {entry.key: entry for entry in self.check_in_lists}, self.scheduled_days()
+        custom_lists = {entry.key: entry for entry in self.check_in_lists}
+        days = self.scheduled_days()
         day_lists = [
             replace(custom_lists.get(day.key) or CheckInList(day.key, _date_as_text(day)), window=window)
             for day, window in zip(days, _admission_windows(days, self.time_zone), strict=True)
@@ -615,7 +616,8 @@ class EventSpec:
         """When reminders are sent, sorted, ms since the epoch. Each day after the first gets only the last
         reminder, and not before the previous day is over."""
         hours = limits.REMINDERS_DEFAULT_H if self.reminders is None else self.reminders
-        starts_ms, zone = self.starts_ms(), self.time_zone
+        starts_ms = self.starts_ms()
+        zone = self.time_zone
         times = sorted(starts_ms - lead_h * _HOUR_MS for lead_h in hours)
         for previous, day in pairwise(self.scheduled_days() if hours else ()):
             due_ms = max(day.starts_ms(zone) - min(hours) * _HOUR_MS, previous.ends_ms(zone))

@@ -34,7 +34,8 @@ def announced_changes(
     """
     if event.status is EventStatus.DRAFT or spec.sells_passes:
         return event.changes
-    old_spec, redacted_note = event.spec, _without_join_url(note or "", event.spec, spec)
+    old_spec = event.spec
+    redacted_note = _without_join_url(note or "", event.spec, spec)
     new_changes = {
         (aspect, day): Change(
             aspect,

@@ -56,7 +56,8 @@ def settle(event: Event, registration: Registration, books: Bookkeeper | None = 
         _waive_unpaid_fees(books, registration)
     _charge_undecided(books, registration)
     registration.account = books.account()
-    payment, paid_minor = registration.payment, sum(books.funds.values())
+    payment = registration.payment
+    paid_minor = sum(books.funds.values())
     if payment is not UNSET and payment.paid_minor != paid_minor:
         registration.payment = replace(payment, paid_minor=paid_minor)
 

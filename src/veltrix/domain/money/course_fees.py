@@ -26,12 +26,12 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     add up to the total.
     """
     fees, surplus, shortfall = dict[str, int](), dict[str, int](), dict[str, int]()
-    prices, refunds, per_ticket_refunds_minor = Counter[tuple[int, str]](), Counter[tuple[int, str]](), 0
+    prices = Counter[tuple[int, str]]()
+    refunds = Counter[tuple[int, str]]()
+    per_ticket_refunds_minor = 0
     for spec, registration in occurrences:
-        percent, priced_tickets = (
-            cancellation_refund_percent(spec, registration, now_ms),
-            _priced_tickets(registration),
-        )
+        percent = cancellation_refund_percent(spec, registration, now_ms)
+        priced_tickets = _priced_tickets(registration)
         if percent is None or registration.payment is UNSET or registration.checked_in():
             return {}
         price_minor = sum(ticket.price_minor for ticket in priced_tickets)
@@ -71,11 +71,9 @@ def with_fee(registration: Registration, fee_minor: int, *, charge_now: bool) ->
     With `charge_now`, the fee is charged as far as it is paid; otherwise the organizer may retain it later.
     The rest of the price is promised as a refund.
     """
-    available_minor, priced, tickets = (
-        max(0, registration.spendable_minor() - registration.kept_minor()),
-        _priced_tickets(registration),
-        [],
-    )
+    available_minor = max(0, registration.spendable_minor() - registration.kept_minor())
+    priced = _priced_tickets(registration)
+    tickets = []
     for ticket in registration.seats:
         if ticket not in priced:
             tickets.append(ticket)
@@ -86,7 +84,8 @@ def with_fee(registration: Registration, fee_minor: int, *, charge_now: bool) ->
         tickets.append(
             replace(ticket, kept_minor=charged_fee, promised_minor=ticket.price_minor - ticket_fee_minor)
         )
-        fee_minor, available_minor = fee_minor - ticket_fee_minor, available_minor - covered_fee_minor
+        fee_minor = fee_minor - ticket_fee_minor
+        available_minor = available_minor - covered_fee_minor
     return tuple(tickets)
 
 

@@ -149,7 +149,8 @@ def price_excluding_days(
 
 def _deduct_day_shares(ticket: Ticket, priced: list[Day], days: Iterable[Day]) -> int:
     """The price of a ticket for the `priced` days, less the shares of `days`."""
-    price_minor, keys = ticket.price_minor, {day.key for day in priced}
+    price_minor = ticket.price_minor
+    keys = {day.key for day in priced}
     for day in days:
         if day.key in keys:
             price_minor -= part_minor(price_minor, 1, len(keys), ticket.currency)

@@ -70,7 +70,8 @@ def charge_cancellation_fees(
         return
     cancelled = [ticket for ticket in before.seats if ticket.number in numbers and ticket.price_minor]
     set_fees(after, {ticket.number: 0 for ticket in cancelled})
-    available_minor, fees = _released_minor(event, after), {}
+    available_minor = _released_minor(event, after)
+    fees = {}
     for ticket in cancelled:
         if is_confirmed_ticket(before, ticket):
             fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percent)
@@ -186,7 +187,8 @@ def reduce_prices(after: Registration, percent: int) -> None:
 
 def refund_part(after: Registration, percent: int) -> None:
     """Mark a percentage of each ticket's price as owed at a cancelled event, up to the money still held."""
-    books, fees = bookkeeper_of(after), {}
+    books = bookkeeper_of(after)
+    fees = {}
     for ticket in after.seats:
         if after.status not in SEATED or not ticket.has_place:
             continue
@@ -210,7 +212,8 @@ def refund_days_from(event: Event, after: Registration, key: str) -> None:
     The price of the earlier days is retained. An add-on counts as unused only if its ticket covered no
     earlier day.
     """
-    spec, fees = event.spec, dict[int, int]()
+    spec = event.spec
+    fees = dict[int, int]()
     earlier_days = list(takewhile(lambda day: day.key != key, spec.days))
     refunded_days = [day for day in spec.days if day.refund or day not in earlier_days]
     used_numbers = {

@@ -141,7 +141,10 @@ def without_tickets(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tup
 
 def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
     """Return the price of each tax part of a ticket. A discount lowers all parts proportionally."""
-    list_minor, prices, list_total_minor, previous_total_minor = ticket_type.price_minor, list[int](), 0, 0
+    list_minor = ticket_type.price_minor
+    prices = list[int]()
+    list_total_minor = 0
+    previous_total_minor = 0
     for part in ticket_type.tax_parts:
         list_total_minor += part.price_minor
         # Round the running total (half up), so that rounding errors do not add up.

@@ -34,7 +34,8 @@ def rebooked_terms(event: Event, old: Registration, target: EventSpec, new: Regi
     refund.
     """
     assert old.payment and old.account and old.account.rebooked, "expected a priced, rebooked order"
-    spec, now_ms = event.spec, new.decided_ms
+    spec = event.spec
+    now_ms = new.decided_ms
     lead_ms = (new.payment and new.payment.lead_ms) or 0
     shift_ms = 0 if lead_ms else target.starts_ms() - spec.starts_ms() + (old.payment.lead_ms or 0)
     old_terms = best_refund_terms(spec, old)

@@ -96,7 +96,8 @@ def find_payment_references(text: str, event: str) -> list[int]:
 
     Banks break such texts anywhere, so spaces and dashes do not matter here either.
     """
-    normalized, prefix = _normalize(text[:_TEXT_MAX_CHARS]), _event_part(event)
+    normalized = _normalize(text[:_TEXT_MAX_CHARS])
+    prefix = _event_part(event)
     numbers: dict[int, None] = {}
     position = normalized.find(prefix)
     while position >= 0:

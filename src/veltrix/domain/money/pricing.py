@@ -88,7 +88,9 @@ def quote(
     """
     code = None if applied is None else applied.code
     type_keys = ticket_types_across_steps(spec, [ticket.category for ticket in tickets], now_ms, free, code)
-    remaining, granted, waiting = Counter(free), [], set()
+    remaining = Counter(free)
+    granted = []
+    waiting = set()
     remaining.subtract(
         pool for ticket_type in filter(None, map(spec.ticket_type, type_keys)) for pool in ticket_type.pools
     )
@@ -116,7 +118,8 @@ def price_lines(
     discount and a quantity discount.
     """
     covered = () if applied is None else _covered_tickets(spec, tickets, applied)
-    lines, group_starts = [], group_start_indexes(spec, (ticket.category for ticket in tickets))
+    lines = []
+    group_starts = group_start_indexes(spec, (ticket.category for ticket in tickets))
     for index, ticket in enumerate(tickets):
         code = applied.code if applied is not None and group_starts[index] in covered else None
         for key in (ticket.category, *ticket.addons):
@@ -325,7 +328,9 @@ def _first_steps_with_room(
 
     `steps_of` lists a ticket type's steps, each with the pools that limit it.
     """
-    remaining, group_starts, chosen = Counter(free), group_start_indexes(spec, tickets), list(tickets)
+    remaining = Counter(free)
+    group_starts = group_start_indexes(spec, tickets)
+    chosen = list(tickets)
     for group_start in dict.fromkeys(group_starts):
         for step, limiting_pools in steps_of(tickets[group_start]):
             if all(remaining[pool] >= step.admits for pool in limiting_pools):

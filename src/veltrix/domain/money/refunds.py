@@ -47,7 +47,8 @@ def current_refund_terms(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRef
     """
     if not spec.returning or not spec.refund_steps:
         return ()
-    starts_ms, ends_ms = spec.starts_ms(), spec.cancellation_deadline_ms()
+    starts_ms = spec.starts_ms()
+    ends_ms = spec.cancellation_deadline_ms()
     promised: list[PromisedRefund] = []
     for step in spec.refund_steps:
         until_ms = starts_ms - step.hours * _HOUR_MS

@@ -118,7 +118,8 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
     spec = event.spec
     if not spec.prorated or now_ms < spec.starts_ms():
         return
-    late_join, draft = _late_join(spec, now_ms), replace(after)
+    late_join = _late_join(spec, now_ms)
+    draft = replace(after)
 
     def priced_now(ticket: Ticket) -> Ticket:
         ticket_type = spec.ticket_type(ticket.category)
@@ -143,7 +144,8 @@ def share_quantity_discount(event: Event, after: Registration) -> None:
     """Lower the prices of the tickets for which an added or changed ticket earns a discount."""
     if _involves_previous_holder(after):
         return
-    prices, tickets = prices_in_group(event.spec, after, after.seats), list(after.seats)
+    prices = prices_in_group(event.spec, after, after.seats)
+    tickets = list(after.seats)
     for index, ticket in enumerate(tickets):
         if not (ticket.active and (old_price := ticket.group_price)):
             continue
@@ -204,7 +206,8 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
     """
     if _involves_previous_holder(after):
         return {}
-    prices, tickets = prices_in_group(event.spec, after, after.seats), list(after.seats)
+    prices = prices_in_group(event.spec, after, after.seats)
+    tickets = list(after.seats)
     remaining_minor = total_minor = sum(returned.values())
     for index, ticket in enumerate(tickets):
         if not (ticket.active and (old_price := ticket.group_price)):

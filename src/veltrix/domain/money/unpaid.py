@@ -27,7 +27,8 @@ def unpaid_tickets(registration: Registration) -> int:
         return 0
     if registration.status in SEATED and PaymentState.DUE not in registration.payment_states():
         return 0
-    unpaid, left_minor = 0, registration.spendable_minor()
+    unpaid = 0
+    left_minor = registration.spendable_minor()
     for ticket in registration.tickets():
         if ticket.price_minor <= left_minor:
             left_minor -= ticket.price_minor

@@ -20,7 +20,8 @@ def seat_count(spec: EventSpec, key: str) -> int:
 
 def group_start_indexes(spec: EventSpec, categories: Iterable[str]) -> list[int]:
     """For each seat, the index of the first seat of its group. A single ticket has its own index."""
-    start_indexes, open_groups = [], dict[str, list[int]]()
+    start_indexes = []
+    open_groups = dict[str, list[int]]()
     for index, key in enumerate(categories):
         group = open_groups.setdefault(key, [])
         group.append(index)

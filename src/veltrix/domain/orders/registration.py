@@ -529,7 +529,8 @@ class Registration:
 
     def invoices_under(self, key_id: str) -> list[Invoice]:
         """The invoices whose names and addresses are encrypted with this key."""
-        invoices, current_key_id = [], ""
+        invoices = []
+        current_key_id = ""
         for invoice in self.invoices or ():
             current_key_id = current_key_id if invoice.box is UNSET else invoice.box.key_id
             if current_key_id == key_id:

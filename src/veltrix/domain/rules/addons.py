@@ -55,7 +55,8 @@ def choose_addon(context: Context, body: ChooseAddOn) -> StepResult:
     ticket = active_ticket(registration, body.seat)
     if ticket is None or ticket.addon is not UNSET:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
-    event, code = context.event_state, ticket_code(context, registration, ticket)
+    event = context.event_state
+    code = ticket_code(context, registration, ticket)
     if refusal := ticket_type_refusal(context, body.category, code):
         return refusal
     slot = chosen_slot(context, body.category, body.slot)
@@ -108,7 +109,9 @@ def _new_addon(
 
 def ordered_addons(context: Context, registration: Registration, body: Register) -> Iterator[Ticket]:
     """The add-ons of a new registration that has only its tickets so far."""
-    event, tickets, free_seats = context.event_state, registration.seats, None
+    event = context.event_state
+    tickets = registration.seats
+    free_seats = None
     if registration.status in SEATED:
         free_seats = event.free_seats()
         take_seats(free_seats, event.need_of(ticket_kinds(body)))
@@ -189,10 +192,8 @@ def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str]
     """Return why a ticket with the add-ons `other_kinds` cannot also have the add-on `kind`, or None."""
     spec, (key, slot_key) = context.event.spec, split_ticket_kind_key(kind)
     types_and_slots = [split_ticket_kind_key(other) for other in other_kinds]
-    other_addons, other_slots = (
-        [other for other, _ in types_and_slots],
-        [slot for _, slot in types_and_slots if slot],
-    )
+    other_addons = [other for other, _ in types_and_slots]
+    other_slots = [slot for _, slot in types_and_slots if slot]
     ticket_type = spec.ticket_type(key)
     if ticket_type is None or not ticket_type.adds_to(ticket_key) or spec.is_donation(ticket_key):
         return f"{key!r} is not an add-on to {ticket_key!r}"
@@ -229,7 +230,8 @@ def move_conflict(
     ):
         return f"{key!r} is for another number of people than the ticket"
     for addon in addons:
-        ticket_type, slot = spec.ticket_type(addon.category), find_slot(spec, addon.slot)
+        ticket_type = spec.ticket_type(addon.category)
+        slot = find_slot(spec, addon.slot)
         if (ticket_type and not ticket_type.adds_to(key)) or (slot and not is_on_days_of(spec, key, slot)):
             return f"the ticket has add-on {addon.category!r}, which does not go with {key!r}"
     return None

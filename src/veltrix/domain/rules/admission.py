@@ -129,7 +129,8 @@ def ticket_code_at(spec: EventSpec, ticket: Ticket, now_ms: int) -> AccessCode |
 
 def waitlist_refusal(context: Context, tickets: tuple[str, ...]) -> StepResult | None:
     """Refuse if a party that gets no seats cannot join the waitlist."""
-    event, waitlist = context.event_state, context.event.spec.waitlist
+    event = context.event_state
+    waitlist = context.event.spec.waitlist
     if waitlist is None or not could_ever_fit(event, event.need_of(tickets)):
         return refused(Refusal.FULL, "there is no room, and no waitlist that could help")
     # Waiting add-ons have separate limits, so they are not counted here.
@@ -282,7 +283,8 @@ def _may_transfer_late(context: Context, body: Register) -> bool:
 def offered_methods(context: Context) -> list[PaymentMethod]:
     """The payment methods that are offered now. The first one is the default."""
     spec = context.event.spec
-    terms, methods = spec.payment, []
+    terms = spec.payment
+    methods = []
     if terms is None:
         return []
     if terms.online is not None:
@@ -337,7 +339,8 @@ def second_application_refusal(context: Context, person: str) -> StepResult | No
 
 def mailbox_refusal(context: Context, mailbox: str, added_tickets: int) -> StepResult | None:
     """Refuse if the added tickets exceed the mailbox's allowance of unpaid tickets (`money/unpaid.py`)."""
-    spec, unpaid = context.event.spec, context.event_state.unpaid[mailbox]
+    spec = context.event.spec
+    unpaid = context.event_state.unpaid[mailbox]
     if spec.unpaid_limit is None or added_tickets <= 0:
         return None
     allowance = mailbox_allowance(spec, spec.unpaid_limit)
@@ -358,7 +361,8 @@ def network_refusal(
     context: Context, origin: Origin, added_tickets: int, *, provisional: bool = False
 ) -> StepResult | None:
     """Refuse if the added tickets exceed the network's allowance of unpaid tickets."""
-    spec, unpaid = context.event.spec, context.event_state.unpaid[origin.network]
+    spec = context.event.spec
+    unpaid = context.event_state.unpaid[origin.network]
     if (
         spec.unpaid_limit is None
         or origin.verified
@@ -375,7 +379,8 @@ def exceeds_network_share(context: Context, origin: Origin, added_tickets: int) 
     """Whether the added unpaid tickets exceed the IP network's share, unless it has no other unpaid
     tickets.
     """
-    spec, unpaid = context.event.spec, context.event_state.unpaid[origin.network]
+    spec = context.event.spec
+    unpaid = context.event_state.unpaid[origin.network]
     if spec.unpaid_limit is None or origin.verified or added_tickets <= 0 or not unpaid:
         return False
     return unpaid + added_tickets > network_share(spec, spec.unpaid_limit)

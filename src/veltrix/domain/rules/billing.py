@@ -60,7 +60,8 @@ def charged_to(
     The holder's free tickets are listed too, unless an arrangement replaced their price. Charges paid with
     test money appear only if `as_sample` is true.
     """
-    account, is_cancelled = _settled_account(event, registration), event.status is EventStatus.CANCELLED
+    account = _settled_account(event, registration)
+    is_cancelled = event.status is EventStatus.CANCELLED
     account = account if as_sample else account.without_test_payments()
     charges = [charge for charge in account.charges if charge.order == order]
     # Free tickets have no stored charge. Add a charge of zero at a VAT rate of zero for each.
@@ -142,7 +143,9 @@ def _lines_of(spec: EventSpec, charge: TicketCharge, language: str) -> list[Invo
 
     The lines use the ticket type's current rates, so that an organizer can correct a wrong rate.
     """
-    key, price_minor, ticket_type = charge.category, charge.amount_minor, spec.ticket_type(charge.category)
+    key = charge.category
+    price_minor = charge.amount_minor
+    ticket_type = spec.ticket_type(charge.category)
     if ticket_type is None:
         parts = split_proportionally(price_minor, dict(charge.rates))
         return [InvoiceLine(key, key, (), part_minor, tax_bp) for tax_bp, part_minor in parts.items()]

@@ -73,10 +73,12 @@ def cancel(context: Context, body: Cancel) -> StepResult:
     numbers = {ticket.number for ticket in tickets}
     after = next_version(context, registration)
     if all(ticket.number in numbers for ticket in registration.tickets()):
-        kind, ticket_number = FactKind.REGISTRATION_CANCELLED, None
+        kind = FactKind.REGISTRATION_CANCELLED
+        ticket_number = None
         after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
     else:
-        kind, ticket_number = FactKind.REGISTRATION_SEAT_CANCELLED, tickets[0].number
+        kind = FactKind.REGISTRATION_SEAT_CANCELLED
+        ticket_number = tickets[0].number
         after.seats = tuple(
             replace(ticket, active=False) if ticket.number in numbers else ticket
             for ticket in registration.seats
@@ -173,7 +175,8 @@ def _apply_refund_terms(
     A registrant pays the fee of the terms, and loses the visit of a pass by cancelling late. If the organizer
     cancels, the promised refund is due and the organizer decides about the rest; a pass has no such promise.
     """
-    spec, now_ms = context.event.spec, context.now_ms
+    spec = context.event.spec
+    now_ms = context.now_ms
     numbers = waive_fees_for_cancelled_times(context.event, before, after, numbers)
     if by_buyer:
         charge_cancellation_fees(context.event, before, after, numbers, now_ms)

@@ -62,7 +62,8 @@ def move(context: Context, body: Move) -> StepResult:
         return registration
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
-    after, needed_seats = next_version(context, registration), Counter[str]()
+    after = next_version(context, registration)
+    needed_seats = Counter[str]()
     group_leaders = {ticket.number: ticket.part_of for ticket in registration.seats if ticket.part_of}
     numbers = [group_leaders.get(number, number) for number in (body.seat, *(body.together or ()))]
     body = replace(body, seat=numbers[0])
@@ -93,7 +94,8 @@ def move(context: Context, body: Move) -> StepResult:
         after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
         unpaid_before = 0 if registration.origin is UNSET else unpaid_tickets(registration)
-        origin, added_unpaid = after.origin, unpaid_tickets(after) - unpaid_before
+        origin = after.origin
+        added_unpaid = unpaid_tickets(after) - unpaid_before
         if refusal := mailbox_refusal(context, origin.mailbox, added_unpaid) or network_refusal(
             context, origin, added_unpaid
         ):
@@ -197,7 +199,8 @@ def _organizer_only_reason(context: Context, registration: Registration, key: st
     spec = context.event.spec
     if registration.visit is not UNSET or pass_terms_of(spec, registration):
         return "a card is for one kind of ticket"
-    ticket_type, is_decided = spec.ticket_type(key), registration.status is not RegistrationStatus.APPLIED
+    ticket_type = spec.ticket_type(key)
+    is_decided = registration.status is not RegistrationStatus.APPLIED
     if is_decided and ticket_type is not None and ticket_type.needs_approval:
         return f"people apply for category {key!r}"
     return None
@@ -335,12 +338,14 @@ def change_answers(context: Context, body: ChangeAnswers) -> StepResult:
         return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after))
     ticket = next(ticket for ticket in registration.seats if ticket.number == number)
     # `box` holds the encrypted names and answers. `holder` exceeds 1 once the ticket's code was replaced.
-    changed, reason = replace(ticket, box=body.box), None
+    changed = replace(ticket, box=body.box)
+    reason = None
     if ticket.box is None:
         changed.person, reason = body.person, TICKET_CLAIMED
         if ticket.holder > 1:
             changed.claimed = True
     elif ticket.person is not UNSET and ticket.person != body.person:
-        changed, reason = replace(with_new_code(context, changed), person=body.person), TICKET_CLAIMED
+        changed = replace(with_new_code(context, changed), person=body.person)
+        reason = TICKET_CLAIMED
     after = next_version(context, registration, seats=tickets_with(registration, changed))
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=number, reason=reason))

@@ -48,7 +48,8 @@ def check_in(context: Context, body: CheckIn) -> StepResult:
     day = spec.current_day(at_ms) if body.list_key is UNSET else None
     if day is not None:
         body = replace(body, list_key=day.key)
-    allowed_times, list_key = 1, body.list_key or ""
+    allowed_times = 1
+    list_key = body.list_key or ""
     if body.list_key is not UNSET:
         check_in_list = spec.check_in_list(list_key)
         if check_in_list is None:
@@ -90,7 +91,8 @@ def _record_scan(
 
 def _why_not_on_list(context: Context, registration: Registration, ticket: Ticket, list_key: str) -> str:
     """Explain why the list does not admit the ticket, naming the ticket's days if the day is wrong."""
-    spec, explanation = context.event.spec, f"the ticket is not valid for {list_key!r}"
+    spec = context.event.spec
+    explanation = f"the ticket is not valid for {list_key!r}"
     if not context.has(Fix.DAY_TICKETS) or spec.day(list_key) is None:
         return explanation
     ticket_days = {entry.day for entry in ticket_schedule(spec, registration, ticket)}

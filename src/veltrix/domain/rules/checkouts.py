@@ -39,7 +39,8 @@ def open_payment(context: Context, body: OpenPayment) -> StepResult:
     registration = find_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
-    terms, payment = context.event.spec.payment, payment_of(registration)
+    terms = context.event.spec.payment
+    payment = payment_of(registration)
     # An unfinished booking of several dates must be paid as a whole.
     if is_incomplete(registration) and body.booking != registration.booking:
         return refused(Refusal.PAYMENT_REFUSED, "it is paid with the dates that it was booked with")

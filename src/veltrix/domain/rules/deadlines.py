@@ -93,7 +93,9 @@ def grant_grace(context: Context, after: Registration) -> bool:
 
     Return whether the deadline moved.
     """
-    spec, payment, due_ms = context.event.spec, after.payment, after.hold_deadline_ms
+    spec = context.event.spec
+    payment = after.payment
+    due_ms = after.hold_deadline_ms
     if not (spec.transfer_grace_days and due_ms and payment and payment.method is PaymentMethod.TRANSFER):
         return False
     until_ms = grace_end_ms(spec, due_ms)

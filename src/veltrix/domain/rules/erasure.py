@@ -59,7 +59,8 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> StepResult:
     registration = find_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
-    after, ticket_number = next_version(context, registration), None if body.seat is UNSET else body.seat
+    after = next_version(context, registration)
+    ticket_number = None if body.seat is UNSET else body.seat
     # `body.order` selects a former holder, and `body.seat` a ticket. Otherwise the contact is meant.
     if body.order is not UNSET:
         former_holders = registration.former_holders or ()

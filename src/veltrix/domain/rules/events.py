@@ -83,7 +83,8 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
 
     A new offer of full refunds applies to everybody who has registered by now.
     """
-    event, spec = context.event, body.spec
+    event = context.event
+    spec = body.spec
     if event.version != body.if_version and not (
         body.rescheduling and _has_only_automatic_change(event, body.if_version)
     ):
@@ -301,7 +302,8 @@ def remind(context: Context, body: Remind) -> StepResult:
     begun, the fact names no day and notifies nobody; it only marks them as handled.
     """
     event, now_ms = context.event, context.now_ms
-    spec, due_ms = event.spec, event.remind_ms()
+    spec = event.spec
+    due_ms = event.remind_ms()
     if due_ms is None or not due_ms <= now_ms < spec.last_start_ms():
         return accepted()
     latest_ms = max(at_ms for at_ms in spec.reminders_ms() if at_ms <= now_ms)
@@ -366,7 +368,8 @@ def with_changed_day(
 
 
 def _moved_day(spec: EventSpec, day: Day, body: MoveDay, now_ms: int) -> Day | Fault:
-    moved, zone = replace(day, starts_local=body.starts_local, ends_local=body.ends_local), spec.time_zone
+    moved = replace(day, starts_local=body.starts_local, ends_local=body.ends_local)
+    zone = spec.time_zone
     if day.cancelled:
         return Fault("starts_local", "day_is_cancelled")
     if moved == day:

@@ -43,7 +43,8 @@ def readmit(
     limits are checked again. The caller passes the refusal `duplicate` if the person has since applied or
     entered again.
     """
-    event, spec = context.event_state, context.event.spec
+    event = context.event_state
+    spec = context.event.spec
     before = event.registrations[after.id]
     assert before is not None, "the order is stored"
     if context.has(Fix.UNIFORM_SALE_CHECKS):
@@ -132,9 +133,11 @@ def _leave_waitlist(event: EventState, order: Registration, now_ms: int) -> Fact
     lapsed = {
         number for number, until_ms in event.lapses.waiting_tickets(order).items() if until_ms <= now_ms
     }
-    kind, ticket_number = FactKind.REGISTRATION_CANCELLED, None
+    kind = FactKind.REGISTRATION_CANCELLED
+    ticket_number = None
     if any(ticket.number not in lapsed and not ticket.donation for ticket in order.tickets()):
-        kind, ticket_number = FactKind.REGISTRATION_SEAT_CANCELLED, min(lapsed)
+        kind = FactKind.REGISTRATION_SEAT_CANCELLED
+        ticket_number = min(lapsed)
         lapsed = {other.number for other in order.seats if ticket_number in (other.number, other.part_of)}
     after = order.following(now_ms)
     _cancel_without_fee(after, lapsed if ticket_number else {ticket.number for ticket in order.seats})
@@ -183,7 +186,8 @@ def _with_next_price_steps(context: Context, registration: Registration) -> tupl
 
     Their prices do not change.
     """
-    spec, tickets = context.event.spec, registration.tickets()
+    spec = context.event.spec
+    tickets = registration.tickets()
     code = next((find_code(spec, ticket.code) for ticket in tickets if ticket.code is not UNSET), None)
     keys = ticket_types_across_steps(
         spec, [ticket.category for ticket in tickets], context.now_ms, context.event_state.free_seats(), code

@@ -188,9 +188,11 @@ def expire_hold(context: Context, body: ExpireHold) -> StepResult:
     if remaining_ms > 0:
         return refused(Refusal.HOLD_NOT_DUE, f"the hold stands for {remaining_ms} ms more")
     if registration.status is RegistrationStatus.HELD:
-        kind, after = FactKind.REGISTRATION_EXPIRED, _expire_registration(context, registration)
+        kind = FactKind.REGISTRATION_EXPIRED
+        after = _expire_registration(context, registration)
     else:
-        kind, after = FactKind.ADDON_EXPIRED, _expire_addons(context, registration)
+        kind = FactKind.ADDON_EXPIRED
+        after = _expire_addons(context, registration)
     payment = payment_of(after)
     if after.status in SEATED and len(after.active_tickets()) == len(registration.active_tickets()):
         # Nothing expired: an unmatched bank payment may belong to the order, or it is nearly paid.
@@ -220,7 +222,8 @@ def _expire_registration(context: Context, registration: Registration) -> Regist
 
 def _expire_addons(context: Context, registration: Registration) -> Registration:
     """Return the next version with each add-on past its deadline either expired or extended as overdue."""
-    after, tickets = next_version(context, registration), list(registration.seats)
+    after = next_version(context, registration)
+    tickets = list(registration.seats)
     for index, ticket in enumerate(tickets):
         if (
             ticket.held_until_ms is None

@@ -95,7 +95,8 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
     if body.order is UNSET:
         body = _with_order(body, registration, is_correction=is_correction)
     other_charges = InvoiceCharges(body.others or (), body.others_paid_minor or 0)
-    due_ms, omitted_tickets = body.others_due_ms or None, body.elsewhere or ()
+    due_ms = body.others_due_ms or None
+    omitted_tickets = body.elsewhere or ()
     after = next_version(context, registration)
     settle(context.event, after)
     draft = _Draft(
@@ -128,7 +129,8 @@ def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | Step
 
     A registrant must use the link of the order's buyer, who may have transferred the tickets since.
     """
-    stored, envelope = context.event_state.registrations.get(body.registration), context.envelope
+    stored = context.event_state.registrations.get(body.registration)
+    envelope = context.envelope
     for former in () if stored is None else stored.former_holders or ():
         if (former.order, former.holder) == (body.order, envelope.holder):
             # The link matches a former holder, so skip the check against the current holder.
@@ -199,7 +201,8 @@ def is_billable(registration: Registration) -> bool:
 
 def _issue_requested(event: EventState, after: Registration, now_ms: int) -> None:
     """Issue the invoice requested at registration, if all of the order's tickets are in `after`."""
-    request, order = after.invoice_wish, order_awaiting_invoice(after)
+    request = after.invoice_wish
+    order = order_awaiting_invoice(after)
     if request is UNSET or order is None or after.has_sample_invoice or not is_billable(after):
         return
     if request.together or is_rebooked(after) or transferred_ticket_numbers(after):
@@ -211,7 +214,9 @@ def _issue_requested(event: EventState, after: Registration, now_ms: int) -> Non
 
 def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
     """Add a credit note for the order's open invoice, and a new invoice if anything is charged."""
-    spec, order, date = event.event.spec, draft.order, _local_date(event.event.spec, now_ms)
+    spec = event.event.spec
+    order = draft.order
+    date = _local_date(event.event.spec, now_ms)
     _add_credit_note(event, after, draft, date)
     earlier_documents = invoices_of(after, order)
     charged = charged_to(order, event.event, after, draft.language)
@@ -346,7 +351,8 @@ def _due_ms(spec: EventSpec, registration: Registration, now_ms: int) -> int | N
     """Return the due time of an invoice without a hold deadline, or None if it is paid at the door."""
     if registration.payment is UNSET or registration.payment.method is PaymentMethod.AT_DOOR:
         return None
-    transfer, starts_ms = None if spec.payment is None else spec.payment.transfer, spec.starts_ms()
+    transfer = None if spec.payment is None else spec.payment.transfer
+    starts_ms = spec.starts_ms()
     return max(now_ms, starts_ms) if transfer is None else transfer.due_ms(now_ms, starts_ms)
 
 

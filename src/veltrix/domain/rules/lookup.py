@@ -34,7 +34,8 @@ def find_any_registration(context: Context, registration_id: str) -> Registratio
         or registration.status is RegistrationStatus.DELETED
     ):
         return unknown_registration(registration_id)
-    envelope, holder = context.envelope, registration.holder
+    envelope = context.envelope
+    holder = registration.holder
     if envelope.seat is not None:  # the link of a single ticket
         ticket = active_ticket(registration, envelope.seat)
         holder = 0 if ticket is None else ticket.holder

@@ -49,7 +49,8 @@ def use_visit(context: Context, body: UsePass) -> StepResult:
     registration = find_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
-    spec, state = context.event.spec, pass_state(registration)
+    spec = context.event.spec
+    state = pass_state(registration)
     if any(use.id == body.visit for use in state.uses):
         return accepted()
     if registration.status not in ACTIVE:

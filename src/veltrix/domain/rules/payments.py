@@ -58,7 +58,8 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
         drop_test_mode_money(context, after)
     if refusal := payment_mode_refusal(after, practice=body.practice is True) or _limit_refusal(after, body):
         return refusal
-    payment, excluded = _build_payment(context, body, after), excluded_tickets(after, body)
+    payment = _build_payment(context, body, after)
+    excluded = excluded_tickets(after, body)
     forwarded_minor = forwardable_minor(context, after, body.amount_minor, excluded)
     after.external_ref = body.reference or after.external_ref
     after.payment = _without_question(payment_of(after), body.question or "")
@@ -106,7 +107,8 @@ def _payer(registration: Registration, source: MoneySource, reference: str) -> s
     holder's order. Other payments belong to the order named by the payment reference, or else to the first
     order with an amount due, or else to the most recent payer.
     """
-    books, checkout = bookkeeper_of(registration), payment_of(registration).opened
+    books = bookkeeper_of(registration)
+    checkout = payment_of(registration).opened
     if source is MoneySource.PROVIDER and checkout is not UNSET and checkout.id == reference:
         return checkout.payer or books.order
     if source in (MoneySource.PROVIDER, *DOOR_SOURCES):

@@ -40,7 +40,8 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     # A hold must not outlast the days or time slots of its tickets.
     if event.lapses.are_possible and after.hold_deadline_ms and version >= Fix.UNIFORM_SALE_CHECKS.since:
         limit_holds(event, after, now_ms)
-    spec, before = event.event.spec, event.registrations.get(after.id)
+    spec = event.event.spec
+    before = event.registrations.get(after.id)
     # `occupancy` exists only for an event with a seating plan.
     if event.occupancy is not None:
         if fact.reason != SEATS_CHANGED:

@@ -45,7 +45,8 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
         return refused(Refusal.VERSION_CONFLICT, "its seats have changed")
     if registration.checked_in():
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be rebooked")
-    event, after = context.event, next_version(context, registration)
+    event = context.event
+    after = next_version(context, registration)
     if context.has(Fix.REFUND_RELEASES_BUYER):
         _release_refunded_buyers(after)
     hand_over_tickets(event, after, body.to, body.seats)
@@ -74,7 +75,8 @@ def _release_refunded_buyers(after: Registration) -> None:
 def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Sequence[int]) -> Handover:
     """End the tickets with these numbers, and return their prices and money for the registration `to`."""
     settle(event, after)
-    books, tickets = bookkeeper_of(after), {ticket.number: ticket for ticket in after.seats}
+    books = bookkeeper_of(after)
+    tickets = {ticket.number: ticket for ticket in after.seats}
     if event.status is EventStatus.CANCELLED:
         _recharge_tickets(event, after, books, numbers)
     else:
@@ -124,7 +126,8 @@ def _price_claims(books: Bookkeeper, ticket: Ticket) -> list[Claim]:
 
 def _undo_refund_decision(books: Bookkeeper, ticket: Ticket) -> None:
     """Reallocate the ticket's cancellation fee and pending refund to its price."""
-    uncovered_minor, fee_minor = ticket.price_minor, ticket.kept_minor or 0
+    uncovered_minor = ticket.price_minor
+    fee_minor = ticket.kept_minor or 0
     for position, amount_minor in list(books.funds.items()):
         if position.seat == ticket.number and position.pot in (Pot.FEE, Pot.OWED):
             part_minor = min(
@@ -148,7 +151,8 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
     handover = body.handover
     if not _is_consistent(body, registration):
         return refused(Refusal.UNKNOWN_SEAT, "the handover is not for these seats")
-    event, after = context.event, next_version(context, registration)
+    event = context.event
+    after = next_version(context, registration)
     after.seats = tuple(_joined_ticket(ticket, body) for ticket in after.seats)
     books = bookkeeper_of(after)
     books.take_over(handover, body.seats)
@@ -160,7 +164,8 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> StepResult:
         after.payment = replace(
             after.payment, promised=terms.promised, lead_ms=terms.lead_ms, discounts=terms.discounts
         )
-    kind, reason = FactKind.REGISTRATION_PAYMENT_RECORDED, None
+    kind = FactKind.REGISTRATION_PAYMENT_RECORDED
+    reason = None
     is_held = after.status is RegistrationStatus.HELD
     if event.status is EventStatus.CANCELLED:
         after.booking = UNSET if is_held else after.booking  # so that it can be rebooked again
@@ -198,7 +203,8 @@ def _joined_ticket(ticket: Ticket, body: JoinOccurrence) -> Ticket:
 
 def _is_consistent(body: JoinOccurrence, registration: Registration) -> bool:
     """Return whether the handover matches this registration. Its `seat` fields are positions, from 1."""
-    handover, count = body.handover, len(body.seats)
+    handover = body.handover
+    count = len(body.seats)
     payments = {payment.id for payment in handover.payments}
     return (
         handover.to == registration.id

@@ -89,7 +89,8 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
         return registration
     if registration.payment is UNSET and not body.elsewhere:
         return accepted()
-    event, after = context.event, next_version(context, registration)
+    event = context.event
+    after = next_version(context, registration)
     settle(event, after)
     is_cancelled = event.status is EventStatus.CANCELLED
     if body.from_day is not UNSET and not (is_cancelled and event.spec.day(body.from_day)):
@@ -98,7 +99,8 @@ def decide_refund(context: Context, body: ReturnMoney) -> StepResult:
         return refused(Refusal.PAYMENT_REFUSED, "the event is not cancelled")
     if is_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):
         body = replace(body, percent=UNSET)
-    tickets_before, paid_before = after.seats, _paid_prices(after)
+    tickets_before = after.seats
+    paid_before = _paid_prices(after)
     apply_decision(event, after, body)
     if is_cancelled and body.percent and (refunded := paid_before - _paid_prices(after)):
         _retain_rest_of_prices(context, after, refunded)
@@ -137,7 +139,8 @@ def _decision_reason(event: Event, body: ReturnMoney, after: Registration) -> st
         return REFUNDED_ELSEWHERE
     if body.keep:
         return MONEY_KEPT_FOR_SEVERAL_DATES if body.told else MONEY_KEPT
-    series, books = event.spec.series, bookkeeper_of(after)
+    series = event.spec.series
+    books = bookkeeper_of(after)
     is_announced = body.told or (
         event.status is EventStatus.CANCELLED
         and series is not None
@@ -351,7 +354,8 @@ def record_refund(context: Context, body: RecordRefund) -> StepResult:
     parts = _withdraw(context, after, books, body, positions)
     if isinstance(parts, StepResult):
         return parts
-    new_refund_id, source = refund_id(context.envelope.id), books.payments[parts[0].payment].source
+    new_refund_id = refund_id(context.envelope.id)
+    source = books.payments[parts[0].payment].source
     if source is MoneySource.PROVIDER or body.source is MoneySource.TRANSFER:
         source = body.source  # otherwise money is returned the way it came
     books.refunds[new_refund_id] = Refund(
@@ -544,7 +548,8 @@ def _paid_by_same_payers(registration: Registration, numbers: Collection[int]) -
 
     A full refund of some tickets therefore does not affect others.
     """
-    books, payers = bookkeeper_of(registration), defaultdict[int, set[str]](set)
+    books = bookkeeper_of(registration)
+    payers = defaultdict[int, set[str]](set)
     for position in books.funds:
         if position.pot is Pot.PRICE:
             payers[position.seat].add(books.payments[position.payment].payer)

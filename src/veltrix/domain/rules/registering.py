@@ -179,7 +179,8 @@ def _record_full_payment(context: Context, registration: Registration, source: M
     total_minor = registration.total_minor()
     if total_minor:
         registration.payment = payment_of(registration)
-        books, new_payment_id = bookkeeper_of(registration), payment_id(context.envelope.id)
+        books = bookkeeper_of(registration)
+        new_payment_id = payment_id(context.envelope.id)
         books.receive(
             ReceivedPayment(new_payment_id, books.order, source, "", context.now_ms, "", total_minor)
         )
@@ -202,10 +203,8 @@ def _enter_draw(context: Context, body: Register) -> StepResult:
     limits and is decided after the listed entries.
     """
     event = context.event_state
-    need, is_late = (
-        event.need_of(ticket_kinds(body)),
-        event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN,
-    )
+    need = event.need_of(ticket_kinds(body))
+    is_late = event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN
     status = RegistrationStatus.CONFIRMED if can_seat(event, need) else RegistrationStatus.WAITLISTED
     registration = _build_registration(context, body, status)  # so its add-ons show what is available
     refusal = _total_refusal(body, registration)
@@ -254,7 +253,8 @@ def _price_step_refusal(context: Context, body: Register) -> StepResult | None:
     """
     if body.max_total_minor is UNSET:
         return None
-    event, spec = context.event_state, context.event.spec
+    event = context.event_state
+    spec = context.event.spec
     code = None if body.access_code is None else find_code(spec, body.access_code)
     type_keys = ticket_types_across_steps(spec, body.categories, context.now_ms, event.free_seats(), code)
     if tuple(type_keys) == body.categories:
@@ -387,7 +387,8 @@ def _apply_arrangement(
 
 def _build_tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
     tickets: list[Ticket] = []
-    chosen_prices, has_group = iter(body.prices or ()), False
+    chosen_prices = iter(body.prices or ())
+    has_group = False
     for number, key in enumerate(body.categories, context.event_state.next_seat):
         ticket_type = context.event.spec.ticket_type(key)
         assert ticket_type is not None, "an unknown category is refused"
@@ -452,7 +453,8 @@ def _apply_discounts(
         TicketChoice(ticket.category, tuple(addon.category for addon in addons), ticket.price_minor)
         for ticket, *addons in attendees
     ]
-    spec, applied_code = context.event.spec, None
+    spec = context.event.spec
+    applied_code = None
     if code is not None:
         uses_left = (
             None if code.uses is None else code.uses - times_used(context.event_state.code_uses, code.hash)

@@ -22,12 +22,14 @@ from veltrix.domain.state import EventState
 
 def apply_rescheduling(context: Context, body: FollowEvent) -> StepResult:
     """Adapt one order's tickets and hold deadline to the event's new time."""
-    event, order = context.event, context.event_state.registrations.get(body.registration)
+    event = context.event
+    order = context.event_state.registrations.get(body.registration)
     if order is None or order.event != event.id or order.status not in SEATED:
         return accepted()
     if (updated := rescheduled_order(event, order)) == order:
         return accepted()
-    kind, after = FactKind.REGISTRATION_CHANGED, next_version(context, order, seats=updated.seats)
+    kind = FactKind.REGISTRATION_CHANGED
+    after = next_version(context, order, seats=updated.seats)
     if updated.hold_deadline_ms and updated.hold_deadline_ms != order.hold_deadline_ms:
         kind = FactKind.REGISTRATION_HOLD_EXTENDED
         set_next_deadline(after, updated.hold_deadline_ms)

@@ -33,7 +33,8 @@ def mark_restored(context: Context, body: MarkRestored) -> StepResult:
 
 def invoice_range(restored_ms: int) -> str:
     """Return the text between prefix and number on invoices issued after this restore, such as `GJ4K7P-`."""
-    seconds, name = restored_ms // 1000, ""
+    seconds = restored_ms // 1000
+    name = ""
     for _ in range(_RANGE_CHARS):
         seconds, digit = divmod(seconds, len(_ALPHABET))
         name = _ALPHABET[digit] + name

@@ -40,7 +40,8 @@ class Settlement(NamedTuple):
 
 def settle_payment(context: Context, after: Registration, amount_minor: int, person: str) -> Settlement:
     """Give `after` the seats that its balance pays for. The balance already includes `amount_minor`."""
-    settlement, free = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED), context.event_state.free_seats()
+    settlement = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED)
+    free = context.event_state.free_seats()
     if is_paid_hold(after):
         after.status = RegistrationStatus.CONFIRMED
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED)
@@ -108,7 +109,8 @@ def waive_shortfall(after: Registration) -> None:
 def can_reinstate(context: Context, registration: Registration, person: str, paid_minor: int) -> bool:
     """Whether an expired registration gets its tickets back if `paid_minor` is paid in all."""
     # `readmit` checks and reprices the tickets in place, so it is given a copy.
-    event, candidate = context.event, registration.following(context.now_ms)
+    event = context.event
+    candidate = registration.following(context.now_ms)
     candidate.status = RegistrationStatus.CONFIRMED
     priced = candidate if context.has(Fix.UNIFORM_SALE_CHECKS) else registration
     return (
@@ -128,11 +130,13 @@ def _reinstate(context: Context, after: Registration) -> None:
     if after.account is not UNSET:
         # Make other payers' money, whose refund is still undecided, available again. Money that is not for an
         # active ticket gets ticket number 0.
-        books, tickets = Bookkeeper(after.account), {ticket.number for ticket in after.tickets()}
+        books = Bookkeeper(after.account)
+        tickets = {ticket.number for ticket in after.tickets()}
         for part in after.account.undecided_of_previous_holders(
             {ticket.number for ticket in after.active_tickets()}
         ):
-            position, ticket_number = position_of(part), part.seat if part.seat in tickets else 0
+            position = position_of(part)
+            ticket_number = part.seat if part.seat in tickets else 0
             books.move(position, position._replace(pot=Pot.UNASSIGNED, seat=ticket_number), part.amount_minor)
         after.account = books.account()
     after.status = RegistrationStatus.CONFIRMED
@@ -168,7 +172,8 @@ def _can_reinstate_addon(
 ) -> bool:
     if addon.addon is UNSET or addon.addon.status is not AddOnStatus.EXPIRED:
         return False
-    number, need = addon.addon.ticket, context.event_state.need_of((addon.kind,))
+    number = addon.addon.ticket
+    need = context.event_state.need_of((addon.kind,))
     ticket = next(ticket for ticket in tickets if ticket.number == number)
     other_addons = [ticket.kind for ticket in tickets if ticket.active and is_addon_to(ticket, number)]
     return (

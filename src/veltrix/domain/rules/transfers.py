@@ -144,7 +144,8 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         ticket if ticket.active else replace(ticket, ended_before_transfer=True) for ticket in after.seats
     )
     if after.account is not UNSET:
-        books, order = bookkeeper_of(after), order_of_holder(after, after.holder)
+        books = bookkeeper_of(after)
+        order = order_of_holder(after, after.holder)
         former = FormerHolder(books.order, registration.holder, registration.person, registration.box)
         after.former_holders = (*(registration.former_holders or ()), former)
         books.buyers[books.order] = _keep_order_with_buyer(
@@ -269,7 +270,8 @@ def _split_money(
         )
     if remaining.account is UNSET:
         return
-    books, new_books = bookkeeper_of(remaining), Bookkeeper(Account(order_of(received)))
+    books = bookkeeper_of(remaining)
+    new_books = Bookkeeper(Account(order_of(received)))
     buyer = _keep_order_with_buyer(body, before, remaining, books, tickets, new_books.order)
     handover = books.hand_over(received.id, {ticket.number: ticket.price_minor for ticket in tickets}, buyer)
     new_books.take_over(handover, [ticket.number for ticket in received.seats])
@@ -300,7 +302,8 @@ def _correct_address(context: Context, body: Transfer) -> StepResult:
         ):
             return refusal
     after = _with_new_contact(context, body, registration)
-    event, entry = context.event_state, registration.entry
+    event = context.event_state
+    entry = registration.entry
     is_draw_open = event.event.has_pending_draw and event.event.draw is None
     if is_draw_open and entry and entry.listed and body.mailbox and body.mailbox != entry.mailbox:
         if body.mailbox in event.entries.mailboxes:

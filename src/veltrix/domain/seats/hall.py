@@ -114,7 +114,8 @@ class Hall:
         for index, row in enumerate(self.rows):
             for position, seat in enumerate(row.cells):
                 if seat is not None:
-                    key, masks = seat.key, self.for_sale.setdefault(seat.pool, {})
+                    key = seat.key
+                    masks = self.for_sale.setdefault(seat.pool, {})
                     self.seats[key], self.positions[key] = seat, (index, position)
                     masks[index] = masks.get(index, 0) | seat.is_for_sale << position
         for pool, masks in self.for_sale.items():
@@ -216,7 +217,8 @@ class _Parser:
     def __init__(self) -> None:
         self._rows: dict[str, dict[str, Row]] = {}  # by section name and row name
         self._best_rows: dict[str, tuple[str, int]] = {}  # row name and line number, by section
-        self._section, self._pool = "", DEFAULT_POOL
+        self._section = ""
+        self._pool = DEFAULT_POOL
         self._line_number = self._row_count = self._cell_count = 0
 
     def read(self, line: str) -> None:

@@ -90,7 +90,8 @@ class Occupancy:
         before single tickets. Wheelchair spaces are chosen first, and other seats close to them. Raises
         `ValueError` if a pool has too few free seats.
         """
-        positions, chosen = self.hall.positions, dict[int, str]()
+        positions = self.hall.positions
+        chosen = dict[int, str]()
         valid_requests = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in positions}
         seated = [key for key in near if key in positions]
         groups = [group_id if firsts.count(group_id) > 1 else None for group_id in firsts]
@@ -105,13 +106,15 @@ class Occupancy:
             if requested := {
                 ticket: valid_requests[ticket] for ticket in tickets if ticket in valid_requests
             }:
-                anchor, party = self._span(list(requested.values())), []
+                anchor = self._span(list(requested.values()))
+                party = []
                 available = {key for key in requested.values() if self.hall.offers(key, pool)} - self.taken
                 if len(available.difference(chosen.values())) == len(requested):
                     chosen.update(requested)
                     party = list(requested.values())
                     tickets = [ticket for ticket in tickets if ticket not in requested]
-            free, size = self._free_masks[pool].copy(), len(tickets)
+            free = self._free_masks[pool].copy()
+            size = len(tickets)
             for row, position in (positions[key] for key in chosen.values() if self.hall.offers(key, pool)):
                 free[row] &= ~(1 << position)
             while tickets:
@@ -170,9 +173,11 @@ class Occupancy:
 
         The part is as large as possible, except that 3 + 2 is preferred to 4 + 1.
         """
-        rows, middle = self._rows_by_cost[pool], 0
+        rows = self._rows_by_cost[pool]
+        middle = 0
         if anchor is not None:
-            distances, anchor_distance = self._row_distances, self._row_distances[anchor.row]
+            distances = self._row_distances
+            anchor_distance = self._row_distances[anchor.row]
             rows = sorted(
                 [(abs(distances[row] - anchor_distance), row) for row, mask in free.items() if mask]
             )
@@ -221,14 +226,16 @@ def _cheapest_in_row(free: int, size: int, target: int) -> tuple[int, int] | Non
         if not starts:
             return None
     # Bit n is set if a run from position n would leave a single free seat on that side.
-    lone_left, lone_right = free << 1 & ~(free << 2), free >> size & ~(free >> size + 1)
+    lone_left = free << 1 & ~(free << 2)
+    lone_right = free >> size & ~(free >> size + 1)
     up_to_target = (1 << max(0, target // 2 + 1)) - 1
     candidates = []
     # The three masks select the starts that leave zero, one and two single seats.
     for lone_seats, mask in enumerate(
         (~(lone_left | lone_right), lone_left ^ lone_right, lone_left & lone_right)
     ):
-        left, right = starts & mask & up_to_target, starts & mask & ~up_to_target
+        left = starts & mask & up_to_target
+        right = starts & mask & ~up_to_target
         for bits in (left, right & -right):  # the highest bit of each is the nearest start on its side
             if bits:
                 start = bits.bit_length() - 1

@@ -50,7 +50,8 @@ def check_taken_seats(
     """Check that every taken seat stays in its pool, and that no pool with sales gains reserved seating."""
     if old.hall == new.hall:
         return []
-    before, after = hall_of(old) or Hall(()), hall_of(new) or Hall(())
+    before = hall_of(old) or Hall(())
+    after = hall_of(new) or Hall(())
     if seat := _first_removed_seat(before, after, taken_seats):
         row = f"{seat.row} ({seat.section})" if seat.section else seat.row
         return [Fault("hall", "hall_seat_taken", {"row": row, "given": seat.number})]

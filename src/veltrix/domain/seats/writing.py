@@ -52,7 +52,8 @@ def _ranges(names: list[str], steps: tuple[int, ...]) -> Iterator[str]:
     """Compress consecutive names into ranges such as `1-10` or `1-9/2`, trying each of `steps`."""
     first = 0
     while first < len(names):
-        last, text = first, names[first]
+        last = first
+        text = names[first]
         for step in steps:
             while last + 1 < len(names) and _distance(names[last], names[last + 1]) == step:
                 last += 1

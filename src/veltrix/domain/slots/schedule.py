@@ -157,7 +157,8 @@ def ticket_type_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Da
 
 def has_no_day_left(spec: EventSpec, ticket_type: TicketType, now_ms: int) -> bool:
     """Return whether the event has upcoming days, but the ticket type is valid on none of them."""
-    days, coming = ticket_type_days(spec, ticket_type), spec.coming_days(now_ms)
+    days = ticket_type_days(spec, ticket_type)
+    coming = spec.coming_days(now_ms)
     return days is not None and bool(coming) and set(coming).isdisjoint(days)
 
 

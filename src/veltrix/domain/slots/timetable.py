@@ -58,7 +58,8 @@ def event_slots(spec: EventSpec, category: str | None = None) -> list[Slot]:
 def find_slot(spec: EventSpec, key: str | UnsetType | None) -> Slot | None:
     if not key or not (match := re.fullmatch(r"(.+)/([1-9][0-9]{0,3})", key)):
         return None
-    row_key, number = match[1], int(match[2])
+    row_key = match[1]
+    number = int(match[2])
     for item in spec.programme:
         if item.slots and item.slots.key == row_key and number <= item.slots.count:
             return item_slots(spec, item, (number,))[0]
@@ -69,7 +70,8 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
     """All slots of a programme item, or those with these numbers."""
     if (row := item.slots) is None:
         return []
-    day, slot_date = spec.day(row.day), item_date(spec, item)
+    day = spec.day(row.day)
+    slot_date = item_date(spec, item)
     is_row_closed = bool(day and day.cancelled) or bool(
         row.weekdays and slot_date.isoweekday() not in row.weekdays
     )

@@ -392,7 +392,8 @@ def _check_reminders(hours: tuple[int, ...]) -> Iterator[Fault]:
 
 def _check_ranges(spec: EventSpec, *names: str) -> Iterator[Fault]:
     for name in names:
-        setting, value = SETTINGS[name], getattr(spec, name)
+        setting = SETTINGS[name]
+        value = getattr(spec, name)
         if value is not None and not setting.least <= value <= setting.most:
             code = "outside_one_to" if setting.least else "outside_zero_to"
             yield Fault(name, code, {"given": value, "most": setting.most})
@@ -403,7 +404,8 @@ def _check_quantity_discounts(spec: EventSpec) -> Iterator[Fault]:
     if len(spec.quantity_discounts) > limits.QUANTITY_DISCOUNTS_MAX:
         yield Fault("quantity_discounts", "too_many", {"most": limits.QUANTITY_DISCOUNTS_MAX})
     for index, discount in enumerate(spec.quantity_discounts):
-        name, maximum = f"quantity_discounts.{index}", spec.seats_per_registration
+        name = f"quantity_discounts.{index}"
+        maximum = spec.seats_per_registration
         if not 1 < discount.min_tickets <= maximum:
             yield Fault(
                 f"{name}.min_tickets", "discount_tickets", {"given": discount.min_tickets, "most": maximum}
@@ -501,7 +503,8 @@ def allows_draw(spec: EventSpec) -> bool:
 
 def check_entered_draw(event: Event, new: EventSpec, now_ms: int) -> list[Fault]:
     """Return the faults of changing a draw that has entries or a fixed list."""
-    before, after = event.spec.draw, new.draw
+    before = event.spec.draw
+    after = new.draw
     if before is None:
         return []
     if after is None:
@@ -563,7 +566,9 @@ def _check_minimum_price(name: str, ticket_type: TicketType) -> Iterator[Fault]:
 
 def _check_tax_parts(name: str, ticket_type: TicketType) -> Iterator[Fault]:
     """Validate the tax parts, which must not exceed the price, and `worth_minor`, the non-donation value."""
-    parts, maximum, left_minor = ticket_type.tax_parts, limits.TAX_PARTS_MAX, ticket_type.price_minor
+    parts = ticket_type.tax_parts
+    maximum = limits.TAX_PARTS_MAX
+    left_minor = ticket_type.price_minor
     if len(parts) > maximum:
         yield Fault(f"{name}.tax_parts", "many_entries", {"count": len(parts), "most": maximum})
     for index, part in enumerate(parts):
@@ -576,7 +581,8 @@ def _check_tax_parts(name: str, ticket_type: TicketType) -> Iterator[Fault]:
         left_minor -= max(0, part.price_minor)
         if not 0 <= part.rate_bp <= 10_000:
             yield Fault(f"{path}.rate_bp", "tax_rate", {"given": part.rate_bp})
-    worth_minor, maximum = ticket_type.worth_minor, limits.PRICE_MAX_MINOR
+    worth_minor = ticket_type.worth_minor
+    maximum = limits.PRICE_MAX_MINOR
     if worth_minor is not None and not 0 <= worth_minor <= maximum:
         yield Fault(f"{name}.worth_minor", "outside_zero_to", {"given": worth_minor, "most": maximum})
 

@@ -20,10 +20,8 @@ def check_admits(spec: EventSpec) -> Iterator[Fault]:
         *(ticket_type.addon_to or () for ticket_type in spec.categories),
     )
     for ticket_type in spec.categories:
-        name, previous_step = (
-            f"categories.{ticket_type.key}.admits",
-            spec.ticket_type(ticket_type.after or ""),
-        )
+        name = f"categories.{ticket_type.key}.admits"
+        previous_step = spec.ticket_type(ticket_type.after or "")
         if previous_step and ticket_type.addon_to is None and previous_step.admits != ticket_type.admits:
             yield Fault(name, "admits_of_step")
         if ticket_type.admits == 1:

@@ -114,7 +114,9 @@ class Browser:
             if response.status not in _REDIRECTS:
                 self.address = url
                 return await self._show(step, response)
-            url, form, headers = response.headers[b"location"].decode(), None, ""
+            url = response.headers[b"location"].decode()
+            form = None
+            headers = ""
             step = _step_of(url, step)
         raise ErrorPage(f"{step}: too many redirects")
 
@@ -186,7 +188,9 @@ class Browser:
         self, step: Step, urls: Sequence[str], headers: str, form: str | None = None, language: str = ""
     ) -> list[Response]:
         """Send pipelined requests and return the responses, retrying if a reused connection was closed."""
-        site, method, request_tail = self._site, "GET", "\r\n"
+        site = self._site
+        method = "GET"
+        request_tail = "\r\n"
         if site.before_request is not None:
             await site.before_request(step)
         if form is not None:
@@ -195,7 +199,8 @@ class Browser:
         common_headers = f"{self._headers}Accept-Language: {language or self._languages}\r\n{headers}"
         responses: list[Response] = []
         while len(responses) < len(urls):
-            connection, response_count = self._connection, len(responses)
+            connection = self._connection
+            response_count = len(responses)
             is_new = connection is None or not connection.is_free
             if connection is None or is_new:
                 self.close()

@@ -39,8 +39,12 @@ def attempts_of(
     attempts: list[Attempt] = []
     for visit in sorted((visit for visit in visits if visit.ordered_ns), key=lambda visit: visit.ordered_ns):
         assert visit.person is not None
-        row, person = rows.get(canonical_address(visit.person.email)), visit.person
-        outcome, answer, detail, status = Outcome.RESET, None, "", 0
+        row = rows.get(canonical_address(visit.person.email))
+        person = visit.person
+        outcome = Outcome.RESET
+        answer = None
+        detail = ""
+        status = 0
         if visit.decision:
             status = 201 if b'"registration"' in visit.decision else 409
             outcome, answer, detail = read_answer(status, visit.decision)
@@ -49,7 +53,8 @@ def attempts_of(
             answer = Answer(
                 int(partition), int(offset), row.id, _STATUS[visit.result], row.arrival, row.seats
             )
-            outcome, status = Outcome.ACCEPTED, 200
+            outcome = Outcome.ACCEPTED
+            status = 200
         elif visit.result in RESULTS_WITH_ORDER or visit.result in _SOLD_OUT:
             continue
         attempts.append(
@@ -102,7 +107,8 @@ def sold_out_too_early(visits: Sequence[Visit], history: History) -> Iterator[st
     """
     if history.ledger is None or history.pools is None or not history.rules.exclusive:
         return
-    rules, free_seats = history.rules, {pool.key: pool.free for pool in history.pools}
+    rules = history.rules
+    free_seats = {pool.key: pool.free for pool in history.pools}
     waitlisted_count = sum(row.status == "waitlisted" for row in history.ledger)
     last_accepted_ns = max(
         (attempt.sent_ns for attempt in history.attempts if attempt.outcome is Outcome.ACCEPTED), default=0

@@ -100,7 +100,8 @@ async def execute(
     If `platform` is given, its resource use is measured. `in_lockstep` measures each step separately, which
     makes the latencies meaningless.
     """
-    load, progress = options.load, progress or NoProgress()
+    load = options.load
+    progress = progress or NoProgress()
     targets = [Target.of(url) for url in (load.url, *load.other_urls)]
     tag = load.run_tag or secrets.token_hex(_TAG_BYTES)
     http = HttpClient(targets[0], load.api_key, load.timeout_s, tuple(targets[1:]), load.patience_s)
@@ -153,7 +154,9 @@ async def _check(
 
     The finding "untold" lists missing mails.
     """
-    ledger, pools, read_errors = None, None, list[str]()
+    ledger = None
+    pools = None
+    read_errors = list[str]()
     try:
         ledger = await read_ledger(http, event.rules.event) if load.api_key else None
         attempts = checks.attempts_of(visits, ledger)

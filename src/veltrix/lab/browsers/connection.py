@@ -203,7 +203,8 @@ class Network:
 
     async def connect(self, person: int, attempt: int) -> Connection:
         """Connect; each attempt of a person goes to the next target. Raises `ConnectionLost`."""
-        target, connection = self._targets[(person + attempt) % len(self._targets)], Connection()
+        target = self._targets[(person + attempt) % len(self._targets)]
+        connection = Connection()
         try:
             await asyncio.get_running_loop().create_connection(
                 lambda: connection,

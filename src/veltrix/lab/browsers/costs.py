@@ -93,7 +93,8 @@ async def cpu_s_of_request(processes: ProcessTree, url: str, count: int, timeout
 
     Raises `ErrorPage` and `ConnectionLost`.
     """
-    target, remaining = Target.of(url), iter(range(count))
+    target = Target.of(url)
+    remaining = iter(range(count))
     site = Site(Network([target], timeout_s), target.authority, frozenset())
 
     async def send_requests(person: int) -> None:
@@ -102,7 +103,8 @@ async def cpu_s_of_request(processes: ProcessTree, url: str, count: int, timeout
                 if (status := (await browser.fetch(Step.EVENT_PAGE, target.path)).status) != 200:
                     raise ErrorPage(f"{target.path}: {status}")
 
-    before_s, watchdog = processes.cpu_s(), asyncio.create_task(site.network.enforce_timeouts())
+    before_s = processes.cpu_s()
+    watchdog = asyncio.create_task(site.network.enforce_timeouts())
     try:
         await asyncio.gather(*map(send_requests, range(min(count, _CONCURRENCY))))
     finally:

@@ -117,7 +117,8 @@ class Crowd:
 
     async def _admit(self, visit_tasks: asyncio.TaskGroup) -> None:
         """Start each visit at its arrival time, or later if no connection is free."""
-        slots, start_ns = asyncio.Semaphore(self._max_concurrent), time.monotonic_ns()
+        slots = asyncio.Semaphore(self._max_concurrent)
+        start_ns = time.monotonic_ns()
         for visit, offset_ns in zip(self.visits, self._arrivals_ns, strict=True):
             early_s = (start_ns + offset_ns - time.monotonic_ns()) / 1e9
             if early_s > 0 or visit.number % _START_BATCH == 0:
@@ -181,7 +182,8 @@ def _visits(options: BrowserOptions, events: Sequence[LoadEvent], count: int) ->
     ticket_types = [list(event.rules.categories) for event in events]
     visits = []
     for number, party_size in enumerate(random.choices(range(1, len(weights) + 1), weights, k=count)):
-        event, offered = events[number % len(events)], ticket_types[number % len(events)]
+        event = events[number % len(events)]
+        offered = ticket_types[number % len(events)]
         ticket_type = offered[-1] if random.random() < _OTHER_TICKET_TYPE_SHARE else offered[0]
         visit = Visit(
             number,

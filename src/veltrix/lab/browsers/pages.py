@@ -178,7 +178,9 @@ def _parse_form(content: str) -> Form | None:
     values: dict[str, str] = {}
     required_inputs, quantities = {}, {}
     for control in controls:
-        name, kind, value = control.get("name"), control["type"], control.get("value", "")
+        name = control.get("name")
+        kind = control["type"]
+        value = control.get("value", "")
         if name is None or "disabled" in control or kind in ("submit", "button"):
             continue
         if kind in ("radio", "checkbox"):

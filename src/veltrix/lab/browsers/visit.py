@@ -122,13 +122,16 @@ class Visitor:
 
         Impatient visitors reload the first page, their place in line, and a "sold out" page.
         """
-        visit, browser, code = self._visit, self._browser, self._settings.access_code
+        visit = self._visit
+        browser = self._browser
+        code = self._settings.access_code
         page = await browser.open(
             Step.EVENT_PAGE, visit.event.path + (f"?{_urlencode({'code': code})}" if code else "")
         )
         if visit.is_impatient:
             page = await browser.reload()
-        submitted_forms, until_s = 0, time.monotonic() + MAX_WAIT_S
+        submitted_forms = 0
+        until_s = time.monotonic() + MAX_WAIT_S
         while visit.result is None:
             if page is None:
                 page = await self._pay_at_provider()
@@ -242,7 +245,8 @@ class Visitor:
     # typed_details.js and order_form.js
 
     async def _place_order(self, page: Page, form: Form) -> Page | None:
-        visit, values = self._visit, self._fill_in(form)
+        visit = self._visit
+        values = self._fill_in(form)
         visit.key = values["key"] = values["key"] or f"{self._settings.random.getrandbits(128):032x}"
         self._seat_poll_url = f"{form.attributes['data-root']}seats/{form.settings['event']}"
         self._set_seat_poll_interval(_SLOW_POLL_S)
@@ -268,9 +272,11 @@ class Visitor:
         self, page: Page, form: Form, values: dict[str, str], reply: Mapping[str, Any]
     ) -> Page | None:
         """Navigate as the page's script does after the server's reply to an order."""
-        root, language = form.attributes["data-root"], page.language
+        root = form.attributes["data-root"]
+        language = page.language
         if "registration" in reply:
-            order, order_url = reply["registration"], f"{root}r/{reply['link']}"
+            order = reply["registration"]
+            order_url = f"{root}r/{reply['link']}"
             if order["status"] == "held" and (order.get("payment") or {}).get("method") == "online":
                 return await self._browser.open(Step.PAYMENT, f"{order_url}/checkout?lang={language}")
             return await self._browser.open(Step.OWN_PAGE, f"{order_url}?lang={language}&done=register")
@@ -287,9 +293,11 @@ class Visitor:
 
     async def _send_with_retries(self, page: Page, form: Form, values: dict[str, str]) -> Mapping[str, Any]:
         """Send the order, retrying with the same key while the server is unavailable or overloaded."""
-        errors, until_s = 0, time.monotonic() + MAX_WAIT_S
+        errors = 0
+        until_s = time.monotonic() + MAX_WAIT_S
         while True:
-            errors, retry_after_s = errors + 1, 0.0
+            errors = errors + 1
+            retry_after_s = 0.0
             try:
                 reply, retry_after_s = await self._send(page, form, values)
                 status = reply.get("status", 0)
@@ -347,9 +355,11 @@ class Visitor:
         return await (self._wait_in_line if response.is_stream else self._poll_decision)(queue_status)
 
     async def _poll_decision(self, queue_status: Mapping[str, Any]) -> Mapping[str, Any]:
-        errors, until_s = 0, time.monotonic() + MAX_WAIT_S
+        errors = 0
+        until_s = time.monotonic() + MAX_WAIT_S
         while errors <= _RETRIES and time.monotonic() < until_s:
-            errors, retry_after_s = errors + 1, 0.0
+            errors = errors + 1
+            retry_after_s = 0.0
             try:
                 response = await self._browser.fetch(
                     Step.LINE, queue_status["location"], "Prefer: wait=10\r\n"
@@ -388,7 +398,8 @@ class Visitor:
 
     async def _wait_for_change(self, order: Mapping[str, str]) -> Page | None:
         """Stay on "We're checking your payment" until its stream has a newer version of the order."""
-        browser, until_s = self._browser, time.monotonic() + MAX_WAIT_S
+        browser = self._browser
+        until_s = time.monotonic() + MAX_WAIT_S
         checks = asyncio.create_task(self._check_payment(order.get("data-path", "")))
         try:
             while time.monotonic() < until_s:
@@ -407,7 +418,8 @@ class Visitor:
                 self._settings.queue_background_request(Step.PAYMENT, path)
 
     async def _wait_for_version(self, order: Mapping[str, str]) -> None:
-        browser, version = self._browser, order["data-version"]
+        browser = self._browser
+        version = order["data-version"]
         if not (await browser.listen(Step.PAYMENT, order["data-stream"])).is_stream:
             raise ConnectionLost("no stream")
         while version == order["data-version"]:
@@ -417,7 +429,8 @@ class Visitor:
 
     async def _stay_on_own_page(self, page: Page) -> None:
         """View the order page, and leave after the first event of its stream."""
-        person, browser = self._visit.person, self._browser
+        person = self._visit.person
+        browser = self._browser
         if person is None or person.email not in page.html:
             raise ErrorPage("the page of somebody else's order")
         self._record_result(page.result, browser.shown_ns)

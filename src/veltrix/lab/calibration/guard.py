@@ -69,7 +69,8 @@ async def unless_rush(
     read: ReadActivity, work: Callable[[], Coroutine[Any, Any, T]], every_s: float = _WATCH_S
 ) -> T:
     """Run `work` after one quiet interval. Raises `RushError` if the platform is or becomes busy."""
-    last, task = await read(), None
+    last = await read()
+    task = None
     try:
         while task is None or not task.done():
             await (asyncio.sleep(every_s) if task is None else asyncio.wait([task], timeout=every_s))

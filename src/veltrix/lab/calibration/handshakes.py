@@ -56,7 +56,8 @@ def _handshake(server_context: ssl.SSLContext, client_context: ssl.SSLContext) -
     for _ in range(_FLIGHTS):
         with suppress(ssl.SSLWantReadError):
             client.do_handshake()
-        began_s, unread = time.thread_time(), to_client.pending
+        began_s = time.thread_time()
+        unread = to_client.pending
         with suppress(ssl.SSLWantReadError):
             server.do_handshake()
         cost += Cost(sent_bytes=to_client.pending - unread, proxy_s=time.thread_time() - began_s)
@@ -68,7 +69,8 @@ def _key_and_certificate(tls: Tls) -> bytes:
     key = (
         rsa.generate_private_key(65_537, 2_048) if tls is Tls.RSA else ec.generate_private_key(ec.SECP256R1())
     )
-    name, now = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, _HOST)]), datetime.now(UTC)
+    name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, _HOST)])
+    now = datetime.now(UTC)
     certificate = (
         x509.CertificateBuilder()
         .subject_name(name)

@@ -98,7 +98,8 @@ class _Journey:
 async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE) -> Costs:
     """Measure on a new platform with one HTTP process. Raises `ClientError` if a visit fails."""
     people = min(people, (raise_file_limit() or 2 * people) // 2)
-    small_crowd, usage = max(1, people // 4), Usage(platform)
+    small_crowd = max(1, people // 4)
+    usage = Usage(platform)
     load = LoadOptions(
         url=platform.url, api_key=key, capacity=_ENOUGH_SEATS, waitlist=None, pools=1, timeout_s=_TIMEOUT_S
     )
@@ -118,14 +119,10 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
     mostly_refused = await journey(people, Payment.DOOR, seats=4)
     crowd_bytes = max(0, usage.processes.peak_memory_bytes() - idle_bytes)
     sold_out = await journey(2 * small_crowd, Payment.DOOR, seats=0)
-    free, long_form = (
-        await journey(small_crowd, Payment.FREE),
-        await journey(small_crowd, Payment.FREE, questions=_LONG_FORM_QUESTIONS),
-    )
-    paid, online = (
-        await journey(small_crowd, Payment.DOOR),
-        await journey(min(small_crowd, _ONLINE_PAYERS_MAX), Payment.ONLINE),
-    )
+    free = await journey(small_crowd, Payment.FREE)
+    long_form = await journey(small_crowd, Payment.FREE, questions=_LONG_FORM_QUESTIONS)
+    paid = await journey(small_crowd, Payment.DOOR)
+    online = await journey(min(small_crowd, _ONLINE_PAYERS_MAX), Payment.ONLINE)
     poll_s = await cpu_s_of_request(
         usage.processes, f"{platform.url}/seats/{paid.event}", 2 * small_crowd, _TIMEOUT_S
     )
@@ -174,10 +171,8 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
 
     free_rushes = [await rush(Payment.FREE, events=1, seats_per_person=seats) for seats in _SEATS_PER_PERSON]
     measured_total, expected = (sum(totals, Cost()) for totals in zip(*free_rushes, strict=True))
-    http_factor, generator_factor = (
-        measured_total.http_s / expected.http_s,
-        measured_total.generator_s / expected.generator_s,
-    )
+    http_factor = measured_total.http_s / expected.http_s
+    generator_factor = measured_total.generator_s / expected.generator_s
     measured_total, expected = await rush(Payment.DOOR, _PAID_EVENT_COUNT, _SEATS_PER_PERSON[1])
     renderings = Cost(max(0.0, measured_total.http_s - expected.http_s * http_factor) / _PAID_EVENT_COUNT)
     scaled: dict[str, Any] = {
@@ -206,7 +201,8 @@ async def _create_crowd(
     platform: LocalPlatform, options: BrowserOptions, recorder: _StepRecorder | None
 ) -> Crowd:
     """Publish the events, and return the crowd that will visit them."""
-    target, tag = Target.of(platform.url), secrets.token_hex(3)
+    target = Target.of(platform.url)
+    tag = secrets.token_hex(3)
     http = HttpClient(target, options.load.api_key, _TIMEOUT_S)
     try:
         events = [

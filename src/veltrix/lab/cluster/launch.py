@@ -121,7 +121,8 @@ class Launcher:
         return Launch(kafka.start_command(self.tools, configuration), directory, setup_commands)
 
     def _etcd(self, node: Node) -> Launch:
-        generator, directory = self.generator, self._directory_of(node)
+        generator = self.generator
+        directory = self._directory_of(node)
         write_private(directory, generator.etcd_files(node))
         members = generator.etcd_members()
         command = etcd.start_command(
@@ -130,7 +131,8 @@ class Launcher:
         return Launch(command, directory)
 
     def _postgres(self, node: Node) -> Launch:
-        server, account = self.generator.postgres_node(node), unprivileged_account()
+        server = self.generator.postgres_node(node)
+        account = unprivileged_account()
         hba = server.directory / "pg_hba.conf"
         hba.write_text("\n".join([*postgres.trust_rules(self._networks()), ""]), encoding="utf-8")
         account.chown(hba)
@@ -144,7 +146,8 @@ class Launcher:
         )
 
     def _patroni(self, node: Node) -> Launch:
-        directory, account = self._directory_of(node), unprivileged_account()
+        directory = self._directory_of(node)
+        account = unprivileged_account()
         trust = (
             {} if self.plan.is_secured else {"postgresql": {"pg_hba": postgres.trust_rules(self._networks())}}
         )

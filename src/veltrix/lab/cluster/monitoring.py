@@ -181,7 +181,8 @@ class Monitoring:
             path.write_text(content, encoding="utf-8")
 
     def _start(self, name: str, program: Path, port: int) -> None:
-        address, directory = f"{LOOPBACK}:{port}", self.directory
+        address = f"{LOOPBACK}:{port}"
+        directory = self.directory
         environment: Mapping[str, str] | None = None
         command: Sequence[str] = [
             str(program),

@@ -89,7 +89,8 @@ class Network:
         return f"vx{self.plan.identity}m"
 
     def _devices(self, host: Host) -> _Devices:
-        prefix, number = f"vx{self.plan.identity}", host.name.removeprefix("host-")
+        prefix = f"vx{self.plan.identity}"
+        number = host.name.removeprefix("host-")
         return _Devices(
             f"{prefix}-{host.name}",
             f"{prefix}s{number}",
@@ -120,7 +121,8 @@ class Network:
             self._create_host(host, devices)
 
     def _create_host(self, host: Host, devices: _Devices) -> None:
-        link, inside = ("ip", "link"), ("ip", "-n", devices.namespace)
+        link = ("ip", "link")
+        inside = ("ip", "-n", devices.namespace)
         _run("ip", "netns", "add", devices.namespace)
         _run(*link, "add", devices.switch, "type", "bridge")
         _run(*link, "add", devices.port, "type", "veth", "peer", "name", "eth0", "netns", devices.namespace)

@@ -61,12 +61,14 @@ def check_admission(
     """
     events: dict[str, _EventState] = {}
     for numbered in facts:
-        fact, after = numbered.fact, numbered.fact.registration
+        fact = numbered.fact
+        after = numbered.fact.registration
         if fact.event_after is not None:
             events.setdefault(fact.event, _EventState(fact.event_after.spec)).spec = fact.event_after.spec
         if after is None or fact.kind is FactKind.REGISTRATION_REFUSED:
             continue
-        state, actor = events[fact.event], commands[numbered.offset].actor
+        state = events[fact.event]
+        actor = commands[numbered.offset].actor
         before = state.registrations.get(after.id)
         is_new = before is None and fact.kind is not FactKind.REGISTRATION_RECEIVED
         invitee = invitees.get((after.event, after.invitation or 0))
@@ -152,7 +154,9 @@ def _check_unpaid_limit(
             state.unpaid[registration.origin.mailbox] += sign * unpaid_tickets(registration)
             if not registration.origin.verified:
                 state.unpaid[registration.origin.network] += sign * unpaid_tickets(registration)
-    spec, origin, limit = state.spec, after.origin, state.spec.unpaid_limit
+    spec = state.spec
+    origin = after.origin
+    limit = state.spec.unpaid_limit
     if not is_new or limit is None or origin is UNSET or not unpaid_tickets(after):
         return
     if origin.provisional and after.status is RegistrationStatus.CONFIRMED:
@@ -171,7 +175,8 @@ def check_application_answers(facts: Iterable[NumberedFact], notices: Iterable[N
     notice_counts = Counter((notice.partition, notice.seq, notice.recipient) for notice in notices)
     was_approved: dict[str, bool] = {}
     for numbered in facts:
-        fact, registration = numbered.fact, numbered.fact.registration
+        fact = numbered.fact
+        registration = numbered.fact.registration
         is_answer = fact.reason == APPROVED or fact.kind is FactKind.REGISTRATION_DECLINED
         if registration is None or not is_answer:
             continue

@@ -73,7 +73,8 @@ class Finding:
     @classmethod
     def of(cls, check: str, *texts: Iterable[str]) -> Finding:
         """Create a finding from violation messages, keeping the first few distinct ones as examples."""
-        breaches, examples = 0, []
+        breaches = 0
+        examples = []
         for messages in texts:
             counted = Counter(messages)
             breaches += counted.total()
@@ -158,7 +159,8 @@ def duplicate_registrations(history: History) -> Iterator[str]:
     allowed: Counter[str] = Counter()
     emails: set[str] = set()
     for command in history.commands.values():
-        email, decided = _canonical_address(command.first.email), command.decided_attempt
+        email = _canonical_address(command.first.email)
+        decided = command.decided_attempt
         emails.add(email)
         if command.first.kind in _REGISTRATION_KINDS and not (decided and decided.outcome is Outcome.REFUSED):
             allowed[email] += 1
@@ -306,7 +308,8 @@ def unfair_results(history: History) -> Iterator[str]:
     final_status = {row.id: row.status for row in history.ledger or ()}
     first_waiting: dict[tuple[str, ...], Attempt] = {}
     for offset, attempt in by_offset:
-        answer, ticket_types = attempt.answer, tuple(sorted(attempt.categories))
+        answer = attempt.answer
+        ticket_types = tuple(sorted(attempt.categories))
         assert answer is not None
         if attempt.kind is Kind.CANCEL:
             worst_results.clear()

@@ -276,7 +276,8 @@ def check_seats(
     free seats, a `ContinuePromotions` command must follow. `continued` maps each event to the offset of its
     last such command.
     """
-    model, pending_counts = CapacityModel(), deque(sorted(counts, key=lambda count: count.offset))
+    model = CapacityModel()
+    pending_counts = deque(sorted(counts, key=lambda count: count.offset))
     for offset, decision in groupby(facts, key=lambda fact: fact.offset):
         while pending_counts and pending_counts[0].offset <= offset:
             yield from model.compare(pending_counts.popleft())

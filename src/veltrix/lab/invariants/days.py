@@ -64,7 +64,8 @@ def check_days(facts: Sequence[NumberedFact], notices: Iterable[Notice]) -> Iter
     """Check a finished run, in which every ticket is for all days and each event has one reminder."""
     courses: dict[str, _Course] = {}
     for numbered in facts:
-        fact, violations = numbered.fact, list[str]()
+        fact = numbered.fact
+        violations = list[str]()
         if fact.event_after is not None and fact.event_after.spec.days:
             course = courses.setdefault(fact.event, _Course(fact.event_after))
             violations += _read_event(course, numbered, fact.event_after)
@@ -78,7 +79,8 @@ def check_days(facts: Sequence[NumberedFact], notices: Iterable[Notice]) -> Iter
 
 
 def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterator[str]:
-    fact, spec = numbered.fact, event.spec
+    fact = numbered.fact
+    spec = event.spec
     days = [day for day in spec.days if not day.cancelled]
     span = min(day.starts_local for day in days), max(day.ends_local for day in days)
     if (spec.starts_local, spec.ends_local) != span:
@@ -116,7 +118,8 @@ def _has_price(registration: Registration) -> bool:
 
 
 def _read_registration(course: _Course, numbered: NumberedFact, after: Registration) -> Iterator[str]:
-    fact, before = numbered.fact, course.registrations.get(after.id)
+    fact = numbered.fact
+    before = course.registrations.get(after.id)
     course.registrations[after.id] = after
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
         course.transfer_source = after.id

@@ -77,7 +77,8 @@ def closed_entry_lists(facts: Iterable[NumberedFact]) -> dict[str, ClosedEntryLi
                 if order.status is RegistrationStatus.ENTERED
                 and entered_ms[order.id] < draw_settings.closes_ms
             }
-            file, draw = _list_file(fact.event_after.spec, orders, entries), fact.event_after.draw
+            file = _list_file(fact.event_after.spec, orders, entries)
+            draw = fact.event_after.draw
             if draw and draw.removals:  # the audit checks their sum
                 file = f"removed {','.join(str(draw.removals[removal]) for removal in Removal)}\n{file}"
             lists[fact.event] = ClosedEntryList(file, entries)
@@ -110,7 +111,8 @@ def check_places(
     """Check each entry's rank (`place`). `signature_of` returns the signature of a beacon round."""
     places: dict[str, int] = {}
     for numbered in facts:
-        fact, registration = numbered.fact, numbered.fact.registration
+        fact = numbered.fact
+        registration = numbered.fact.registration
         if fact.kind is FactKind.DRAW_REVEALED and fact.event_after and (draw := fact.event_after.draw):
             uses_beacon = draw.round is not None and draw.given_up_ms is None
             signature = signature_of(_deciding_round(draw)) if uses_beacon else None
@@ -118,7 +120,8 @@ def check_places(
             ranking = expected_order(entry_list.entries, entry_list.file, draw.secret or "", signature)
             places |= {registration_id: place for place, registration_id in enumerate(ranking, start=1)}
         elif fact.reason == DRAWN and registration is not None and registration.entry:
-            place, expected = registration.entry.place, places.get(registration.id)
+            place = registration.entry.place
+            expected = places.get(registration.id)
             if place != expected:
                 yield f"{registration.id} got place {place}, and the protocol gives it {expected}"
 
@@ -147,14 +150,13 @@ def check_winners(
     rows = {
         name: list(map(int, row.split(","))) for name, row in map(str.split, entry_list.file.splitlines())
     }
-    published, free_seats = dict(map(str.split, results.splitlines())), rows["seats"]
+    published = dict(map(str.split, results.splitlines()))
+    free_seats = rows["seats"]
     for registration_id in expected_order(
         entry_list.entries, entry_list.file, draw.secret or "", draw.signature
     ):
-        outcome, drawn_order = (
-            published.get(_entry_hash(registration_id).hex(), "missing"),
-            decided.get(registration_id),
-        )
+        outcome = published.get(_entry_hash(registration_id).hex(), "missing")
+        drawn_order = decided.get(registration_id)
         if "_by_organizer" in outcome and drawn_order is None:
             continue
         remaining_seats = [

@@ -27,7 +27,8 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
     issued: dict[str, tuple[Invoice, ...]] = {}
     last_number: dict[str, int] = {}
     for numbered in facts:
-        fact, registration = numbered.fact, numbered.fact.registration
+        fact = numbered.fact
+        registration = numbered.fact.registration
         if fact.event_after is not None:
             events[fact.event] = fact.event_after
         if registration is None or not registration.invoices:
@@ -190,6 +191,7 @@ def _wrong_sum(registration: Registration) -> Iterator[str]:
         for line in invoice.lines
         if line.seats[0] in ticket_numbers
     )
-    total_minor, paid_minor = registration.total_minor(), _paid_minor(registration)
+    total_minor = registration.total_minor()
+    paid_minor = _paid_minor(registration)
     if not total_minor <= invoiced_minor <= max(total_minor, paid_minor):
         yield f"its invoices add up to {invoiced_minor}; it costs {total_minor}, and {paid_minor} is paid"

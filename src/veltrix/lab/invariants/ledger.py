@@ -88,7 +88,8 @@ def check_log_time(records: PartitionRecords) -> Iterator[str]:
 
 def check_rules_versions(records: PartitionRecords) -> Iterator[str]:
     """Check that the rules version changes only directly after an accepted `AdoptRules` command."""
-    version, adopting = None, False
+    version = None
+    adopting = False
     for decision in records.decisions:
         if version is not None and decision.rules_version != version and not adopting:
             yield (

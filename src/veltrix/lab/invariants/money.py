@@ -51,7 +51,8 @@ def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> I
         decision_facts = list(decision)
         change_minor = 0
         for numbered in decision_facts:
-            fact, after = numbered.fact, numbered.fact.registration
+            fact = numbered.fact
+            after = numbered.fact.registration
             state.rules_version = fact.rules_version or state.rules_version
             if fact.event_after is not None:
                 state.events[fact.event] = fact.event_after.spec
@@ -127,7 +128,8 @@ def _check_balance(state: _ReplayState, fact: Fact, before: Registration | None)
         or (before is not None and before.is_test_mode)
     ):
         return ""
-    external_pots, change_minor = POTS_OUTSIDE_ACCOUNT, _paid_minor(after) - _paid_minor(before)
+    external_pots = POTS_OUTSIDE_ACCOUNT
+    change_minor = _paid_minor(after) - _paid_minor(before)
     journal_change_minor = sum(
         entry.amount_minor * ((entry.from_pot in external_pots) - (entry.to_pot in external_pots))
         for entry in fact.entries

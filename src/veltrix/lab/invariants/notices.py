@@ -47,7 +47,8 @@ def wrong_notice_counts(
     counts_by_fact: dict[FactPosition, Counter[str]] = defaultdict(Counter)
     delayed: set[FactPosition] = set()
     for state in states:
-        notice, partition = state.notice, state.notice.partition
+        notice = state.notice
+        partition = state.notice.partition
         if notice.is_delayed_request:
             partition = FOLLOW_UP_PARTITION_BASE - partition
             delayed.add((partition, notice.seq))
@@ -147,7 +148,8 @@ def wrong_deliveries(states: Iterable[NoticeState], arrived: Mapping[str, int]) 
     """
     known: set[str] = set()
     for state in states:
-        notice, deliveries = state.notice.id, arrived.get(state.notice.id, 0)
+        notice = state.notice.id
+        deliveries = arrived.get(state.notice.id, 0)
         known.add(notice)
         if state.status is NoticeStatus.ACCEPTED and not deliveries:
             yield f"notice {notice} is accepted and never arrived"
@@ -170,7 +172,8 @@ def lost_mails(
     `refused` and `bounced` are the ids of the notices that a recipient rejected or bounced.
     """
     for state in states:
-        notice, is_undelivered = state.notice.id, state.status is NoticeStatus.REFUSED
+        notice = state.notice.id
+        is_undelivered = state.status is NoticeStatus.REFUSED
         if notice in bounced and state.status is NoticeStatus.ACCEPTED:
             yield f"notice {notice} came back, and is shown as accepted"
         elif is_undelivered and notice not in refused and notice not in bounced:

@@ -134,7 +134,8 @@ def check_online(
     for payment in sorted(at_provider.keys() | owners.keys()):
         if payment in excused:
             continue
-        provider_minor, shares = at_provider[payment], owners[payment]
+        provider_minor = at_provider[payment]
+        shares = owners[payment]
         accounted_minor = sum(amount_minor for _, amount_minor in shares)
         if provider_minor > accounted_minor:
             yield f"{provider_minor - accounted_minor} of {payment} is neither for a ticket nor returned"
@@ -220,7 +221,8 @@ def _unpaid(
             for ticket in registration.seats
             if ticket.has_place and ticket.held_until_ms is None and ticket.arranged is UNSET
         )
-        paid_minor, ancestor_id = payment.paid_minor, registration.id
+        paid_minor = payment.paid_minor
+        ancestor_id = registration.id
         must_be_paid = payment.method is PaymentMethod.ONLINE
         while ancestor_id:
             must_be_paid = must_be_paid and ancestor_id not in confirmed_by_organizer

@@ -62,10 +62,8 @@ class ReservedSeatChecker:
 
     def _apply_order(self, fact: Fact, after: Registration, command: Command | None) -> Iterator[str]:
         before, self._orders[after.id] = self._orders.get(after.id), after
-        old_seats, tickets = (
-            {ticket.number: str(ticket.spot) for ticket in self._tickets(before)},
-            self._tickets(after),
-        )
+        old_seats = {ticket.number: str(ticket.spot) for ticket in self._tickets(before)}
+        tickets = self._tickets(after)
         if fact.kind is FactKind.REGISTRATION_RECEIVED:
             yield from self._check_choice(after, self._transferred_seats)
         elif before is None and isinstance(command, Register):

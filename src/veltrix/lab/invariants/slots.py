@@ -27,10 +27,8 @@ def wrong_slots(
     spec: EventSpec, fact: Fact, before: Registration | None, after: Registration
 ) -> Iterator[str]:
     """Report new slots that overlap, tickets without their slot, and swaps that change more than a slot."""
-    old_tickets, tickets = (
-        {ticket.number: ticket for ticket in before.active_tickets()} if before else {},
-        after.active_tickets(),
-    )
+    old_tickets = {ticket.number: ticket for ticket in before.active_tickets()} if before else {}
+    tickets = after.active_tickets()
     if fact.kind in (FactKind.ADDON_CHOSEN, FactKind.REGISTRATION_MOVED):
         expected = len(old_tickets) + (fact.kind is FactKind.ADDON_CHOSEN)
         if len(tickets) != expected:

@@ -163,7 +163,8 @@ async def _run(
     barrier: asyncio.Barrier,
 ) -> _Run:
     """Prepare the requests and open the connections, then run the timed phase."""
-    people, schedule = options.registrants, None
+    people = options.registrants
+    schedule = None
     if options.rate_per_s is not None:
         schedule = draw_schedule(options.rate_per_s, options.duration_s, options.gaps, options.seed)
         people = len(schedule)

@@ -72,7 +72,8 @@ async def wait_for_notices(
     """Wait until `minimum` notices are sent and none is open. Return the number in each status."""
     progress.phase("telling", minimum)
     deadline_s = time.monotonic() + timeout_s
-    stable_polls, previously_accepted = 0, -1
+    stable_polls = 0
+    previously_accepted = -1
     while True:
         counts = await notice_counts(http)
         accepted = counts.get("accepted", 0)

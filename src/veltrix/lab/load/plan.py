@@ -209,7 +209,8 @@ class Planner:
         return [self._script(number) for number in range(count)]
 
     def _script(self, number: int) -> Script:
-        random, mix = self._random, self._options.mix
+        random = self._random
+        mix = self._options.mix
         size = random.choices(self._sizes, self._weights)[0]
         person = draw_person(random, number, self._tag, size)
         ticket_types = tuple(self._draw_ticket_type() for _ in range(size))

@@ -50,9 +50,11 @@ class LocalPlatform:
         `run_command`.
         """
         directory = directory.absolute()  # it becomes the working directory of the platform
-        program, environment = program or _VELTRIX, {**shipped_environment(directory), **(environment or {})}
+        program = program or _VELTRIX
+        environment = {**shipped_environment(directory), **(environment or {})}
         directory.mkdir(parents=True, exist_ok=True)
-        data, log = directory / "data", directory / "serve.log"
+        data = directory / "data"
+        log = directory / "serve.log"
         began_s = time.monotonic()
         with log.open("ab") as output:
             log_start = output.tell()

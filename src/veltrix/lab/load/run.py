@@ -137,7 +137,8 @@ class Runner:
 
     def _tick(self) -> None:
         """Start the scripts whose scheduled time has come, and schedule the next call."""
-        schedule, now_ns = self._schedule, time.monotonic_ns()
+        schedule = self._schedule
+        now_ns = time.monotonic_ns()
         assert schedule is not None
         for _ in range(_BATCH_SIZE):
             if not schedule:
@@ -320,7 +321,8 @@ class Runner:
 
     async def _reopen(self, target: Target | None, *, spare: bool) -> None:
         """Connect to the same URL, or else to the others in turn."""
-        pause_s, deadline_ns = _REOPEN_PAUSE_S, time.monotonic_ns() + self._reopen_ns
+        pause_s = _REOPEN_PAUSE_S
+        deadline_ns = time.monotonic_ns() + self._reopen_ns
         target_index = self._targets.index(target) if target in self._targets else 0
         while True:
             connection = Connection(self._on_response, self._on_connection_lost)
@@ -407,7 +409,9 @@ def attempts_of(scripts: list[Script]) -> tuple[Attempt, ...]:
 
 
 def _attempt(number: int, request: Request) -> Attempt:
-    outcome, answer, detail = Outcome.RESET, None, ""
+    outcome = Outcome.RESET
+    answer = None
+    detail = ""
     if request.timed_out:
         outcome = Outcome.TIMED_OUT
     elif request.status:

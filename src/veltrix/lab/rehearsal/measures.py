@@ -73,7 +73,8 @@ def longest_stall(pairs: Iterable[RequestTimes], from_s: float, until_s: float) 
         oldest_waiting_s[index] = oldest_s
     longest_s = 0.0
     for index in range(1, len(answered_and_sent)):
-        previous_response_s, response_s = answered_and_sent[index - 1][0], answered_and_sent[index][0]
+        previous_response_s = answered_and_sent[index - 1][0]
+        response_s = answered_and_sent[index][0]
         if response_s <= from_s or previous_response_s >= until_s:
             continue
         longest_s = max(longest_s, response_s - max(previous_response_s, from_s, oldest_waiting_s[index]))
@@ -141,7 +142,8 @@ class OffsetWatcher:
             for sample in samples
             if partition in sample.offsets
         )
-        times_s, furthest = [], -1
+        times_s = []
+        furthest = -1
         for at_s, offset in positions:
             if offset > furthest:
                 furthest = offset

@@ -101,7 +101,8 @@ async def rehearse(
         report_status("setting the scene")
         await asyncio.to_thread(fault.prepare, context)
         await _wait_until_ready(cluster)
-    fault, buyers = replace(fault, duration_s=fault.duration_s * rehearsal.fault_duration_factor), None
+    fault = replace(fault, duration_s=fault.duration_s * rehearsal.fault_duration_factor)
+    buyers = None
     try:
         if fault.with_buyers:
             report_status("selling the first tickets")
@@ -182,7 +183,8 @@ async def _rehearse_under_load(
 
 
 def _load_options(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[LoadOptions]:
-    cluster, fault_duration_s = stage.cluster, fault.duration_s
+    cluster = stage.cluster
+    fault_duration_s = fault.duration_s
     urls = [f"http://{node.endpoint('http')}" for node in cluster.plan.nodes_of(Kind.REGISTRATION)]
     mail_directories = tuple({cluster.directory / "spool"})
     rate_per_s = rehearsal.rate_per_s / rehearsal.events

@@ -383,7 +383,8 @@ class Cluster:
         )
 
     async def _notification(self, host: Host) -> NotificationService:
-        engines, notices = self.engines, SimNotices(self.engines)
+        engines = self.engines
+        notices = SimNotices(self.engines)
         router = self.mail_provider and MailRouter(self.mail_provider, self.mail_provider, notices)
         return NotificationService(
             notices=notices,

@@ -116,7 +116,8 @@ class Attendees:
         """Perform one random action on a recent registration."""
         if not self._recent_registrations:
             return
-        response, roll = random.choice(self._recent_registrations).answer, random.random()
+        response = random.choice(self._recent_registrations).answer
+        roll = random.random()
         link, registration = response["link"], response["registration"]
         items = registration["seats"]
         tickets = [item for item in items if "addon_to" not in item]

@@ -164,7 +164,8 @@ class Elections:
             self._notify(claim, resource)
 
     def _notify(self, claim: Claim, resource: str) -> None:
-        behaviour, random = self.behaviour, self.network.random
+        behaviour = self.behaviour
+        random = self.network.random
         if behaviour.compacted and random.random() < behaviour.compacted:
             return
         late_s = random.expovariate(1 / behaviour.late_s) if behaviour.late_s else 0.0

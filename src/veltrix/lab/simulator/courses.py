@@ -138,9 +138,11 @@ class Courses:
 
     async def visit(self, random: LightRandom) -> None:
         """Perform one random action as a member of the public, an invitee or the organizer."""
-        event, roll = random.choice(self._events), random.random()
+        event = random.choice(self._events)
+        roll = random.random()
         if roll < 0.4:
-            mailbox, orders = random.randrange(MAILBOXES), range(random.choice([1, 1, 3]))
+            mailbox = random.randrange(MAILBOXES)
+            orders = range(random.choice([1, 1, 3]))
             emails = [f"pupil{mailbox}+{next(self._numbers)}@example.org" for _ in orders]
             choices = self._random_payment_method(random)
             await asyncio.gather(*(self._register(random, event, email, choices) for email in emails))
@@ -220,7 +222,8 @@ class Courses:
         if random.random() < 0.5:
             await self._post(random, f"{path}/move", _day_times(random.choice([30, 62, 300])), self._headers)
             return
-        body, concurrent_requests = {"refund": random.random() < 0.8}, range(random.choice([1, 2]))
+        body = {"refund": random.random() < 0.8}
+        concurrent_requests = range(random.choice([1, 2]))
         await asyncio.gather(
             *(self._post(random, f"{path}/cancel", body, self._headers) for _ in concurrent_requests)
         )

@@ -66,11 +66,10 @@ def _organizer_requests(
     random: LightRandom, event: str, entry: Any, number: int
 ) -> list[tuple[str, str, Any]]:
     """Return the (method, path, body) of the requests that an organizer could make during a draw."""
-    event_path, order_path = f"/v1/events/{event}", f"/v1/registrations/{entry['id']}"
-    ticket_number, ticket_type = (
-        {"seat": entry["seats"][0]["number"]},
-        {"category": random.choice(TICKET_TYPES)},
-    )
+    event_path = f"/v1/events/{event}"
+    order_path = f"/v1/registrations/{entry['id']}"
+    ticket_number = {"seat": entry["seats"][0]["number"]}
+    ticket_type = {"category": random.choice(TICKET_TYPES)}
     friend = {"contact": {"name": "Flo", "email": f"friend{number}@example.org"}}
     status_action = "cancel" if random.random() < 0.05 else random.choice(["open", "open", "close"])
     without_body = (
@@ -105,7 +104,8 @@ def _organizer_requests(
 
 async def download(cluster: Cluster, event: str, file: str) -> str:
     """Download a published file of a draw. Return "" if it is not served."""
-    random, path = cluster.chance.dice(f"{file} of {event}"), f"/v1/events/{event}/draw/{file}"
+    random = cluster.chance.dice(f"{file} of {event}")
+    path = f"/v1/events/{event}/draw/{file}"
     for _ in range(DOWNLOAD_ATTEMPTS):
         if content := await ask_until_answered(cluster, random, BUYER, "GET", path, None, {}):
             return str(content)
@@ -161,8 +161,10 @@ class Draws:
 
     async def visit(self, random: LightRandom) -> None:
         """Perform one random action as an entrant, a reader of the published draw, or the organizer."""
-        event, roll = random.choice(list(self._entries)), random.random()
-        path, entries = f"/v1/events/{event}", self._entries[event]
+        event = random.choice(list(self._entries))
+        roll = random.random()
+        path = f"/v1/events/{event}"
+        entries = self._entries[event]
         if random.random() < 0.2:
             await self._send_organizer_request(random, event)
             return

@@ -339,7 +339,8 @@ class SimLedger:
     async def _write(self, operation: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Write to the primary, injecting the failures and delays that the ledger's `behaviour` specifies."""
         self._check_open()
-        behaviour, ledger = self._ledger.behaviour, self._ledger
+        behaviour = self._ledger.behaviour
+        ledger = self._ledger
         if behaviour.exhausted and self._random.random() < behaviour.exhausted:
             await asyncio.sleep(0.2)
             raise Unavailable("no connection to the ledger is free")
@@ -426,7 +427,8 @@ class SimNotices(_Store):
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
     ) -> list[ClaimedNotice]:
         """Claim due notices."""
-        requested_s, host = self._network.loop.time(), self._network.loop.current_process().host
+        requested_s = self._network.loop.time()
+        host = self._network.loop.current_process().host
         claimed: list[ClaimedNotice] = await self._call("claim", now_ms, limit, lease_ms, allowed)
         for claim in claimed:
             ends_s = requested_s + lease_ms / 1000

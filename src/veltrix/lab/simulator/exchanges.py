@@ -103,7 +103,8 @@ class Recorder:
         headers: dict[str, str],
         patience_s: float,
     ) -> SimResponse | None:
-        number, loop = len(self.exchanges), self._cluster.loop
+        number = len(self.exchanges)
+        loop = self._cluster.loop
         key = headers.get("idempotency-key", f"{NO_KEY_PREFIX} {number}")
         public = "authorization" not in headers and "idempotency-key" in headers
         process = f"{host.name}.{host.start_count}"
@@ -238,7 +239,9 @@ def _gives_up(exchange: Exchange) -> bool:
 
 
 def _attempt(exchange: Exchange, kind: Kind, body: Any, *, retried: bool) -> Attempt:
-    outcome, answer, detail = Outcome.TIMED_OUT, None, ""
+    outcome = Outcome.TIMED_OUT
+    answer = None
+    detail = ""
     if exchange.status is not None:
         outcome, answer, detail = read_value(exchange.status, exchange.answer)
     contact = body["contact"]

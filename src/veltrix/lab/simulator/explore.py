@@ -183,7 +183,8 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
         conference = "conference" in features_of(seed)
         if conference:
             lowered_limits.setdefault("PAYMENT_DAY_S", 5)  # otherwise no hold would expire during the run
-        strikes, visits = nemesis.generate_strikes(seconds), generate_visits(seed, seconds)
+        strikes = nemesis.generate_strikes(seconds)
+        visits = generate_visits(seed, seconds)
         if "draws" in features_of(seed):
             random = cluster.chance.stream("bounds for draws")
             lowered_limits |= {name: random.choice(values) for name, values in LOWERED_DRAW_LIMITS.items()}
@@ -210,7 +211,8 @@ def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], 
     plan = result.plan = planned(cluster, nemesis)
     nemesis.planned = plan.strikes
     set_sites(cluster.buggify, plan)
-    recorder, observer = Recorder(cluster), EngineObserver(cluster)
+    recorder = Recorder(cluster)
+    observer = EngineObserver(cluster)
     timeline = Timeline(loop, nemesis.fault_log, recorder.exchanges)
     loop.environment.append(lambda: override_limits(dict(plan.bounds)))
     with timeline.listening(cluster.defects, tracing=tracing):

@@ -273,8 +273,12 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         Time advances to the next timer when all processes are idle. If only one timer is due, it runs without
         being queued.
         """
-        random, processes, timers, finished = self._random.random, self._runnable, self.timers.heap, done.done
-        pop, step_limit = heapq.heappop, self.steps + STEPS_PER_INSTANT_MAX
+        random = self._random.random
+        processes = self._runnable
+        timers = self.timers.heap
+        finished = done.done
+        pop = heapq.heappop
+        step_limit = self.steps + STEPS_PER_INSTANT_MAX
         while not finished():
             if processes:
                 process = processes[0] if len(processes) == 1 else processes[int(random() * len(processes))]

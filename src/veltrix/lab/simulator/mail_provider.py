@@ -43,10 +43,8 @@ class MailProvider:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._dice = dice = cluster.chance.dice("mail provider")
-        self._quota, self._over_quota_response = (
-            dice.choice(_QUOTAS_PER_MINUTE),
-            dice.choice(_OVER_QUOTA_RESPONSES),
-        )
+        self._quota = dice.choice(_QUOTAS_PER_MINUTE)
+        self._over_quota_response = dice.choice(_OVER_QUOTA_RESPONSES)
         self._budget = dice.choice((UNLIMITED, UNLIMITED, MailBudget(per_minute=self._quota)))
         self._outage_start_s = dice.uniform(0, _OUTAGE_MAX_S)
         self._outage_end_s = self._outage_start_s + dice.uniform(0, _OUTAGE_MAX_S)
@@ -60,7 +58,8 @@ class MailProvider:
         return MailAccount("mail.example", 465, MailSecurity.TLS, "", "", "acme@example.org", self._budget)
 
     async def send(self, account: MailAccount, mail: Mail) -> Attempt:
-        cluster, loop = self._cluster, self._cluster.loop
+        cluster = self._cluster
+        loop = self._cluster.loop
         now_s = loop.time()
         if self._outage_start_s <= now_s < self._outage_end_s:
             return Attempt(SendOutcome.NOT_SENT, "connection refused", is_server_unavailable=True)
@@ -82,7 +81,8 @@ class MailProvider:
         self._quota, self._budget = 0, UNLIMITED
 
     async def _bounce(self, mail: Mail, status: bytes) -> None:
-        cluster, engines = self._cluster, self._cluster.engines
+        cluster = self._cluster
+        engines = self._cluster.engines
         await asyncio.sleep(self._dice.uniform(0, _BOUNCE_DELAY_MAX_S))
         handler = BounceHandler(
             cluster.notification_settings,

@@ -109,9 +109,12 @@ class EngineObserver:
 
         Rows are immutable, so `is` detects changes.
         """
-        tables, heads = self._ledger._tables, self._heads
+        tables = self._ledger._tables
+        heads = self._heads
         for number, partition in tables.partitions.items():
-            head, decision_count, fact_count = partition.head, len(partition.decisions), len(partition.facts)
+            head = partition.head
+            decision_count = len(partition.decisions)
+            fact_count = len(partition.facts)
             last_checked = heads.get(number)
             if (
                 last_checked is None
@@ -187,10 +190,8 @@ class EngineObserver:
         """Check published facts, and track the sequence number up to which the topic has no gaps."""
         for fact in batch.facts[-1:]:
             self.report(self._monitor.check_publication(batch.partition, fact.seq))
-        out_of_order, contiguous_seq = (
-            self._out_of_order[batch.partition],
-            self._published_seqs.get(batch.partition, 0),
-        )
+        out_of_order = self._out_of_order[batch.partition]
+        contiguous_seq = self._published_seqs.get(batch.partition, 0)
         out_of_order.update(fact.seq for fact in batch.facts)
         while contiguous_seq + 1 in out_of_order:
             contiguous_seq += 1

@@ -58,7 +58,8 @@ async def create_pass_holders(dice: LightRandom, ask: OrganizerAsk, headers: dic
     series, dates = await publish_series(ask, headers, occurrence_spec("course", capacity=3, price_minor=0))
     offer = {"visits": 2, "months": 60, "price": FREE}
     sale = await ask("POST", f"/v1/series/{series}/cards", offer, headers)
-    path, passes = f"/v1/events/{sale['event']}/registrations", []
+    path = f"/v1/events/{sale['event']}/registrations"
+    passes = []
     for number in range(PASS_COUNT):
         contact = {"name": "Cleo", "email": f"cleo{number}@example.org"}
         response = await ask("POST", path, {"contact": contact, "seats": [{"category": "visits-2"}]}, headers)

@@ -203,7 +203,8 @@ class SimulatedProvider(WithoutBalance):
         page = self.pages[page_id]
         common_fields = page.opening.currency, 0, page.opening.id
         if page.state is ProviderPaymentState.PAID:
-            fee_minor, amount_minor = page.fee_minor or 0, page.opening.amount_minor
+            fee_minor = page.fee_minor or 0
+            amount_minor = page.opening.amount_minor
             yield Movement(page_id, MovementKind.PAYMENT, amount_minor, fee_minor, *common_fields)
         if page.refunded_minor:
             yield Movement(f"{page_id}-back", MovementKind.REFUND, -page.refunded_minor, 0, *common_fields)

@@ -115,7 +115,9 @@ class PlannedNemesis(Nemesis):
 
     def generate_strikes(self, seconds: float) -> tuple[Strike, ...]:
         """Generate the random schedule of faults for a run of this length."""
-        random, names, weights = self._random, list(self.weights), list(self.weights.values())
+        random = self._random
+        names = list(self.weights)
+        weights = list(self.weights.values())
         strikes: list[Strike] = []
         pause_s = MEAN_PAUSE_S * random.choice(PAUSE_FACTORS)
         at_s = random.expovariate(1 / pause_s)

@@ -127,7 +127,8 @@ class Shop:
         The checks catch up on missed changes of bookings, and settle events that were cancelled before an
         upgrade.
         """
-        documents, until_ms = self.stored_documents, now_ms + limits.DAY_MS
+        documents = self.stored_documents
+        until_ms = now_ms + limits.DAY_MS
         due = [
             document
             for kind in ("booking", "event_settlement")
@@ -231,7 +232,8 @@ class Buyers:
         for _ in range(random.choice(WEBHOOK_COUNTS)):
             await asyncio.sleep(random.expovariate(1.0))
             await self._request(random, "/payment-notices/stripe/acme", payment["id"])
-        roll, registration_id = random.random(), order["registration"]["id"]
+        roll = random.random()
+        registration_id = order["registration"]["id"]
         if roll < REFUND_SHARE:
             await self._refund(random, registration_id, payment)
         elif roll < REFUND_SHARE + CANCEL_TICKET_SHARE:
@@ -270,10 +272,8 @@ class Buyers:
             await self._request(random, "/payment-notices/stripe/acme", payment["id"])
             if wants_invoice and random.random() < 2 * CANCEL_TICKET_SHARE:
                 await asyncio.sleep(random.expovariate(1 / PAYMENT_PAGE_S))
-                link, action = (
-                    random.choice(booking["dates"])["link"],
-                    random.choice(["cancel", "dates/cancel"]),
-                )
+                link = random.choice(booking["dates"])["link"]
+                action = random.choice(["cancel", "dates/cancel"])
                 await self._request(random, f"/v1/registrations/{link}/{action}", {})
 
     async def _rebook(self, random: LightRandom) -> None:

@@ -78,7 +78,9 @@ class Shrinker:
                 remaining = (*entries[:start], *entries[start + chunk_size :])
                 candidate = _with_entries(plan, name, remaining)
                 if self._still_fails(candidate):
-                    plan, entries, chunk_count = candidate, remaining, max(2, chunk_count - 1)
+                    plan = candidate
+                    entries = remaining
+                    chunk_count = max(2, chunk_count - 1)
                     break
             else:
                 if chunk_size == 1:

@@ -88,7 +88,8 @@ class SimReplies:
 
     def send(self, reply_to: str, replies: Sequence[Reply]) -> None:
         """Send replies; they may be lost."""
-        topic, listener = self._topic, self._topic.listeners.get(reply_to)
+        topic = self._topic
+        listener = self._topic.listeners.get(reply_to)
         if listener is None or not topic.server.up:
             return
         if (topic.network.loop.current_process().host, topic.server.name) in topic.network.cuts:

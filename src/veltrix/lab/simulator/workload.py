@@ -189,7 +189,8 @@ class Workload:
 
     async def _import(self) -> None:
         """Import a list of people."""
-        event, random = self._random_event(), self.random
+        event = self._random_event()
+        random = self.random
         people = [self._person(event) for _ in range(random.choice(IMPORT_SIZES))]
         self._counter += 1
         request = ClientRequest(
@@ -201,7 +202,9 @@ class Workload:
     def _person(self, event: str) -> dict[str, Any]:
         """Return a new person's request body."""
         self._counter += 1
-        number, random, ticket_types = self._counter, self.random, self.ticket_types[event]
+        number = self._counter
+        random = self.random
+        ticket_types = self.ticket_types[event]
         size = random.choice([1, 1, 1, 2, 4])
         tickets: list[dict[str, Any]] = [{"category": random.choice(ticket_types)} for _ in range(size)]
         for index, ticket in enumerate(tickets[1:] if self.with_guests else (), start=1):
@@ -250,16 +253,21 @@ class Workload:
 
     async def _ask_until_decided(self, request: ClientRequest, max_attempts: int) -> None:
         """Retry a request with its idempotency key until it is decided, or `max_attempts` are used up."""
-        hosts, random = self._hosts(), self.random
+        hosts = self._hosts()
+        random = self.random
         first_host = random.randrange(len(hosts))
         for number in range(first_host, first_host + max_attempts):
             host = hosts[number % len(hosts)]  # each retry goes to the next host
-            path, body = f"/v1/events/{request.event}/registrations", request.body
-            headers, timeout_s = {"idempotency-key": request.key, "prefer": "wait=3"}, REQUEST_TIMEOUT_S
+            path = f"/v1/events/{request.event}/registrations"
+            body = request.body
+            headers = {"idempotency-key": request.key, "prefer": "wait=3"}
+            timeout_s = REQUEST_TIMEOUT_S
             if request.kind == "cancel":
-                path, body = f"/v1/registrations/{request.body['link']}/cancel", {}
+                path = f"/v1/registrations/{request.body['link']}/cancel"
+                body = {}
             elif request.kind == "import":
-                path, timeout_s = f"/v1/events/{request.event}/imports", IMPORT_TIMEOUT_S
+                path = f"/v1/events/{request.event}/imports"
+                timeout_s = IMPORT_TIMEOUT_S
                 headers = {**self.headers, "idempotency-key": request.key, "content-type": NDJSON}
             client = f"client {random.randrange(50)}"
             response = await self.cluster.request(client, host, "POST", path, body, headers, timeout_s)
@@ -438,7 +446,8 @@ class TicketScanners:
         if random.random() < OFFLINE_SHARE:
             body["scanned_at"] = rfc3339(SIMULATION_START_MS + round(self._cluster.loop.time() * 1000))
             await asyncio.sleep(random.expovariate(1 / OFFLINE_S))
-        door, path = f"door {random.randrange(4)}", f"/v1/events/{event}/check-ins"
+        door = f"door {random.randrange(4)}"
+        path = f"/v1/events/{event}/check-ins"
         headers = {**self._headers, "prefer": "wait=3", "idempotency-key": scan}
         await ask_until_answered(self._cluster, random, door, "POST", path, body, headers)
 
@@ -466,8 +475,10 @@ class ChangingRegistrants:
         if not self._recent:
             return
         order = random.choice(self._recent).answer
-        link, tickets = order["link"], order["registration"]["seats"]
-        ticket, roll = random.choice(tickets), random.random()
+        link = order["link"]
+        tickets = order["registration"]["seats"]
+        ticket = random.choice(tickets)
+        roll = random.random()
         if roll < 0.5:
             await self._move(random, link, ticket)
         elif roll < 0.7 and len(tickets) > 1:

@@ -81,10 +81,8 @@ class Invite:
         before = _calendar_header(method) + before
         # Encode whole base64 lines of the common prefix once. The remainder is encoded per recipient.
         full_lines_size = len(before) // BASE64_LINE_BYTES * BASE64_LINE_BYTES
-        self._encoded_prefix, self._unencoded_tail = (
-            base64_lines(before[:full_lines_size]),
-            before[full_lines_size:],
-        )
+        self._encoded_prefix = base64_lines(before[:full_lines_size])
+        self._unencoded_tail = before[full_lines_size:]
 
     def files(self, entry: Entry) -> list[CalendarFile]:
         """Return the recipient's calendar file, as a list of one."""
@@ -111,7 +109,8 @@ class DayInvites:
         join_url: str,
     ) -> None:
         self._days = [(day, replace(event, spec=event.spec.on_day(day))) for day in days]
-        self._cancelled, self._join_url = method == CANCEL, join_url
+        self._cancelled = method == CANCEL
+        self._join_url = join_url
         self._locale, self._organizer, self._base_url = locale, organizer, base_url
 
     def files(self, entry: Entry) -> list[CalendarFile]:

@@ -66,7 +66,8 @@ class MailSender:
 
         Mails that are in the wrong queue, because an account was added or removed, are rerouted and requeued.
         """
-        notices, router = [claim.notice for claim in claimed], self.stores.router
+        notices = [claim.notice for claim in claimed]
+        router = self.stores.router
         accounts = await router.accounts_for(notices) if router else [None for _ in notices]
         correctly_routed, organizers_to_reroute = list[ClaimedNotice](), list[str]()
         for claim, account in zip(claimed, accounts, strict=True):

@@ -280,7 +280,9 @@ class PreparedTemplate:
         self._headers = common_headers(self._text.subject, self._text_language)
 
     def _invite(self, variant: Variant, sender: SenderIdentity) -> Invite | DayInvites | None:
-        event, organizer, base_url = self._event, (sender.name, sender.address), sender.base_url
+        event = self._event
+        organizer = (sender.name, sender.address)
+        base_url = sender.base_url
         method = self.calendar_method
         if method is None or variant.span:
             return None
@@ -352,7 +354,8 @@ class PreparedTemplate:
         }
 
     def _day_values(self, variant: Variant) -> dict[str, object]:
-        spec, day = self._event.spec, self._day
+        spec = self._event.spec
+        day = self._day
         is_moved = variant.kind is NoticeKind.DAY_MOVED and variant.moved_from
         return {
             "day_date": "" if day is None else self._fmt.day(day.starts_local, spec.time_zone),
@@ -504,14 +507,13 @@ class PreparedTemplate:
             plain["giver"], html["giver"] = encode_plain_and_html(giver, mime.isolate_right_to_left(giver))
         deadline = self._deadline(personal.deadline_ms) if personal.deadline_ms else ""
         plain["deadline"], html["deadline"] = encode_plain_and_html(deadline, deadline.replace(NO_BREAK, " "))
-        headers, subject = self._headers, self._text.subject
+        headers = self._headers
+        subject = self._text.subject
         # The subject still contains a blank, for the recipient's amount.
         if mime.BLANK_START in subject:
             headers = common_headers(mime.fill_blanks(subject, {"amount": amount}), self._text_language)
-        to, unsubscribe = (
-            mime.mailbox(name, personal.email),
-            personal.unsubscribe if self._can_unsubscribe else "",
-        )
+        to = mime.mailbox(name, personal.email)
+        unsubscribe = personal.unsubscribe if self._can_unsubscribe else ""
         return compose(
             personal_headers(self._sender, to, personal.notice, personal.created_ms, unsubscribe) + headers,
             self._text.text.fill(plain),
@@ -529,7 +531,9 @@ class PreparedTemplate:
         return [*map(calendar_part, calendars), *(pdf_part(file) for file in personal.files if file.content)]
 
     def _slot_files(self, schedule: Sequence[ScheduleEntry], entry: Entry) -> list[CalendarFile]:
-        event, sender, cancels_all = self._event, self._sender, self.calendar_method == CANCEL
+        event = self._event
+        sender = self._sender
+        cancels_all = self.calendar_method == CANCEL
         entries = [
             CalendarEntry(
                 replace(event, spec=spec), uid, entry.sequence, cancelled or cancels_all, self._join_url
@@ -585,7 +589,9 @@ class PreparedTemplate:
         self, above: Lines, below: Lines, personal: PersonalValues, pictures: list[str]
     ) -> None:
         """Add the lines that the built-in text shows above and below its button."""
-        layout, balance, tickets = self.layout, personal.balance, personal.tickets
+        layout = self.layout
+        balance = personal.balance
+        tickets = personal.tickets
         if balance is not None and balance.hides_prices:
             tickets = [ticket.without_prices() for ticket in tickets]
         if balance is not None:

@@ -172,7 +172,8 @@ class TemplatePreviews:
 
         It has the same variables as the mail.
         """
-        locale, join_url = locale_of(event, draft.locale), join_url_for(event, registration, seat)
+        locale = locale_of(event, draft.locale)
+        join_url = join_url_for(event, registration, seat)
         variant = Variant(
             NoticeKind.MESSAGE,
             registration.status,
@@ -268,7 +269,8 @@ class TemplatePreviews:
         details = Details(
             by_transfer=method is PaymentMethod.TRANSFER, by_online=method is PaymentMethod.ONLINE
         )
-        locale, join_url = locale_of(event, notice.locale), join_url_for(event, order)
+        locale = locale_of(event, notice.locale)
+        join_url = join_url_for(event, order)
         variant = Variant(
             notice.kind,
             status_of(notice.kind),
@@ -304,7 +306,8 @@ class TemplatePreviews:
         sender = self.sender.with_branding(letter.branding, letter.sender)
         headers = personal_headers(sender, address, identity, created_ms, letter.unsubscribe)
         headers += common_headers(letter.subject, letter.language)
-        organizer, attendee = (sender.name, sender.address), (letter.name, address)
+        organizer = (sender.name, sender.address)
+        attendee = (letter.name, address)
         files = calendar_files(
             letter.calendar,
             letter.language,

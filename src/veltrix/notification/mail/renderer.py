@@ -204,7 +204,8 @@ class Renderer:
             return None  # a custom text would not explain this case
         if variant.status is RegistrationStatus.ENTERED and not variant.kind.spec.for_entrants:
             return None
-        default, kind = event.spec.title.default, variant.kind
+        default = event.spec.title.default
+        kind = variant.kind
         if kind is not NoticeKind.MESSAGE:
             custom = self.custom_texts.find(event.organizer, kind, locale, default)
             has_note = any(change.note for change in variant.changes(event))
@@ -216,7 +217,8 @@ class Renderer:
 
     def _main_url(self, data: NoticeData, ticket: Ticket | None, template: PreparedTemplate) -> str:
         """Return the URL of the mail's main button, or an empty string if there is no button."""
-        url_prefix, registration = f"{self.sender.base_url}/r/", data.registration
+        url_prefix = f"{self.sender.base_url}/r/"
+        registration = data.registration
         if data.rebooked_buyer is not None:
             return url_prefix + buyer_link(self.signer, data.rebooked_buyer)
         if _asks_to_confirm_order(data) or data.notice.kind == NoticeKind.UNVERIFIED:
@@ -335,7 +337,8 @@ class Renderer:
 
     def _calendar_entry(self, data: NoticeData, ticket_number: int | None, recipient: str) -> Entry:
         # Adding the skipped ticket numbers keeps the sequence rising after a restore; see `calendar.py`.
-        uid, sequence = data.registration.id, data.seq + data.skipped_ticket_numbers
+        uid = data.registration.id
+        sequence = data.seq + data.skipped_ticket_numbers
         if ticket_number is not None:
             uid = f"{uid}-{ticket_number}"  # not the contact's entry: both may be in one calendar
         else:
@@ -349,7 +352,8 @@ def _missing_files(
     """Return the request to upload missing files, for mails that deliver or reserve tickets; otherwise
     empty.
     """
-    registration, layout = data.registration, template.layout
+    registration = data.registration
+    layout = template.layout
     if not (template.has_link and (layout.codes or layout.deadline) and registration.status in SEATED):
         return ""
     personal_data = PersonalData(data.person, data.payload.form_version)
@@ -431,7 +435,8 @@ def _variant(
 
 def _with_day(variant: Variant, data: NoticeData) -> Variant:
     """Add the day of a multi-day event that the notice is about, if any, to the variant."""
-    fact, spec = data.fact, data.event.spec
+    fact = data.fact
+    spec = data.event.spec
     day = day_of(fact, spec)
     if day is None:
         return variant
@@ -459,7 +464,8 @@ def _schedule(data: NoticeData, day: str, ticket_numbers: Sequence[int]) -> list
 
 
 def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[ScheduleEntry]) -> Variant:
-    spec, span = as_scheduled(data.event.spec, schedule), slots_span(schedule)
+    spec = as_scheduled(data.event.spec, schedule)
+    span = slots_span(schedule)
     event_after_move = data.fact.event_after if variant.kind in _MOVE_NOTICES else None
     if not variant.day and has_only_cancelled_days(spec):
         span = Day("", spec.starts_local, spec.ends_local)
@@ -479,7 +485,8 @@ def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedu
 
 def _has_lost_last_slot(data: NoticeData) -> bool:
     """Return whether the cancelled slot has left its ticket without a required slot."""
-    tickets, stranded = data.registration.seats, stranded_tickets(data.event.spec, data.registration)
+    tickets = data.registration.seats
+    stranded = stranded_tickets(data.event.spec, data.registration)
     return any(
         ticket.addon and ticket.addon.ticket in stranded
         for ticket in tickets
@@ -491,7 +498,9 @@ def _with_moved_slots(variant: Variant, data: NoticeData, lines: Sequence[Ticket
     if variant.kind is not NoticeKind.SLOT_MOVED:
         return variant
     ticket_numbers = {line.number for line in lines}
-    spec, registration, moved_rows = data.event.spec, data.registration, only_moved_rows(data.fact)
+    spec = data.event.spec
+    registration = data.registration
+    moved_rows = only_moved_rows(data.fact)
     moved_tickets = [
         ticket
         for ticket in sorted_by_slot(spec, registration.active_tickets())
@@ -521,7 +530,8 @@ def _changed_slot(data: NoticeData, kind: NoticeKind) -> list[ScheduleEntry]:
 
 def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
     """Return whether the organizer added the registration, and the amount due can be paid online."""
-    terms, tickets = data.event.spec.payment, data.registration.seats
+    terms = data.event.spec.payment
+    tickets = data.registration.seats
     is_due = balance.statement.due_minor > 0 and tickets[0].arranged is not UNSET
     return is_due and terms is not None and terms.online is not None
 
@@ -592,12 +602,14 @@ def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
     payment = data.registration.payment
     if payment is UNSET:
         return Details()
-    by_online, by_transfer = payment.method is PaymentMethod.ONLINE, payment.method is PaymentMethod.TRANSFER
+    by_online = payment.method is PaymentMethod.ONLINE
+    by_transfer = payment.method is PaymentMethod.TRANSFER
     if kind in (NoticeKind.REFUNDED, NoticeKind.REFUND_FAILED):
         status = RefundStatus.SENT if kind is NoticeKind.REFUNDED else RefundStatus.FAILED
         refunds = statement_of(data.event, data.registration).refunds
         if sources := [refund.source for refund in refunds if refund.status is status]:
-            by_online, by_transfer = sources[-1] is MoneySource.PROVIDER, sources[-1] is MoneySource.TRANSFER
+            by_online = sources[-1] is MoneySource.PROVIDER
+            by_transfer = sources[-1] is MoneySource.TRANSFER
     elif kind is NoticeKind.DAY_CANCELLED:
         by_online = any(line.automatic_minor for line in statement_of(data.event, data.registration).payments)
     return Details(by_transfer=by_transfer, by_online=by_online, is_test_mode=data.registration.is_test_mode)
@@ -605,11 +617,13 @@ def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
 
 def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine, ...]:
     """Return lines for a ticket's active add-ons, and for add-ons just cancelled, expired or sold out."""
-    registration, spec = data.registration, data.event.spec
+    registration = data.registration
+    spec = data.event.spec
     lines: list[AddOnLine] = []
     reminder_day = day_of(data.fact, spec) if kind is NoticeKind.REMINDER else None
     for item in sorted_by_slot(spec, registration.seats):
-        addon, slot = item.addon, find_slot(spec, item.slot)
+        addon = item.addon
+        slot = find_slot(spec, item.slot)
         if reminder_day and slot and slot.row.day != reminder_day.key:
             continue
         if addon is UNSET or addon.ticket != ticket_number or item.is_of_former_holder:
@@ -643,7 +657,8 @@ def _undiscounted_price_minor(ticket: Ticket, spec: EventSpec) -> int:
     """Return a ticket's price before its discount code, or 0 if there was no discount."""
     if ticket.code is UNSET:
         return 0
-    code, ticket_type = find_code(spec, ticket.code), spec.ticket_type(ticket.category)
+    code = find_code(spec, ticket.code)
+    ticket_type = spec.ticket_type(ticket.category)
     if code is None or code.discount is None or ticket_type is None:
         return 0
     full_minor = ticket_type.price_minor

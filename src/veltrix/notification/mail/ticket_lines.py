@@ -208,7 +208,8 @@ def balance_of(
 
     Such a buyer pays with their own reference, which is on their invoice, and not at the door.
     """
-    payment, registrations = registration.payment, [(event, registration)]
+    payment = registration.payment
+    registrations = [(event, registration)]
     if not payment:
         return None
     statement = (
@@ -338,7 +339,8 @@ class TicketLines:
                 if len(self._sums) >= _ROWS_MAX:
                     self._sums.clear()
                 line = self._sums[label, minor, currency] = Lines()
-                plain, template = Lines(), self._texts.total(self._language, label)
+                plain = Lines()
+                template = self._texts.total(self._language, label)
                 plain.add(template, total=self._fmt.money(minor, currency, column=self._itemized))
                 line.add(template, total=self._fmt.money(minor, currency, column=True))
                 line.text[:] = plain.text
@@ -361,7 +363,9 @@ class TicketLines:
 
     def add_payment(self, lines: Lines, balance: Balance, notice: str, pictures: list[str]) -> None:
         """Add the payment instructions and the notes about refunds."""
-        statement, terms, wording_keys = balance.statement, self._event.spec.payment, []
+        statement = balance.statement
+        terms = self._event.spec.payment
+        wording_keys = []
         if balance.pays_together:
             wording_keys += ["pay_at_door", "due_for_all"] if balance.at_door else ["due_for_all"]
         elif statement.undecided_minor and not balance.hides_refunds:
@@ -437,7 +441,8 @@ class TicketLines:
                 "coded": bool(code),
             }
             self._transfers[variant] = self._texts.transfer(self._language, values)
-        picture, deadline_ms = f"payment.{notice}@{self._domain}", balance.deadline_ms
+        picture = f"payment.{notice}@{self._domain}"
+        deadline_ms = balance.deadline_ms
         if code:
             pictures.append(_inline_image_part("payment", picture, qr_code(code).png()))
         lines.add(
@@ -481,10 +486,8 @@ class TicketLines:
         ticket_type = self._event.spec.ticket_type(split_ticket_kind_key(key.ticket_kind)[0])
         priced = self._shows_prices and key.status_label != "given_away"  # its price is in no total
         priced = priced and not (self._paid_by_pass and not key.is_addon)
-        itemized, money = (
-            priced and self._itemized,
-            partial(self._fmt.money, currency=key.currency, column=column),
-        )
+        itemized = priced and self._itemized
+        money = partial(self._fmt.money, currency=key.currency, column=column)
         free = self._fmt.price(0, key.currency).lower() if itemized else ""
         if ticket_type and ticket_type.admits > 1:
             free = ""  # the first ticket has the price of the group

@@ -49,7 +49,8 @@ def _dashboard(board: Board, runbooks: str) -> builder.Dashboard:
     )
     for variable in board.variables:
         dashboard = dashboard.with_variable(_variable(variable))
-    grid, panel_id = Grid(), 0
+    grid = Grid()
+    panel_id = 0
     for row in board.rows:
         panel_id += 1
         dashboard = dashboard.with_row(

@@ -167,7 +167,8 @@ def judge_patroni(config: Config, inspection: Inspection) -> Iterator[Finding]:
 
 
 def _check_patroni_mode(patroni: Patroni) -> Iterator[Finding]:
-    settings, name = patroni.settings, f"of Patroni's {patroni.scope}"
+    settings = patroni.settings
+    name = f"of Patroni's {patroni.scope}"
     mode = str(settings.get("synchronous_mode", False)).lower()
     if mode in ("false", "off"):
         yield danger(
@@ -196,7 +197,8 @@ def _check_patroni_mode(patroni: Patroni) -> Iterator[Finding]:
 
 
 def _check_patroni_timeouts(config: Config, patroni: Patroni) -> Iterator[Finding]:
-    settings, name = patroni.settings, f"of Patroni's {patroni.scope}"
+    settings = patroni.settings
+    name = f"of Patroni's {patroni.scope}"
     ttl_s = float(settings.get("ttl", 30))
     loop_s, retry_s = float(settings.get("loop_wait", 10)), float(settings.get("retry_timeout", 10))
     if loop_s + 2 * retry_s > ttl_s:

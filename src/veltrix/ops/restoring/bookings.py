@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 
 async def recover_bookings(session: RestoreSession) -> None:
     """Recreate the lost records and jobs. The services complete any remaining work after they start."""
-    features, bookings = session.features, defaultdict[tuple[str, str], dict[str, str]](dict)
+    features = session.features
+    bookings = defaultdict[tuple[str, str], dict[str, str]](dict)
     passes, orders_by_visit = list[tuple[str, Registration]](), dict[str, Registration]()
     with suppress(DecryptionError):  # expected after `--new-keys`, and reported separately
         async for event, registration in _registrations(session.foundation.ports.queries):

@@ -169,7 +169,8 @@ def _download_other_databases(litestream: Litestream, staging: Path, step: Step)
     manifest = _manifest(staging)
 
     def fetch(name: str) -> None:
-        target_transaction, available = manifest.transactions[name], litestream.transactions(name)
+        target_transaction = manifest.transactions[name]
+        available = litestream.transactions(name)
         earlier = [number for number in available if number <= target_transaction]
         later = [number for number in reversed(available) if number >= target_transaction]
         if not later:

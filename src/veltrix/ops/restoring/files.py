@@ -34,7 +34,8 @@ from veltrix.ports.errors import Mismatch
 
 async def replace_files(config: Config) -> dict[str, str]:
     """Replace unusable databases, and return the action taken per file. Old files are renamed."""
-    data, actions = DataDirectory.of(config), {}
+    data = DataDirectory.of(config)
+    actions = {}
     # A server is retired once a restored server has replaced it.
     refuse_retired(data)
     data.refuse_unusable()

@@ -47,7 +47,8 @@ def later_erasures(restored_log: Path, latest_log: Path) -> tuple[bytes, ...]:
 def _appended_erasures(restored_log: Path, damaged_log: Path) -> dict[str, bytes]:
     """Read only the erasures whose row ids the restored log lacks, to avoid damaged older database pages."""
     id_ranges_query = "SELECT min(id), max(id) FROM records GROUP BY partition ORDER BY 1"
-    records, previous_id = dict[str, bytes](), -1
+    records = dict[str, bytes]()
+    previous_id = -1
     try:
         for first_id, last_id in [
             *query_file(restored_log, log.KIND, "records", id_ranges_query),
@@ -82,7 +83,8 @@ async def repeat_later_erasures(records: Sequence[bytes], session: RestoreSessio
     """
     from veltrix.server.wiring.personal_data import erasure_operations  # loads all features
 
-    foundation, by_event = session.foundation, defaultdict[str, list[Envelope]](list)
+    foundation = session.foundation
+    by_event = defaultdict[str, list[Envelope]](list)
     operations = erasure_operations(foundation, session.features)
     for envelope in map(decode_command, records):
         by_event[envelope.event].append(envelope)
@@ -101,7 +103,8 @@ async def find_people_to_erase(erasures: Sequence[Envelope], session: RestoreSes
     """Identify the people whose erasures are about to be replayed, while their addresses are readable."""
     from veltrix.server.wiring.personal_data import erasure_operations
 
-    operations, subjects = erasure_operations(session.foundation, session.features), list["DataSubject"]()
+    operations = erasure_operations(session.foundation, session.features)
+    subjects = list["DataSubject"]()
     for event_id in {erasure.event for erasure in erasures}:
         view = await session.foundation.ports.queries.event(event_id)
         if view is None or not await session.foundation.ports.vault.existing([view.event.hash_key]):

@@ -44,7 +44,8 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
     An invoice issued during the restore may duplicate one that the lost server sent, so the mails of its
     partition are held for the operator.
     """
-    foundation, restore = session.foundation, await session.foundation.stores.restores.last()
+    foundation = session.foundation
+    restore = await session.foundation.stores.restores.last()
     assert restore is not None, "take_precautions has saved the restore"
     new_range = invoice_range(restore.restored_ms)
     async for event, order in _orders(foundation.ports.queries):

@@ -35,8 +35,10 @@ async def pause_events(session: RestoreSession, *, all_sales: bool) -> None:
 
     Must run after the comparison with payment providers.
     """
-    foundation, restores = session.foundation, session.foundation.stores.restores
-    queries, restore = foundation.ports.queries, await restores.last()
+    foundation = session.foundation
+    restores = session.foundation.stores.restores
+    queries = foundation.ports.queries
+    restore = await restores.last()
     assert restore is not None, "take_precautions has saved the restore"
     for organizer in await queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
         # Create the console task that tells the organizer which period was lost.

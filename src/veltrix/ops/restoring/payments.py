@@ -57,7 +57,8 @@ _INCOMPLETE_COMPARISON_REMEDY: Final = (
 
 async def take_over_payments(session: RestoreSession) -> None:
     """Compare stored payments with each provider account, for at most `limits.RESTORE_COMPARES_S` seconds."""
-    takeover, store = session.features.payment_takeover, session.foundation.stores.unaccounted
+    takeover = session.features.payment_takeover
+    store = session.foundation.stores.unaccounted
     try:
         await takeover.request()
     except DecryptionError:  # `open_items` reports it
@@ -100,7 +101,8 @@ async def unaccounted_payments(stores: ReadOnlyStores) -> list[OpenItem]:
     payments = payment_records(stores.documents, stores.signer, SystemEntropy())
     for records in await store.unsettled(None):
         item = await describe(stores.queries, stores.vault, payments, records)
-        organizer, details = records[0].document.organizer, msgspec.to_builtins(item)
+        organizer = records[0].document.organizer
+        details = msgspec.to_builtins(item)
         items.append(OpenItem(item.kind, organizer, _format_item(item), _REMEDIES[item.kind], details))
     return items
 

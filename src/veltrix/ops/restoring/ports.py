@@ -46,7 +46,8 @@ async def opened_session(
 
             connection_args = config, "veltrix-restore", REGISTRATION_ROLE, stack
             postgres = await open_postgres(*connection_args)
-            queries, journal = PostgresLedger(postgres), SqlJournal(PostgresTables(postgres))
+            queries = PostgresLedger(postgres)
+            journal = SqlJournal(PostgresTables(postgres))
             vault = PostgresVault(await open_postgres(*connection_args, vault=True))
         else:
             journal = SqlJournal(await JournalFile.open(config.data.directory / "journal.db"))

@@ -92,7 +92,9 @@ async def extend_lost_period(outdated_since_ms: list[int], session: RestoreSessi
 
 async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
     """List events without a new number range, and bank transfers that may be unrecorded or are unmatched."""
-    documents, queries, entropy = stores.documents, stores.queries, SystemEntropy()
+    documents = stores.documents
+    queries = stores.queries
+    entropy = SystemEntropy()
     restores = RestoreStore(documents)
     if (restore := await restores.last()) is None:
         return []
@@ -135,7 +137,8 @@ async def _order_ids(queries: Queries, registration_ids: set[str]) -> set[str]:
 
 def _is_in_period(payment: Record[UnmatchedPayment], from_ms: int, until_ms: int) -> bool:
     """Whether the payment was imported after `from_ms` and arrived before `until_ms`."""
-    created_ms, last_day = payment.document.created_ms, local_day(until_ms, "UTC").isoformat()
+    created_ms = payment.document.created_ms
+    last_day = local_day(until_ms, "UTC").isoformat()
     return from_ms < created_ms and (created_ms < until_ms or "" < payment.value.day <= last_day)
 
 
@@ -181,7 +184,8 @@ def event_item(kind: str, event: Event, message: str, remedy: str, **details: in
 
 async def _save_restore(foundation: Foundation) -> Restore:
     """Store and return the period that may be lost, from the ledger's last decision until now."""
-    ports, now_ms = foundation.ports, foundation.ports.clock.now_ms()
+    ports = foundation.ports
+    now_ms = foundation.ports.clock.now_ms()
     heads = [await ports.queries.head(partition) for partition in range(ports.log.identity.partitions)]
     backup_ms = max((head.log_time_ms for head in heads if head), default=0) or now_ms
     previous = await foundation.stores.restores.last()
@@ -194,7 +198,8 @@ async def _save_restore(foundation: Foundation) -> Restore:
 
 
 async def _adopt_rules(foundation: Foundation, partition: int, version: int) -> None:
-    gateway, now_ms = foundation.submitter.gateway, foundation.ports.clock.now_ms()
+    gateway = foundation.submitter.gateway
+    now_ms = foundation.ports.clock.now_ms()
     if not await gateway.has_rules(partition, version):
         envelope_id = command_id(["", "adopt", "", "restore", f"{partition}/{now_ms}"])
         envelope = Envelope(

@@ -217,7 +217,8 @@ async def run_steps(
     progress: Step,
     steps: Sequence[RestoreStep] = STEPS,
 ) -> None:
-    log, replies = with_generation_offsets(stores.log), MemoryReplies()
+    log = with_generation_offsets(stores.log)
+    replies = MemoryReplies()
     async with (
         _run_processing_service(stores, log, stores.feed, replies) as service,
         open_session(log, stores.ledger, stores.vault, replies, progress) as session,
@@ -264,7 +265,9 @@ async def _wait_until_decided(
     end_offsets = {
         partition: (await log.bounds(partition))[1] for partition in range(log.identity.partitions)
     }
-    last_position, total, last_progress_s = -1, sum(end_offsets.values()), clock.monotonic_s()
+    last_position = -1
+    total = sum(end_offsets.values())
+    last_progress_s = clock.monotonic_s()
     while True:
         heads = {partition: await service.ledger.head(partition) for partition in end_offsets}
         done = {
@@ -276,7 +279,8 @@ async def _wait_until_decided(
             return done
         position = sum(head.next_offset + head.relayed_seq for head in heads.values() if head is not None)
         if position != last_position:
-            last_position, last_progress_s = position, clock.monotonic_s()
+            last_position = position
+            last_progress_s = clock.monotonic_s()
         elif clock.monotonic_s() - last_progress_s > _STALL_TIMEOUT_S:
             raise Unavailable(
                 "processing makes no progress; check that all engines answer and that no service runs"
@@ -307,7 +311,8 @@ async def acquire_partition(stores: Stores, partition: int) -> Grant:
 
 async def repeat_erasures(stores: Stores, progress: Step) -> int:
     """Destroy the keys of all erased people."""
-    erasures, keys = 0, list[str]()
+    erasures = 0
+    keys = list[str]()
     async for person_keys in erased_keys(stores.ledger, stores.partitions):
         erasures += 1
         keys += person_keys

@@ -110,7 +110,8 @@ async def opened_notices(config: Config) -> AsyncIterator[Notices]:
 
 
 async def _open_embedded(config: Config, stack: AsyncExitStack, new_log: bool) -> Stores:
-    data, directory = DataDirectory.of(config), config.data.directory
+    data = DataDirectory.of(config)
+    directory = config.data.directory
     data.refuse_unusable()
     data.refuse_lost_files(new_log=new_log)
     stack.enter_context(DataDirectoryLock(directory))
@@ -246,7 +247,8 @@ async def _restore_directory(config: Config, progress: Step, pause_sales: bool) 
     Each database has a stamp, a counter and time that show whether it is older than the others. The stamps
     are updated last, so that a repeated run finds the same outdated files.
     """
-    data, file_actions = DataDirectory.of(config), await replace_files(config)
+    data = DataDirectory.of(config)
+    file_actions = await replace_files(config)
     outdated = {*file_actions, *outdated_databases(data.path)}
     async with opened_stores(config) as stores:
         await _require_matching_log(stores, with_generation_offsets(stores.log))

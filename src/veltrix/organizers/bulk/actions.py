@@ -393,7 +393,9 @@ class BulkActions:
 
     async def _apply_batched(self, context: _Context) -> list[ItemResult]:
         """Tag the next chunk, or send its tickets, with one write. Idempotent."""
-        chunk, params, problems = await self._next_chunk(context), context.params, dict[str, Problem]()
+        chunk = await self._next_chunk(context)
+        params = context.params
+        problems = dict[str, Problem]()
         unchanged = [registration for _, _, registration in chunk if registration is not None]
         if params.action is Action.SEND_TICKETS:
             cached_event = await self._event_cache.find(context.event)
@@ -424,10 +426,8 @@ class BulkActions:
             self._people_search, self._signer, cached_event.event, params.people
         )
         candidates: list[tuple[bool, str, int]] = []
-        progress, unsent_refunds = (
-            context.progress,
-            await self._refund_problems.find_unsendable(context.organizer),
-        )
+        progress = context.progress
+        unsent_refunds = await self._refund_problems.find_unsendable(context.organizer)
         day = cached_event.event.spec.current_day(self._ports.clock.now_ms())
         async for page in read_registrations(self._ports.queries, context.event, ids):
             for registration in page:
@@ -445,7 +445,8 @@ class BulkActions:
             for _, registration_id, version in sorted(candidates, key=lambda candidate: candidate[0])
         ]
         # The id of the job's lease separates this selection from that of an interrupted run.
-        now_ms, lease_id = self._ports.clock.now_ms(), context.job.claim
+        now_ms = self._ports.clock.now_ms()
+        lease_id = context.job.claim
         expires_ms = now_ms + limits.JOB_KEPT_DAYS * limits.DAY_MS
         for start in range(0, len(selection), _SELECTION_PART_SIZE):
             part_id = f"{context.id}.{lease_id}.{start // _SELECTION_PART_SIZE}"
@@ -510,10 +511,8 @@ class BulkActions:
     async def _plan_registration(
         self, params: ActionParams, event: Event, registration: Registration
     ) -> _RegistrationPlan:
-        path, plan = (
-            f"/v1/registrations/{registration.id}",
-            _RegistrationPlan(registration.id, registration.version),
-        )
+        path = f"/v1/registrations/{registration.id}"
+        plan = _RegistrationPlan(registration.id, registration.version)
         action = params.action
         if action in DISCONTINUATIONS:
             plan.requests = discontinuation_requests(registration, params.category, params.to)
@@ -539,7 +538,8 @@ class BulkActions:
         elif action is Action.CONFIRM:
             plan.requests = [(f"{path}/confirm", {})]
         else:
-            sign_ticket, day = self._signer.ticket, event.spec.current_day(self._ports.clock.now_ms())
+            sign_ticket = self._signer.ticket
+            day = event.spec.current_day(self._ports.clock.now_ms())
             plan.requests = [
                 (
                     f"/v1/events/{registration.event}/check-ins",

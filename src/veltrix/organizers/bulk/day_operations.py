@@ -190,17 +190,15 @@ class DayOperations:
     )
     async def impact(self, request: HttpRequest) -> DayImpact:
         cached_event, day = await self._load(request)
-        event, impact = (
-            cached_event.event,
-            DayImpact(
-                people=0,
-                currency=None,
-                refund_minor=0,
-                refunded_registrations=0,
-                waived_minor=0,
-                paid_elsewhere=0,
-                slots_refund_minor=0,
-            ),
+        event = cached_event.event
+        impact = DayImpact(
+            people=0,
+            currency=None,
+            refund_minor=0,
+            refunded_registrations=0,
+            waived_minor=0,
+            paid_elsewhere=0,
+            slots_refund_minor=0,
         )
         if not day.cancelled:
             # Preview the day as if it were cancelled with a refund for all orders.
@@ -273,7 +271,8 @@ class DayOperations:
         Return 0 to run the next step immediately, or None when the job is done. A ticket that is transferred
         meanwhile moves to a newer registration, so it is not missed.
         """
-        day_key, progress = context.params.day, context.progress
+        day_key = context.params.day
+        progress = context.progress
         cached_event = await self._event_cache.latest(context.event)
         if not progress.cancelled:
             if not await self._system_commands.submit_named(

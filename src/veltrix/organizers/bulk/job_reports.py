@@ -142,12 +142,14 @@ class JobReports:
 
     async def add(self, context: JobContext[object, ReportProgress], results: Iterable[ItemResult]) -> None:
         """Append results to the report and count them. They are saved when the job's current step ends."""
-        progress, new_results = context.progress, list(results)
+        progress = context.progress
+        new_results = list(results)
         for result in new_results:
             context.count(result.result)
         rows = [*(progress.report_rows or ()), *new_results]
         if len(rows) >= limits.JOB_REPORT_ROWS:
-            number, now_ms = progress.report_parts or 0, self._ports.clock.now_ms()
+            number = progress.report_parts or 0
+            now_ms = self._ports.clock.now_ms()
             part = self._parts.new(
                 context.organizer, _part_id(context.id, progress, number), rows, now_ms,
                 event=context.event, about=context.id,
@@ -181,7 +183,8 @@ class JobReports:
         self, record: Record[Job], first: int = 0
     ) -> AsyncGenerator[tuple[int, ItemResult], None]:
         """Yield the job's results with their indexes, starting at index `first`."""
-        progress, number = msgspec.convert(record.value.state, ReportProgress), 0
+        progress = msgspec.convert(record.value.state, ReportProgress)
+        number = 0
         for index in range(progress.report_parts or 0):
             part = await self._parts.get(record.document.organizer, _part_id(record.id, progress, index))
             for result in [] if part is None else part.value:
@@ -242,12 +245,11 @@ class JobReports:
             return StreamingResponse(
                 lambda: xlsx_export.chunks(workbook), content_type, headers, on_close=workbook.close
             )
-        limit, cursor_scope = page_size(query), f"{record.id}?{query.get('result', '')}"
-        start_index, page, next_cursor = (
-            parse_cursor(query, "report", cursor_scope, int) or 0,
-            list[ItemResult](),
-            None,
-        )
+        limit = page_size(query)
+        cursor_scope = f"{record.id}?{query.get('result', '')}"
+        start_index = parse_cursor(query, "report", cursor_scope, int) or 0
+        page = list[ItemResult]()
+        next_cursor = None
         async for number, result in self.results(record, start_index):
             if len(page) == limit:
                 next_cursor = encode_cursor("report", cursor_scope, number)
@@ -297,7 +299,8 @@ class JobReports:
 
     async def _rows_with_contacts(self, record: Record[Job], page: list[ItemResult]) -> list[ReportRow]:
         """Build report rows with the contacts' current names and addresses."""
-        queries, rows = self._ports.queries, []
+        queries = self._ports.queries
+        rows = []
         by_id = {result.registration: await queries.registration(result.registration)
                  for result in page if result.registration}  # fmt: skip
         registrations = [registration for registration in by_id.values() if registration is not None]

@@ -121,11 +121,10 @@ class RescheduleOperations:
     async def reschedule(
         self, request: HttpRequest, body: RescheduleBody, cached_event: CachedEvent
     ) -> JsonResponse[EventOut]:
-        route, event = f"POST {_PATH}", cached_event.event
-        identity, fingerprint_data = (
-            self._submitter.request_identity(request, route),
-            fingerprint_content((route,), body),
-        )
+        route = f"POST {_PATH}"
+        event = cached_event.event
+        identity = self._submitter.request_identity(request, route)
+        fingerprint_data = fingerprint_content((route,), body)
         # A retried request gets the result of its first attempt.
         if first_decision := await self._submitter.gateway.first_decision(
             self._submitter.command_id(identity, cached_event), cached_event.hashes.request(fingerprint_data)
@@ -156,7 +155,8 @@ class RescheduleOperations:
 
     async def _new_spec(self, event: Event, body: RescheduleBody) -> EventSpec:
         """Return the rescheduled event's spec, for both the preview and the change. Raises `Problem`."""
-        old_spec, now_ms = event.spec, self._clock.now_ms()
+        old_spec = event.spec
+        now_ms = self._clock.now_ms()
         if event.status is EventStatus.CANCELLED:
             raise Problem(Refusal.EVENT_CANCELLED)
         if event.status is EventStatus.ENDED and not has_just_ended(event, now_ms):
@@ -209,14 +209,14 @@ class RescheduleOperations:
     async def impact(self, cached_event: CachedEvent, query: Query) -> RescheduleImpact:
         if not await self._submitter.gateway.has_rules(cached_event.partition, Fix.RESCHEDULING.since):
             raise Problem("upgrade_in_progress")
-        event, old_spec, now_ms = cached_event.event, cached_event.event.spec, self._clock.now_ms()
+        event = cached_event.event
+        old_spec = cached_event.event.spec
+        now_ms = self._clock.now_ms()
         spec = await self._new_spec(
             event, RescheduleBody(query.get("starts_at", old_spec.starts_local), query.get("ends_at"))
         )
-        rescheduled_event, moved_row_keys = (
-            replace(event, spec=spec, moves=Moves(rescheduled_ms=now_ms)),
-            set(moved_rows(old_spec, spec)),
-        )
+        rescheduled_event = replace(event, spec=spec, moves=Moves(rescheduled_ms=now_ms))
+        moved_row_keys = set(moved_rows(old_spec, spec))
         impact = RescheduleImpact(
             event_out(rescheduled_event, self._links.event_page(event.id), full=True),
             days=len(spec.scheduled_days()) if spec.starts_local != old_spec.starts_local else 0,

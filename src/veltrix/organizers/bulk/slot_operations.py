@@ -187,7 +187,9 @@ class SlotOperations:
 
         Return 0 to run the next step immediately, or None when the job is done.
         """
-        params, progress, submit = context.params, context.progress, self._system_commands.submit_named
+        params = context.params
+        progress = context.progress
+        submit = self._system_commands.submit_named
         cached_event = await self._event_cache.latest(context.event)
         if not progress.closed:
             is_pending = params.day is not None and not await submit(
@@ -244,10 +246,8 @@ def _bookings(event: Event, registration: Registration, people: PersonalData) ->
     for index, ticket in enumerate(registration.seats):
         if not ticket.active or ticket.addon:
             continue
-        attendee, tickets = (
-            attendee_out(registration, index, people),
-            [ticket, *active_addons(registration, ticket.number)],
-        )
+        attendee = attendee_out(registration, index, people)
+        tickets = [ticket, *active_addons(registration, ticket.number)]
         slot_tickets = [(ticket, slot) for ticket in tickets if (slot := find_slot(event.spec, ticket.slot))]
         checked_in_lists = {visits.list_key for visits in ticket.visits or ()}
         for slot_ticket, slot in slot_tickets:
@@ -267,8 +267,6 @@ def _bookings(event: Event, registration: Registration, people: PersonalData) ->
 
 def _paid_minor(registration: Registration, tickets: Iterable[Ticket]) -> int:
     """Return how much has been paid towards the prices of these tickets, in minor units."""
-    numbers, funds = (
-        {ticket.number for ticket in tickets},
-        registration.account.funds if registration.account else (),
-    )
+    numbers = {ticket.number for ticket in tickets}
+    funds = registration.account.funds if registration.account else ()
     return sum(part.amount_minor for part in funds if part.pot is Pot.PRICE and part.seat in numbers)

@@ -37,7 +37,8 @@ class TagChanges:
         if faults:
             return {registration.id: invalid_body(*faults) for registration in registrations}
         problems: dict[str, Problem] = {}
-        actor_name, remaining = await self._actors.name(api_key_id), list(registrations)
+        actor_name = await self._actors.name(api_key_id)
+        remaining = list(registrations)
         for _ in range(_ATTEMPTS):
             notes = await self._notes.latest(organizer, [registration.id for registration in remaining])
             changes = []

@@ -142,7 +142,8 @@ class TicketDiscontinuation:
 
     async def _take_off_sale(self, context: AnyJobContext, type_key: str) -> None:
         """End the ticket type's sale now, unless it has already ended."""
-        path, now_ms = f"/v1/events/{context.event}", self._clock.now_ms()
+        path = f"/v1/events/{context.event}"
+        now_ms = self._clock.now_ms()
         for attempt in range(_ATTEMPTS):
             event = await self._api_client.send(context, "GET", path)
             ticket_types = event["categories"]

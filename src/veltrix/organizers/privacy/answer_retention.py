@@ -157,7 +157,8 @@ class AnswerRetention:
         Each step re-encrypts a page of registrations without answers. The last steps delete the invitations,
         the old keys and the event's files.
         """
-        cached_event, progress = await self._event_cache.find(context.event), context.progress
+        cached_event = await self._event_cache.find(context.event)
+        progress = context.progress
         due_ms = answers_expire_ms(cached_event.event)
         if due_ms is None or due_ms > self._ports.clock.now_ms():
             return None  # the organizer has changed the event meanwhile
@@ -178,7 +179,8 @@ class AnswerRetention:
         if await self._delete_invitations(context) is not None:
             return 0
         await self._destroy_unused_keys(cached_event, context)
-        organizer, now_ms = context.organizer, self._ports.clock.now_ms()
+        organizer = context.organizer
+        now_ms = self._ports.clock.now_ms()
         await self._delete_files(organizer, context.event)
         await self._completed.add(
             self._completed.new(organizer, context.event, now_ms, now_ms, event=context.event)
@@ -199,7 +201,8 @@ class AnswerRetention:
         A registration with notes gets new keys even if it has no answers, so that the notes become
         unreadable.
         """
-        version, form = registration.version, cached_event.event.spec.form
+        version = registration.version
+        form = cached_event.event.spec.form
         for ticket_number, person in ((None, contact), *guests.items()):
             if person is None or ((stripped := without_answers(person, form)) == person and not has_notes):
                 continue
@@ -231,10 +234,8 @@ class AnswerRetention:
                 candidate for candidate in registration.seats if candidate.number == ticket_number
             )
             assert guest_ticket.box is not None, "its data was read"
-            payload, person = (
-                guest_ticket.box,
-                person if guest_ticket.person is UNSET else guest_ticket.person,
-            )
+            payload = guest_ticket.box
+            person = person if guest_ticket.person is UNSET else guest_ticket.person
         encrypted = await self._encrypt(cached_event, registration, data, payload)
         return RemoveAttendee(
             registration.id, person, encrypted, UNSET if ticket_number is None else ticket_number
@@ -249,10 +250,8 @@ class AnswerRetention:
     ) -> EncryptedPayload:
         # Take an unused encryption key from the pool of prepared keys, waiting only if it is empty.
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        command_id, nonce = (
-            system_command_id(cached_event, registration.id, key_id),
-            self._submitter.random_bytes.token(NONCE_BYTES),
-        )
+        command_id = system_command_id(cached_event, registration.id, key_id)
+        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
         return encrypt_person(
             data, key, nonce, cached_event.event.id, command_id, key_id, old_payload.form_version
         )

@@ -178,7 +178,8 @@ class PersonalDataExportOperations:
         The buyer's address must match `email`, because an address correction updates the registrations one at
         a time.
         """
-        linked_registration, organizer = access.registration, access.cached_event.event.organizer
+        linked_registration = access.registration
+        organizer = access.cached_event.event.organizer
         held_occurrences = (
             [] if access.former_holder else await self._bookings.occurrences_of(linked_registration)
         )
@@ -255,10 +256,8 @@ class PersonalDataExportOperations:
         """Export what an event stores about an address, whether it is a contact's or an attendee's."""
         matches = email_matcher(email)
         presence = await find_presence(self._queries, cached_event, cached_event.hashes.person(email))
-        export, presences = (
-            await self._export_person(presence, presence.own_registrations, by_link=False),
-            [presence],
-        )
+        export = await self._export_person(presence, presence.own_registrations, by_link=False)
+        presences = [presence]
         _remove_hash_collisions(export, presence, email)
         known_ids = {registration.id for registration in export.registrations}
         async for registration, decrypted, ticket_numbers in find_registrations(
@@ -286,7 +285,8 @@ class PersonalDataExportOperations:
     ) -> tuple[KeptEvent, SubjectEventData]:
         """Export what is stored about the attendee of a single ticket."""
         cached_event, registration = access.cached_event, access.registration
-        attendee, person_hash = decrypted.seats.get(access.seat or 0), access.person
+        attendee = decrypted.seats.get(access.seat or 0)
+        person_hash = access.person
         if attendee is not None:
             # Hash the decrypted address: tickets from before version 4 of the business rules store no hash.
             person_hash = cached_event.hashes.person(canonical_email(attendee.email) or "")

@@ -82,7 +82,9 @@ class ErasureScopeFinder:
     async def _build_scope(
         self, api_key: ApiKey, email: str | None, requested: SubjectEventData, *others: SubjectEventData
     ) -> ErasureScope:
-        visible, readable_events, inaccessible_count = [requested], list[CachedEvent](), 0
+        visible = [requested]
+        readable_events = list[CachedEvent]()
+        inaccessible_count = 0
         for presence in others:
             is_readable = bool(presence.guest_registrations or await self._vault.keys(presence.all_keys))
             if not api_key.can_access_event(presence.cached_event.event.id):
@@ -99,14 +101,17 @@ class ErasureScopeFinder:
 
     async def _find_presences(self, cached_event: CachedEvent, email: str) -> list[SubjectEventData]:
         """Find the person's data in the requested event, then in every event that their purchases lead to."""
-        matches, event = email_matcher(email), cached_event.event.id
+        matches = email_matcher(email)
+        event = cached_event.event.id
         requested = await find_presence(self._queries, cached_event, cached_event.hashes.person(email))
         async for registration, _, _ in find_registrations(
             self._queries, self._vault, Filter(event), matches
         ):
             if registration.person != requested.person:
                 requested.guest_registrations.append(registration)
-        presences, queue, visited = {event: requested}, list(_purchases(requested)), set[tuple[str, str]]()
+        presences = {event: requested}
+        queue = list(_purchases(requested))
+        visited = set[tuple[str, str]]()
         for buyer in queue:
             if (buyer.registration.id, buyer.order) in visited:
                 continue

@@ -199,7 +199,8 @@ class ErasureOperations:
         async with AsyncExitStack() as rotations:
             if is_new:
                 await self.erase_in_stores(scope.subject)
-                trace, gateway = request.trace, self._submitter.gateway
+                trace = request.trace
+                gateway = self._submitter.gateway
                 hashes = await self._attribute_keys(
                     [*scope.readable_events, cached_event], email, trace, rotations
                 )

@@ -17,7 +17,8 @@ _MAX_SHARE_GAP_MS: Final = 60_000
 
 def possible_amounts(shares: Iterable[PaymentLine]) -> set[int]:
     """Return the sum of every run of consecutive shares that were recorded at most a minute apart."""
-    runs, last_ms = list[list[int]](), 0
+    runs = list[list[int]]()
+    last_ms = 0
     for share in sorted(shares, key=lambda share: share.payment.at_ms):
         if not runs or share.payment.at_ms - last_ms > _MAX_SHARE_GAP_MS:
             runs.append([])

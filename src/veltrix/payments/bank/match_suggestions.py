@@ -40,7 +40,8 @@ class Debtor:
 
 def split_amount(amount_minor: int, due: Iterable[tuple[str, int]]) -> tuple[Part, ...]:
     """Split an amount among registrations, each given with its amount due. The first gets the remainder."""
-    parts, remaining_minor = [], amount_minor
+    parts = []
+    remaining_minor = amount_minor
     for registration, due_minor in due:
         part_minor = min(remaining_minor, due_minor)
         parts.append(Part(registration, part_minor))
@@ -107,7 +108,8 @@ class DebtorIndex:
         debtors = dict[str, Debtor]()
         for match in _NUMBER.finditer(text) if self._by_invoice else ():
             # Try each way to split the digits into the end of a prefix and an invoice number.
-            preceding_text, digits = _alphanumeric(text[: match.start()]), match[0]
+            preceding_text = _alphanumeric(text[: match.start()])
+            digits = match[0]
             candidates = (
                 (
                     (preceding_text + digits[:-number_length])[-prefix_length:] if prefix_length else "",

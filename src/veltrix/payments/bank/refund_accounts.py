@@ -238,7 +238,8 @@ class RefundAccounts:
         not_found, person_erased, refund_in_file or invalid_body."""
         if (await self.view(registration, order)).is_fixed:
             raise Problem("refund_in_file")
-        contact, now_ms = await self._buyer(registration, order), self._clock.now_ms()
+        contact = await self._buyer(registration, order)
+        now_ms = self._clock.now_ms()
         occurrences = await self._occurrences_refunded_together(registration, contact)
         organizer = occurrences[0].event.organizer
         if any(account.iban == organizer_iban(occurrence.event) for occurrence in occurrences):
@@ -300,7 +301,8 @@ class RefundAccounts:
         self, registration: Registration, reference: str, transfer: ImportedTransfer
     ) -> None:
         """Store the bank transfer behind the registration's payment with this reference."""
-        event, now_ms = (await self._event_cache.find(registration.event)).event, self._clock.now_ms()
+        event = (await self._event_cache.find(registration.event)).event
+        now_ms = self._clock.now_ms()
         payments = statement_of(event, registration).arrivals
         order = next((payment.payer for payment in payments if payment.reference == reference), "")
         contact = await self.payer_of(registration, order)
@@ -416,7 +418,8 @@ class RefundAccounts:
         return [route for route in routes if route.payer.contact.order == orders.get(route.line.registration)]
 
     async def _payers(self, event: Event, contacts: Sequence[BuyerContact]) -> list[Payer]:
-        organizer, people = event.organizer, dict[str, Person | None]()
+        organizer = event.organizer
+        people = dict[str, Person | None]()
         for event_id in dict.fromkeys(contact.registration.event for contact in contacts):
             payloads = {
                 contact.box.key_id: contact.box
@@ -434,7 +437,8 @@ class RefundAccounts:
         for contact, stored in zip(
             contacts, await self._accounts.legacy_accounts(organizer, holders), strict=True
         ):
-            person, entered = people[contact.box.key_id], entered_by_order.get(contact.order)
+            person = people[contact.box.key_id]
+            entered = entered_by_order.get(contact.order)
             paid_from = await self._exclude_organizer_account(event, stored.paid_from)
             if person is None:
                 payers.append(Payer(contact, person=None, entered_account=None, paid_from=None))

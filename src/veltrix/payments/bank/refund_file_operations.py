@@ -438,7 +438,8 @@ class RefundFileOperations:
         return record
 
     async def _transfers(self, record: Record[RefundFile]) -> list[FileTransfer]:
-        groups, is_open = record.value.transfers(), record.value.state is FileState.OPEN
+        groups = record.value.transfers()
+        is_open = record.value.state is FileState.OPEN
         accounts = await self._accounts.accounts_in_files(
             [PendingEntry(record, group[0]) for group in groups]
         )
@@ -486,7 +487,8 @@ class RefundFileOperations:
 
     async def _sepa_transfers(self, record: Record[RefundFile], title: str) -> list[SepaCreditTransfer]:
         """Return the file's SEPA transfers. Raises `Problem` if any of them is outdated."""
-        transfers, reference_counts = [], Counter[str]()
+        transfers = []
+        reference_counts = Counter[str]()
         for transfer, entries in zip(await self._transfers(record), record.value.transfers(), strict=True):
             if (account := transfer.account) is None or transfer.outdated:
                 raise Problem("refund_file_outdated")

@@ -92,7 +92,8 @@ class RefundFiles:
             existing = await self.resume(existing)
             return existing if existing.value.entries else None
         async with self._lock(event.organizer) as has_lock:
-            refunds, has_unconfirmed = list[BankRefund](), False
+            refunds = list[BankRefund]()
+            has_unconfirmed = False
             async for refund in self._refunds.refunds_not_in_files(event, can_see):
                 has_unconfirmed = has_unconfirmed or refund.is_unconfirmed
                 if refund.obstacle is None and not refund.is_unconfirmed:
@@ -230,7 +231,8 @@ class RefundFiles:
         for number, refund in enumerate(refunds if has_journal else limit_for_legacy_rules(refunds), 1):
             for part in refund.parts:
                 assert part.account is not None, "the caller has checked it"
-                registration, contact = part.occurrence.registration, part.payer.contact
+                registration = part.occurrence.registration
+                contact = part.payer.contact
                 is_entered = part.account == part.payer.entered_account
                 account = await self._accounts.encrypt(
                     part.account, registration, contact.box.key_id, contact.holder, entered=is_entered
@@ -269,7 +271,8 @@ class RefundFiles:
 
     async def _submit_pending_commands(self, record: Record[RefundFile]) -> Record[RefundFile]:
         """Submit the commands that the file's state calls for. The caller holds the lock."""
-        file, file_id = deepcopy(record.value), record.id
+        file = deepcopy(record.value)
+        file_id = record.id
         if file.state is FileState.OPEN:
             await _run_concurrently(
                 self._reserve(file_id, entry) for entry in file.entries if not entry.reserved
@@ -300,7 +303,8 @@ class RefundFiles:
         registration, event = occurrence = await self._occurrence(entry)
         if not await self._has_journal(event.id):
             return
-        entry_refund_id, lines = _refund_id(file, entry), _refunded_payment_lines(entry, occurrence)
+        entry_refund_id = _refund_id(file, entry)
+        lines = _refunded_payment_lines(entry, occurrence)
         if _refund_exists(file, entry, occurrence):
             entry.reserved = True
             return
@@ -401,7 +405,8 @@ class RefundFiles:
         self, file: str, entry: RefundFileEntry, occurrence: BookedOccurrence
     ) -> None:
         registration, event = occurrence
-        order, now_ms = entry.payer or order_of(registration), self._ports.clock.now_ms()
+        order = entry.payer or order_of(registration)
+        now_ms = self._ports.clock.now_ms()
         accounts = await self._accounts.decrypt({order: (event.id, registration.id, entry.account)})
         if order in accounts:
             await self._accounts.save_returned(
@@ -414,7 +419,8 @@ class RefundFiles:
         """Submit a command, and return whether it was accepted. Raises `Problem` on a timeout."""
         registration, event = occurrence
         step_command_id = command_id((event.organizer, step, event.id, registration.id, deduplication_key))
-        now_ms, partition = self._ports.clock.now_ms(), (await self._event_cache.find(event.id)).partition
+        now_ms = self._ports.clock.now_ms()
+        partition = (await self._event_cache.find(event.id)).partition
         envelope = Envelope(step_command_id, event.organizer, event.id, command, Actor.ORGANIZER, now_ms, "")
         outcome = await self._gateway.append_and_wait(envelope, partition, limits.WAIT_MAX_S, "")
         if not isinstance(outcome, DecidedCommand):
@@ -484,7 +490,8 @@ def _refunded_payment_lines(entry: RefundFileEntry, occurrence: BookedOccurrence
 def _end_refund_command(
     file: str, entry: RefundFileEntry, registration: Registration, status: RefundStatus, *, announced: bool
 ) -> EndRefund:
-    entry_refund_id, source = _refund_id(file, entry), MoneySource.TRANSFER
+    entry_refund_id = _refund_id(file, entry)
+    source = MoneySource.TRANSFER
     return EndRefund(
         registration.id,
         registration.person,

@@ -203,7 +203,8 @@ class BankRefundList:
         parts = await self._parts(
             {booked.registration.id: booked for booking in bookings.values() for booked in booking}
         )
-        refunds, address = [], await self.addresses.postal_address(event.organizer)
+        refunds = []
+        address = await self.addresses.postal_address(event.organizer)
         for registration in page:
             already_listed = {
                 (part.occurrence.registration.id, part.transfer_key)
@@ -267,7 +268,8 @@ class BankRefundList:
             if included := [
                 route for route in routes[registration] if entries_with(route.line, [pending_entry])
             ]:
-                occurrence, amount_minor = occurrences[registration], pending_entry.entry.amount_minor
+                occurrence = occurrences[registration]
+                amount_minor = pending_entry.entry.amount_minor
                 is_unconfirmed = await self._unconfirmed.is_file_unconfirmed(pending_entry.file)
                 parts[registration].append(
                     RefundPart(occurrence, included, amount_minor, account, pending_entry, is_unconfirmed)

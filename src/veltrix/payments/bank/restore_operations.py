@@ -75,7 +75,8 @@ class RestoreOperations:
         problems=("unknown_event",),
     )
     async def read_tasks(self, event: Event) -> RestoreTasks:
-        restore, payment_terms = await self._restores.last(), event.spec.payment
+        restore = await self._restores.last()
+        payment_terms = event.spec.payment
         if restore is None:
             return RestoreTasks(
                 backup_at=None, statements_due=False, unconfirmed_refunds=0, invoices_lost=False

@@ -60,7 +60,8 @@ class ReturnedRefunds:
         )
         # Payments with a recognized reference go first, because a match by account is less certain.
         for plan in sorted(plans, key=lambda plan: not plan.matches):
-            payment, iban = plan.payment, iban_of(plan.payment)
+            payment = plan.payment
+            iban = iban_of(plan.payment)
             candidates = [
                 transfer
                 for lookup_key in [match.referenced.id for match in plan.matches] or [iban]
@@ -99,10 +100,8 @@ class ReturnedRefunds:
             )
             day = format_timestamp(record.document.created_ms - limits.DAY_MS).partition("T")[0]
             for (number, entries, amount_minor), account in zip(transfers, accounts, strict=True):
-                listed_registration_id, iban = (
-                    entries[0].transfer_key[0],
-                    "" if account is None else account.iban,
-                )
+                listed_registration_id = entries[0].transfer_key[0]
+                iban = "" if account is None else account.iban
                 transfer = _Transfer(
                     SentRefund(record.id, number, record.document.event, listed_registration_id), iban, day
                 )

@@ -31,7 +31,9 @@ class ReversedTransfers:
         `command` is the id of the reversal. The sender is unknown if release 0.7.0 or older recorded the
         payment.
         """
-        payment, now_ms, unmatched_id = line.payment, self._clock.now_ms(), question_id(event.id, command)
+        payment = line.payment
+        now_ms = self._clock.now_ms()
+        unmatched_id = question_id(event.id, command)
         transfers = await self._accounts.transfers(event.organizer, [payment.reference])
         transfer = transfers.get(payment.reference, ImportedTransfer(holder="", iban=""))
         recorded_day = local_day(payment.at_ms or now_ms, event.spec.time_zone).isoformat()

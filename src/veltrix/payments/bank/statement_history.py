@@ -125,7 +125,8 @@ class SeenPaymentStore:
 
     async def load_for_days(self, organizer: str, days: Iterable[str]) -> dict[str, Record[SeenPayment]]:
         """Load, by key, the stored payments that could duplicate a payment on one of these days."""
-        index_keys, undated_key = set(map(_day_index_key, days)), _day_index_key("")
+        index_keys = set(map(_day_index_key, days))
+        undated_key = _day_index_key("")
         records: dict[str, Record[SeenPayment]] = {}
         # `about` is the store's index key. An undated payment can match any day, so all records are scanned.
         for index_key in [""] if undated_key in index_keys else sorted({*index_keys, undated_key}):
@@ -141,7 +142,8 @@ class SeenPaymentStore:
     ) -> None:
         """Store the payments that differ from `stored`. Raises `Problem` after a concurrent change."""
         expires_ms = now_ms + limits.PAYMENT_QUESTION_DAYS * limits.DAY_MS
-        new_keys, written = [key for key in payments if key not in stored], list[bool]()
+        new_keys = [key for key in payments if key not in stored]
+        written = list[bool]()
         for start in range(0, len(new_keys), _INSERT_BATCH_SIZE):
             records = (
                 self._records.new(

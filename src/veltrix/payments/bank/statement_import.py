@@ -178,7 +178,8 @@ class StatementImporter:
     async def _apply(
         self, request: HttpRequest, planned: StatementPlan, reports: dict[str, BankPayment]
     ) -> None:
-        plans, open_questions = planned.plans, list(planned.questions.open.values())
+        plans = planned.plans
+        open_questions = list(planned.questions.open.values())
         await close_leftover_questions(
             self._questions, self._recorder, request, open_questions, self._clock.now_ms()
         )
@@ -210,7 +211,8 @@ class StatementImporter:
         )
 
     async def _record(self, request: HttpRequest, plan: Plan, report: BankPayment) -> None:
-        payment, registration = plan.payment, plan.matches[0].current
+        payment = plan.payment
+        registration = plan.matches[0].current
         command = transfer_command(registration, payment.amount_minor, payment.key, plan.orders)
         transfer = imported_transfer(plan.payer, payment.day, payment.key)
         try:
@@ -227,7 +229,8 @@ class StatementImporter:
             report.balance = balance_out(updated, statement_of(event, updated))
 
     async def _queue_for_review(self, request: HttpRequest, plan: Plan) -> None:
-        payment, parts = plan.payment, plan.suggestion.parts
+        payment = plan.payment
+        parts = plan.suggestion.parts
         if plan.action is Action.QUEUE_FOR_REVIEW and plan.reason is not None:
             reason = plan.reason if plan.refund is None else Reason.RECORDED_BEFORE
             question = UnmatchedPayment(

@@ -107,7 +107,8 @@ class LegacyImports:
 
     async def _claim_open_questions(self, plans: list[Plan], open_ids: list[PaymentIds]) -> list[Plan]:
         """Claim the open questions whose stored row equals a payment's, and return the remaining plans."""
-        records, remaining_plans = [self._questions.open[ids.question] for ids in open_ids], list[Plan]()
+        records = [self._questions.open[ids.question] for ids in open_ids]
+        remaining_plans = list[Plan]()
         by_row = defaultdict(list)
         for record, payer in zip(records, await self._store.payers(records), strict=True):
             by_row[record.value.day, payer].append(record.id)

@@ -95,7 +95,8 @@ class PaymentMatcher:
         for payment in payments:
             for event, numbers in payment.references.items():
                 references[event].update(numbers)
-        matches, balances = ReferenceMatches({}, {}), dict[str, Balance]()
+        matches = ReferenceMatches({}, {})
+        balances = dict[str, Balance]()
         for event, event_numbers in references.items():
             async for number, referenced, payer in self._find_by_reference(event, event_numbers):
                 current = (
@@ -120,7 +121,8 @@ class PaymentMatcher:
 
         A booking of several dates is represented by its first date.
         """
-        debtors, skipped = defaultdict[str, list[Debtor]](list), set(excluded)
+        debtors = defaultdict[str, list[Debtor]](list)
+        skipped = set(excluded)
         for event in sorted(scope.events_in_scope(), key=lambda event: event.spec.starts_ms()):
             if not scope.event and (event.spec.payment is None or event.status is EventStatus.CANCELLED):
                 continue
@@ -135,7 +137,8 @@ class PaymentMatcher:
     async def _debtors_among(
         self, scope: StatementScope, registrations: list[Registration], skipped: set[str]
     ) -> list[Debtor]:
-        debtors, decrypted = list[Debtor](), await decrypt_registrations(self._vault, registrations)
+        debtors = list[Debtor]()
+        decrypted = await decrypt_registrations(self._vault, registrations)
         for registration, data in zip(registrations, decrypted, strict=True):
             if registration.id in skipped:
                 continue

@@ -290,7 +290,8 @@ def _upload_out(upload_id: str, overview: FileOverview) -> BankUploadOut:
 
 
 def _validate_columns(body: BankColumns) -> Iterator[FieldFault]:
-    known_fields, chosen_fields = [field.value for field in StatementField], list(body.columns.values())
+    known_fields = [field.value for field in StatementField]
+    chosen_fields = list(body.columns.values())
     for column, field in body.columns.items():
         if field not in known_fields:
             yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(known_fields)})

@@ -89,7 +89,8 @@ async def run_concurrently(work: Callable[[T], Awaitable[None]], items: Iterable
 
     After an error no more calls start, and the first error is raised once the running calls have ended.
     """
-    remaining, errors = iter(items), list[Exception]()
+    remaining = iter(items)
+    errors = list[Exception]()
 
     async def worker() -> None:
         for item in remaining:

@@ -111,7 +111,8 @@ class StatementPlanner:
 
         Registrations that the file already references are not suggested for other payments.
         """
-        review_plans, debtors = plans_with_action(Action.QUEUE_FOR_REVIEW, plans), dict[str, DebtorIndex]()
+        review_plans = plans_with_action(Action.QUEUE_FOR_REVIEW, plans)
+        debtors = dict[str, DebtorIndex]()
         if any(not plan.matches for plan in review_plans):
             balances = {match.balance for plan in plans for match in plan.matches}
             referenced_ids = (registration for balance in balances for registration in balance.registrations)
@@ -213,7 +214,8 @@ def _attach_open_question(plan: Plan, record: Record[UnmatchedPayment]) -> None:
 
 def _flag_possible_duplicates(plans: Sequence[Plan], history: Mapping[str, Record[SeenPayment]]) -> None:
     """Compare new payments with those of earlier imports, and of earlier files in the same archive."""
-    similar, files = SimilarPayments(), defaultdict[int, dict[str, Plan]](dict)
+    similar = SimilarPayments()
+    files = defaultdict[int, dict[str, Plan]](dict)
     for key, record in history.items():
         similar.add(key, record.value)
     for plan in plans:
@@ -256,10 +258,8 @@ def _review_reason(plan: Plan, scope: StatementScope, currencies: set[str]) -> R
     if len(matches) != 1 or plan.is_partial:
         return Reason.SEVERAL_REFERENCES if matches else Reason.NO_REFERENCE
     balance = matches[0].balance
-    missing_minor, total_minor = (
-        balance.due_minor - payment.amount_minor,
-        balance.due_minor + balance.paid_minor,
-    )
+    missing_minor = balance.due_minor - payment.amount_minor
+    total_minor = balance.due_minor + balance.paid_minor
     if payment.amount_minor in balance.manual_amounts:
         return Reason.RECORDED_BEFORE
     # An overpayment or a small shortfall needs review. A larger shortfall is recorded as a part payment.
@@ -286,10 +286,8 @@ async def _reserve_ids(plans: Sequence[Plan], ids: IdAllocator, questions: Quest
     If an event would exceed its limit of open questions, payments with a suggested registration take
     priority.
     """
-    open_counts, queued_keys = (
-        Counter(record.document.event for record in questions.open.values()),
-        set[str](),
-    )
+    open_counts = Counter(record.document.event for record in questions.open.values())
+    queued_keys = set[str]()
     for plan in sorted(
         plans_with_action(Action.QUEUE_FOR_REVIEW, plans), key=lambda plan: not plan.suggestion.parts
     ):
@@ -297,11 +295,9 @@ async def _reserve_ids(plans: Sequence[Plan], ids: IdAllocator, questions: Quest
         if open_counts[plan.question_event] <= limits.PAYMENT_QUESTIONS_MAX:
             queued_keys.add(plan.payment.key)
     for plan in plans:
-        payment, seen, referenced = (
-            plan.payment,
-            plan.seen,
-            plan.matches[0].referenced if plan.matches else None,
-        )
+        payment = plan.payment
+        seen = plan.seen
+        referenced = plan.matches[0].referenced if plan.matches else None
         group = (
             IdGroup.for_payment(payment, plan.question_event)
             if referenced is None
@@ -330,10 +326,8 @@ async def unpaid_reservations(
     possibly_paid_ids = {match.current.id for plan in new_plans for match in plan.matches}
     possibly_paid_ids |= {part.registration for plan in new_plans for part in plan.suggestion.parts}
     for event in _events_of_account(scope, plans):
-        zone, unpaid_filter = (
-            event.spec.time_zone,
-            Filter(event.id, SEATED, payments=frozenset({PaymentState.DUE})),
-        )
+        zone = event.spec.time_zone
+        unpaid_filter = Filter(event.id, SEATED, payments=frozenset({PaymentState.DUE}))
         today = local_day(now_ms, zone).isoformat()
         last_day = max((day for day in days if day <= today), default="")
         async for order in all_registrations(queries, unpaid_filter):

@@ -73,7 +73,8 @@ class BankTransferRecorder:
 
         Returns the updated registration. Raises `Problem`, including when the payment is refused.
         """
-        key, cached_event = request.organizer_key, await self._event_cache.find(registration.event)
+        key = request.organizer_key
+        cached_event = await self._event_cache.find(registration.event)
         command = replace(command, day=bank_day(self._clock, cached_event, registration, transfer.day))
         account = transfer.account
         if account != NO_ACCOUNT and not command.payer:
@@ -119,7 +120,8 @@ class BankTransferRecorder:
         """End an overdue reservation, unless the order has changed since it was read."""
         cached_event = await self._event_cache.find(order.event)
         identity = command_id((cached_event.event.organizer, "overdue", order.id, str(order.version)))
-        gateway, command = self._submitter.gateway, ReleaseHold(order.id)
+        gateway = self._submitter.gateway
+        command = ReleaseHold(order.id)
         await submit_and_wait(self._clock, gateway, request, cached_event, identity, command, order.version)
 
     async def mark_under_review(

@@ -34,7 +34,8 @@ async def close_leftover_questions(
     records = [record for record in questions if is_legacy(record.value) and not record.value.decided]
     if not records:
         return set()
-    index, closed = await store.index(request.organizer_key.organizer), set[str]()
+    index = await store.index(request.organizer_key.organizer)
+    closed = set[str]()
     for record, payer in zip(records, await store.payers(records), strict=True):
         if payer is None:
             continue

@@ -198,7 +198,8 @@ class UnmatchedPaymentOperations:
             raise invalid_query("dismissed", "wrong_value", expected="true, false")
         scope = await event_scope(self._event_cache, request)
         if dismissed == "true":
-            stored, closed = await self._questions.list_dismissed(scope.organizer, scope.event), set[str]()
+            stored = await self._questions.list_dismissed(scope.organizer, scope.event)
+            closed = set[str]()
         else:
             stored = await self._questions.list_open(scope.organizer, scope.event)
             closed = await self._close_leftovers(request, stored)
@@ -301,7 +302,8 @@ class UnmatchedPaymentOperations:
         problems=("unknown_event", "unknown_payment"),
     )
     async def reopen(self, request: HttpRequest, payment_id: str) -> PaymentQuestion:
-        scope, question_id = await event_scope(self._event_cache, request), payment_id
+        scope = await event_scope(self._event_cache, request)
+        question_id = payment_id
         async with self._locks.hold(scope.organizer, PAYMENTS_LOCK):
             dismissed = await self._questions.get_dismissed(scope.organizer, question_id)
             question = dismissed or await self._questions.get(scope.organizer, question_id)
@@ -328,7 +330,8 @@ class UnmatchedPaymentOperations:
 
     async def _is_recorded_elsewhere(self, question: _Question) -> bool:
         """Whether a payment that was dismissed for one event has since been recorded for another."""
-        organizer, value = question.document.organizer, question.value
+        organizer = question.document.organizer
+        value = question.value
         # `elsewhere` means that part of the payment is for another event.
         covers_whole_payment = value.payment_key and not value.reversal and not value.elsewhere
         seen = await self._history.get(organizer, value.payment_key) if covers_whole_payment else None
@@ -385,7 +388,8 @@ class UnmatchedPaymentOperations:
         return await close_leftover_questions(self._questions, self._recorder, request, questions, now_ms)
 
     async def _other_questions_for_payment(self, question: _Question) -> list[_Question]:
-        organizer, key = question.document.organizer, question.value.payment_key
+        organizer = question.document.organizer
+        key = question.value.payment_key
         seen = await self._history.get(organizer, key) if key and not question.value.reversal else None
         ids = [] if seen is None else [other for other in seen.questions if other != question.id]
         return [other for question_id in ids if (other := await self._questions.get(organizer, question_id))]
@@ -461,7 +465,8 @@ class UnmatchedPaymentOperations:
         return list(parts.values())
 
     async def _record_parts(self, request: HttpRequest, question: _Question) -> None:
-        organizer, value = question.document.organizer, question.value
+        organizer = question.document.organizer
+        value = question.value
         (payer,) = await self._questions.payers([question])
         transfer = imported_transfer(payer, value.day, value.payment_key)
         for part in value.decided:
@@ -505,7 +510,9 @@ class UnmatchedPaymentOperations:
     async def _question_out(
         self, request: HttpRequest, record: _Question, payer: BankPayerDetails | None
     ) -> PaymentQuestion:
-        question, scope, taken_from = record.value, EventScope(request.organizer_key, event=""), None
+        question = record.value
+        scope = EventScope(request.organizer_key, event="")
+        taken_from = None
         suggestion = [
             await self._part_out(request, *part) for part in await self._current_suggestions(scope, question)
         ]

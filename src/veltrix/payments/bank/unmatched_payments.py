@@ -247,7 +247,8 @@ class UnmatchedPaymentStore:
         return answers
 
     async def _payment_references(self, event: str) -> set[str]:
-        view, references = await self._queries.event(event), set[str]()
+        view = await self._queries.event(event)
+        references = set[str]()
         if view is None:
             return references
         async for page in registration_pages(self._queries, Filter(event)):
@@ -329,7 +330,8 @@ class UnmatchedPaymentStore:
         keys = await self._vault.keys(list(key_ids)) if set(key_ids).isdisjoint(value.keys) else {}
         if not keys:
             return
-        key_id, nonce = min(keys), self._entropy.token(NONCE_BYTES)
+        key_id = min(keys)
+        nonce = self._entropy.token(NONCE_BYTES)
         payer = encrypt_secret(value.payer, keys[key_id], nonce, document.event, question.id)
         store = self._open if document.kind == _OPEN else self._dismissed
         if not await store.change(

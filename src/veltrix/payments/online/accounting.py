@@ -195,7 +195,8 @@ class OnlineAccountingOperations:
         """Return a payout with its totals by event and kind."""
         account, payout = await call_provider(self.find_payout(request, payout_id))
         parts: dict[tuple[str, MovementKind], PayoutPart] = {}
-        page_count, rest_minor = 0, payout.amount_minor
+        page_count = 0
+        rest_minor = payout.amount_minor
         async for page in self.movements(account, payout):
             events = await self.events_of(organizer, page)
             for movement, event in zip(page, events, strict=True):
@@ -269,7 +270,8 @@ class OnlineAccountingOperations:
         self, account: StoredProviderAccount, payout: Payout
     ) -> AsyncIterator[list[Movement]]:
         """Yield the payout's items in pages. Raises `Problem`."""
-        provider, after = self.provider(account), ""
+        provider = self.provider(account)
+        after = ""
         while payout.is_itemized:
             page = await call_provider(provider.movements(account.credentials, payout.id, after))
             yield page.items

@@ -82,7 +82,8 @@ class OnlineAccountingExports:
         problems=("unknown_event",),
     )
     async def download_event_payments(self, request: HttpRequest, query: Query) -> StreamingResponse:
-        file_format, event = _format_of(query), (await load_own_event(self._event_cache, request)).event
+        file_format = _format_of(query)
+        event = (await load_own_event(self._event_cache, request)).event
 
         async def rows() -> Rows:
             async for page in self._accounting.paid_pages(event.organizer, event.id):
@@ -192,7 +193,8 @@ def _column(name: str) -> str:
 def _payment_rows(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
     """Yield the rows for a payment, its refunds and its chargeback, in the order of `_EVENT_COLUMNS`."""
     payment = record.value
-    currency_cells, id_cells = [payment.currency], [record.id, payment.reference or payment.provider_id]
+    currency_cells = [payment.currency]
+    id_cells = [record.id, payment.reference or payment.provider_id]
     yield [
         format_timestamp(payment.paid_ms),
         MovementKind.PAYMENT.value,

@@ -62,7 +62,8 @@ class FailedRefunds:
         self, record: Record[PaymentRecord], loaded: Mapping[str, PaymentShare] | None = None
     ) -> list[FailedRefund]:
         """Return the payment's failed refunds, newest first. Holdings in `loaded` are not read again."""
-        failures, holdings = [], dict(loaded or {})
+        failures = []
+        holdings = dict(loaded or {})
         for refund in reversed(record.value.refunds):
             if refund.state is not RefundState.FAILED:
                 continue

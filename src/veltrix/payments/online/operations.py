@@ -271,7 +271,8 @@ class OnlinePaymentOperations:
         problems=("unknown_event", "bad_cursor"),
     )
     async def list(self, event: Event, query: Query) -> PaymentList:
-        limit, before = page_size(query), parse_time_cursor(query, "online-payments", event.id)
+        limit = page_size(query)
+        before = parse_time_cursor(query, "online-payments", event.id)
         records = await self._payments.records.page(event.organizer, limit + 1, event=event.id, before=before)
         next_cursor = None
         if len(records) > limit:
@@ -291,7 +292,8 @@ class OnlinePaymentOperations:
         problems=("unknown_registration",),
     )
     async def list_for_registration(self, access: RegistrationAccess) -> PaymentList:
-        event, registration = access.cached_event.event, access.registration
+        event = access.cached_event.event
+        registration = access.registration
         payment_ids = [
             line.payment.id
             for line in statement_of(event, registration).payments
@@ -319,7 +321,8 @@ class OnlinePaymentOperations:
 
     async def find(self, access: RegistrationAccess, payment_id: str) -> PaymentShown | None:
         """Return the payment if it was begun for the registration or paid money into it, or else None."""
-        event, registration = access.cached_event.event, access.registration
+        event = access.cached_event.event
+        registration = access.registration
         record = await self._payments.records.get(event.organizer, payment_id)
         is_related = record is not None and (
             registration.id in {record.value.registration, *record.value.versions}
@@ -335,7 +338,8 @@ class OnlinePaymentOperations:
         The record is None after a concurrent change. Raises `Problem`.
         """
         access = await self._registrations.resolve(request)
-        organizer, registration = access.cached_event.event.organizer, access.registration
+        organizer = access.cached_event.event.organizer
+        registration = access.registration
         record = await self._payments.records.get(organizer, body.payment)
         holding = holding_of(access.cached_event.event, registration, body.payment)
         if record is None or not (
@@ -453,7 +457,8 @@ class OnlinePaymentOperations:
     async def mark_as_test(self, payment_id: str, event: Event) -> PaymentShown:
         """Mark a payment as a test, unless the provider reports it as live."""
         record = await self._load(event.organizer, payment_id)
-        value, accounts = deepcopy(record.value), self._payments.accounts
+        value = deepcopy(record.value)
+        accounts = self._payments.accounts
         if record.document.event != event.id or value.stage is not Stage.PAID:
             raise Problem("unknown_payment")
         if value.mode is PaymentMode.UNKNOWN:

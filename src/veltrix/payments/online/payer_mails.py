@@ -58,7 +58,9 @@ class PayerRefundMails:
         self, record: Record[PaymentRecord], refund: OnlineRefund, holding: PaymentShare
     ) -> None:
         """Mail the payer that the refund was sent, failed, or was repaid in another way; once per outcome."""
-        organizer, registration, spec = record.document.organizer, holding.registration, holding.event.spec
+        organizer = record.document.organizer
+        registration = holding.registration
+        spec = holding.event.spec
         # If the registration records both the refund and its payer, the regular refund mail is sent.
         is_recorded = registration.account is not UNSET and refund.recorded
         if (

@@ -205,7 +205,8 @@ class PaymentProblemIndex:
         Several processes may do this at once. Each reads the payment again after it has written, so the last
         one to write leaves the latest state.
         """
-        value, organizer = record.value, record.document.organizer
+        value = record.value
+        organizer = record.document.organizer
         if not (value.refunds or value.listed or _has_problem(value)):
             return record
         indexed = None
@@ -234,7 +235,8 @@ class PaymentProblemIndex:
         """
         draft = Record(deepcopy(record.value), record.document)
         failures = await self._failures.for_payment(draft)
-        problems, settled = _open_problems(draft.value, failures), set[str]()
+        problems = _open_problems(draft.value, failures)
+        settled = set[str]()
         is_owed = any(failure.owed_minor for failure in failures)  # if so, `returned` covers only these
         for failure in failures:
             is_returned = returned and (failure.owed_minor > 0 if is_owed else failure.is_open)
@@ -261,7 +263,8 @@ class PaymentProblemIndex:
 
         Returns False if the command is pending or refused.
         """
-        refund, registration = failure.refund, failure.holding.registration
+        refund = failure.refund
+        registration = failure.holding.registration
         amount_minor = failure.owed_minor or min(refund.amount_minor, failure.holding.unsent_minor)
         if not amount_minor:
             return True

@@ -55,10 +55,8 @@ class UnpayablePrice(NamedTuple):
 
 def refused_price(provider: str, prices: Iterable[tuple[int, str]]) -> UnpayablePrice | None:
     """Return the first of the (minor units, currency) prices that the provider rejects, if any."""
-    supported, unsupported = (
-        _SUPPORTED_CURRENCIES.get(provider),
-        _UNSUPPORTED_CURRENCIES.get(provider, frozenset()),
-    )
+    supported = _SUPPORTED_CURRENCIES.get(provider)
+    unsupported = _UNSUPPORTED_CURRENCIES.get(provider, frozenset())
     for price_minor, currency in prices:
         if currency in unsupported or (supported is not None and currency not in supported):
             return UnpayablePrice("currency", price_minor, currency)

@@ -176,7 +176,8 @@ class Purchases:
         self, record: Record[PaymentRecord], registrations: Sequence[Registration], paid_minor: int
     ) -> list[RecordedPaymentResult] | None:
         """Record each registration's share of the payment. Returns None if a command is not decided yet."""
-        recorded, dates = [], record.value.dates | record.value.transferred
+        recorded = []
+        dates = record.value.dates | record.value.transferred
         for registration in (*registrations, *await self.load_transferred(record.value)):
             is_announced = record.value.one_mail and registration.id not in record.value.transferred
             amount_minor = dates.get(registration.id, 0)
@@ -260,7 +261,8 @@ class Purchases:
 
     def _needs_extension(self, record: Record[PaymentRecord], registration: Registration) -> bool:
         """Whether the payer waited so long for the checkout that the hold leaves too little time to pay."""
-        now_ms, ends_ms = self._ports.clock.now_ms(), registration.hold_deadline_ms
+        now_ms = self._ports.clock.now_ms()
+        ends_ms = registration.hold_deadline_ms
         waited_ms = now_ms - record.document.created_ms
         soon_ms = now_ms + limits.PAYMENT_LEAST_S * 1000
         return waited_ms >= _LONG_WAIT_MS and ends_ms is not None and ends_ms <= soon_ms

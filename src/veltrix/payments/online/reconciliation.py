@@ -95,7 +95,8 @@ class Reconciliation:
 
     async def scope(self, organizer: str, query: dict[str, str]) -> ComparedScope:
         """Parse the query. For one event, the period starts at its first payment. Raises `Problem`."""
-        event, now_ms = query.get("event", ""), self._clock.now_ms()
+        event = query.get("event", "")
+        now_ms = self._clock.now_ms()
         since_ms = _parse_time_ms(
             query, "since", 0 if event else now_ms - limits.COMPARED_DAYS * limits.DAY_MS
         )
@@ -146,10 +147,13 @@ class Reconciliation:
     ) -> AsyncIterator[tuple[list[DifferenceOut], int]]:
         """Compare the provider's payments, then report stored ones that it lacks. Only ids stay in memory."""
         organizer, event, since_ms, until_ms = scope
-        provider, seen_ids, cursor = self._providers[account.provider], set[str](), ""
+        provider = self._providers[account.provider]
+        seen_ids = set[str]()
+        cursor = ""
         while True:
             page = await call_provider(provider.payments(account.credentials, since_ms, until_ms, cursor))
-            differences, count = list[DifferenceOut](), 0
+            differences = list[DifferenceOut]()
+            count = 0
             for provider_payment in page.items:
                 if not provider_payment.payment.startswith(PAYMENT_ID_PREFIX):
                     continue  # another shop uses the same provider account
@@ -217,10 +221,8 @@ class ReconciliationOperations:
             if event.organizer != organizer:
                 raise Problem("unknown_event")
             query["event"] = event.id
-        scope, provider = (
-            await self._reconciliation.scope(organizer, query),
-            self._accounting.provider(account),
-        )
+        scope = await self._reconciliation.scope(organizer, query)
+        provider = self._accounting.provider(account)
         await call_provider(
             provider.payments(account.credentials, scope.until_ms, scope.until_ms)
         )  # fail before the stream starts

@@ -368,7 +368,8 @@ class PaymentRecord(msgspec.Struct):
         self.refunds_unread = self.refunds_unread or status.refunded_minor != self.accepted_minor
 
     def _update_dispute(self, payment: ProviderPayment) -> None:
-        previous_status, status = self.reported_status, payment.dispute_status
+        previous_status = self.reported_status
+        status = payment.dispute_status
         self.is_old_dispute |= self.disputed and previous_status is None
         self.disputed = payment.disputed
         if status is DisputeStatus.UNKNOWN:

@@ -38,7 +38,8 @@ class RefundChecks:
 
         `told` means that the buyer gets one mail about the whole booking, so the refund needs no mail.
         """
-        account, due_ms = registration.account, self._clock.now_ms() + _CHECK_AFTER_MS
+        account = registration.account
+        due_ms = self._clock.now_ms() + _CHECK_AFTER_MS
         if account is UNSET:
             payment_ids = legacy_online_payment_ids(registration)
         else:

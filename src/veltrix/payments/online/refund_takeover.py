@@ -79,8 +79,10 @@ class RefundTakeover:
         Returns False if nothing is missing. Otherwise the caller stores the record, and calls again with
         reloaded holdings.
         """
-        payment, unknown = draft.value, list[ProviderRefund]()
-        known_ids, initial_count = {refund.provider_id for refund in payment.refunds}, len(payment.refunds)
+        payment = draft.value
+        unknown = list[ProviderRefund]()
+        known_ids = {refund.provider_id for refund in payment.refunds}
+        initial_count = len(payment.refunds)
         for remote in provider_refunds:
             if remote.id in known_ids:
                 continue
@@ -120,7 +122,8 @@ class RefundTakeover:
         """
         for refund in draft.value.refunds:
             if refund.state in ACCEPTED_REFUND_STATES:
-                event, name = holdings[refund.registration].event, f"{refund.id}/{RefundStatus.FAILED}"
+                event = holdings[refund.registration].event
+                name = f"{refund.id}/{RefundStatus.FAILED}"
                 if await self._queries.decision(payment_command_id(event, draft.id, name)) is not None:
                     return True
         return False
@@ -209,7 +212,8 @@ class RefundTakeover:
     def _add(
         self, draft: Draft, refund_id: str, remote: ProviderRefund, holding: PaymentShare
     ) -> OnlineRefund:
-        registration, at_ms = holding.registration, remote.at_ms or self._clock.now_ms()
+        registration = holding.registration
+        at_ms = remote.at_ms or self._clock.now_ms()
         refund = OnlineRefund(
             refund_id,
             remote.amount_minor,
@@ -247,7 +251,8 @@ class RefundTakeover:
 
     async def _report(self, draft: Draft, refund: OnlineRefund, event: str) -> None:
         """List the refund as unaccounted, for the organizer to settle."""
-        value, now_ms = draft.value, self._clock.now_ms()
+        value = draft.value
+        now_ms = self._clock.now_ms()
         kind = UnaccountedKind.REFUNDED_TICKET if refund.recorded else UnaccountedKind.EXCESS_REFUND
         amount = refund.amount_minor, value.currency
         item = Unaccounted(
@@ -270,7 +275,8 @@ def resume_from_accounts(draft: Draft, holdings: Holdings) -> None:
             payment, _, number = refund.id.partition("-")
             is_ours = payment == draft.id and number[:1].isdigit()
             if is_ours and refund.status in _STATE_BY_UNSENT_STATUS and refund.id not in known_ids:
-                reason, state = RefundReason.GIVEN_BACK, _STATE_BY_UNSENT_STATUS[refund.status]
+                reason = RefundReason.GIVEN_BACK
+                state = _STATE_BY_UNSENT_STATUS[refund.status]
                 draft.value.refunds.append(
                     OnlineRefund(refund.id, refund.amount_minor, reason, refund.at_ms, registration_id, state)
                 )

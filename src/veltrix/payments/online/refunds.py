@@ -89,7 +89,8 @@ class OnlineRefundProcessor:
 
         The refund's id includes the time, so that the id of a refund lost in a restore is not reused.
         """
-        number, now_ms = len(payment.refunds) + 1, self._clock.now_ms()
+        number = len(payment.refunds) + 1
+        now_ms = self._clock.now_ms()
         refund = OnlineRefund(
             f"{payment_id}-{number}-{now_ms:x}", amount_minor, reason, now_ms, registration.id
         )
@@ -134,7 +135,8 @@ class OnlineRefundProcessor:
             if added := self._request_owed(draft, holdings, owed):
                 if (stored := await self._store(draft, due_in_ms=0)) is None:
                     return record, False
-                record, draft = stored, Record(deepcopy(stored.value), stored.document)
+                record = stored
+                draft = Record(deepcopy(stored.value), stored.document)
                 is_complete = len(_requested(draft.value)) == added
         else:
             is_complete = False
@@ -178,7 +180,8 @@ class OnlineRefundProcessor:
         Polls only compensate for lost webhooks, and providers limit reads. So the delay is the time since the
         payment or its last refund, with up to 100% jitter to spread the load.
         """
-        now_ms, payment = self._clock.now_ms(), record.value
+        now_ms = self._clock.now_ms()
+        payment = record.value
         if not payment.looked_ms or any(refund.is_unannounced for refund in payment.refunds):
             return now_ms + _RETRY_DELAY_MS  # this step began before a webhook, or lost a race with one
         pause_ms = now_ms - max([payment.paid_ms, *(refund.at_ms for refund in payment.refunds)])
@@ -283,7 +286,8 @@ class OnlineRefundProcessor:
             {registration_id: holding.line.automatic_minor for registration_id, holding in holdings.items()}
         )
         for failure in await self._failures.for_payment(draft, holdings):
-            refund, registration = failure.refund, failure.holding.registration
+            refund = failure.refund
+            registration = failure.holding.registration
             refund.registration = registration.id
             draft.value.note_version(registration.id, registration.version)
             if failure.is_legacy:
@@ -318,10 +322,8 @@ class OnlineRefundProcessor:
         counts = Counter(refund.registration for refund in payment.refunds)
         ids = [registration_id for registration_id in owed if counts[registration_id] < limits.REFUNDS_MAX]
         for registration_id in ids:
-            registration, is_charged_back = (
-                holdings[registration_id].registration,
-                payment.is_charged_back(owed[registration_id]),
-            )
+            registration = holdings[registration_id].registration
+            is_charged_back = payment.is_charged_back(owed[registration_id])
             refund = self.add(
                 payment, draft.id, owed[registration_id], _reason_for(registration), registration
             )
@@ -372,7 +374,9 @@ class OnlineRefundProcessor:
         self, draft: Record[PaymentRecord], parts: Sequence[OnlineRefund], account: StoredProviderAccount
     ) -> ProviderRefund | None:
         """Request one refund for all parts from the provider. Returns None if a retry is needed."""
-        payment, order_id, attempt = draft.value, parts[0].order_id, parts[0].attempt
+        payment = draft.value
+        order_id = parts[0].order_id
+        attempt = parts[0].attempt
         if parts[0].not_before_ms and payment.is_overdrawn:
             return ProviderRefund("", RefundState.FAILED, _CHARGED_BACK)
         if parts[0].not_before_ms > self._clock.now_ms():

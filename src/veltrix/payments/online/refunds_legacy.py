@@ -102,7 +102,8 @@ def still_owed_minor(holding: PaymentShare, failures: Sequence[OnlineRefund]) ->
     Later manual refunds are subtracted, so that money which became owed afterwards is not attributed to the
     failures.
     """
-    payment_id, since_ms = holding.line.payment.id, min(refund.at_ms for refund in failures)
+    payment_id = holding.line.payment.id
+    since_ms = min(refund.at_ms for refund in failures)
     returned_minor = sum(
         part.amount_minor
         for refund in holding.refunds.values()

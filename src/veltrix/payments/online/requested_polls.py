@@ -43,7 +43,8 @@ class RequestedPolls:
             if record.value.stage is not Stage.OPEN:
                 return record
         organizer = record.document.organizer
-        pending, throttle = self._pending.setdefault(organizer, {}), self._throttle_of(organizer)
+        pending = self._pending.setdefault(organizer, {})
+        throttle = self._throttle_of(organizer)
         if (ended := pending.get(record.id)) is not None:
             await ended.wait()
             return await self._reload(record)

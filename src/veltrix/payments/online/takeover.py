@@ -100,7 +100,8 @@ class PaymentTakeover:
 
     async def request(self) -> None:
         """Schedule a full comparison of every organizer's accounts."""
-        now_ms, comparisons = self._clock.now_ms(), self._store.comparisons
+        now_ms = self._clock.now_ms()
+        comparisons = self._store.comparisons
         since_ms = now_ms - limits.PAYMENT_FOLLOWED_DAYS * limits.DAY_MS
         value = Comparison(since_ms, now_ms + limits.COMPARED_LATER_MS)
         # Account records are always due, so this query lists the accounts of all organizers.
@@ -114,7 +115,8 @@ class PaymentTakeover:
 
         Returns the saved progress, or None when the comparison has ended.
         """
-        organizer, comparison = record.document.organizer, record.value
+        organizer = record.document.organizer
+        comparison = record.value
         account = await self._payments.accounts.current_account(organizer)
         if account is None or not account.accounts_at(account.resolve(record.id).provider):
             return await self._end(record)
@@ -234,7 +236,8 @@ class PaymentTakeover:
                     await self._new_record(organizer, account, provider_payment, origin, occurrences)
                 )
                 return
-        now_ms, amount = self._clock.now_ms(), (provider_payment.paid_minor, provider_payment.currency)
+        now_ms = self._clock.now_ms()
+        amount = (provider_payment.paid_minor, provider_payment.currency)
         item = Unaccounted(
             UnaccountedKind.UNKNOWN_PAYMENT,
             provider_payment.payment,
@@ -370,7 +373,8 @@ def _logged_shares(payment_id: str, occurrences: Sequence[BookedOccurrence]) -> 
     """
     shares = {}
     for occurrence in occurrences:
-        registration, checkout = occurrence.registration, open_checkout_of(occurrence.registration)
+        registration = occurrence.registration
+        checkout = open_checkout_of(occurrence.registration)
         if (arrived_minor := _arrived_minor(payment_id, occurrence)) is not None:
             shares[registration.id] = arrived_minor
         elif checkout is not None and checkout.id == payment_id:

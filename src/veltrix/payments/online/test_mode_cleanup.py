@@ -60,7 +60,8 @@ class TestModeCleanup:
 
     async def delete(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Delete what was bought with a payment, and then the payment."""
-        registration_ids, payment = [*record.value.dates] or [record.value.registration], record.value
+        registration_ids = [*record.value.dates] or [record.value.registration]
+        payment = record.value
         if payment.stage in (Stage.WAITING, Stage.OPEN):
             with suppress(Rejected):  # it was never opened
                 await self._test_provider.end(record.id, ProviderPaymentState.CLOSED)

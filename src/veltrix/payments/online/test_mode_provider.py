@@ -165,10 +165,8 @@ class BuiltInTestProvider(WithoutBalance):
 
     async def _all_movements(self, account: ProviderAccount) -> AsyncIterator[Movement]:
         async for record in self._paid_records(account):
-            value, common_fields = (
-                record.value,
-                (record.value.currency, record.document.created_ms, record.id),
-            )
+            value = record.value
+            common_fields = (record.value.currency, record.document.created_ms, record.id)
             yield Movement(record.id, MovementKind.PAYMENT, value.amount_minor, 0, *common_fields)
             for refund_id, amount_minor in value.refunds.items():
                 yield Movement(refund_id, MovementKind.REFUND, -amount_minor, 0, *common_fields)

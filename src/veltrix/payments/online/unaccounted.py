@@ -170,7 +170,8 @@ class UnaccountedStore:
         self, organizer: str, name: str, value: Unaccounted, now_ms: int, event: str, *, is_due: bool = False
     ) -> None:
         """Store an item under the id that is derived from `name`, unless it is known."""
-        record_id, due_ms = derived_id(name), now_ms if is_due else now_ms + limits.DAY_MS
+        record_id = derived_id(name)
+        due_ms = now_ms if is_due else now_ms + limits.DAY_MS
         if await self.get(organizer, record_id) is None:
             await self.current.add(
                 self.current.new(organizer, record_id, value, now_ms, event=event, due_ms=due_ms)
@@ -183,7 +184,8 @@ class UnaccountedStore:
         return await self.current.load_all(organizer)
 
     async def archive(self, record: Record[Unaccounted]) -> None:
-        value, document = msgspec.structs.replace(record.value, listed=None), record.document
+        value = msgspec.structs.replace(record.value, listed=None)
+        document = record.document
         await self._settled.add(self._settled.new(document.organizer, record.id, value, document.created_ms))
         await self.current.remove(document.organizer, record.id)
 

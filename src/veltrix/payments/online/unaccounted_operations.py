@@ -185,7 +185,8 @@ class UnaccountedOperations:
     async def _save_decision(
         self, record: Record[Unaccounted], action: SettleAction, target: str
     ) -> Record[Unaccounted]:
-        value, now_ms = record.value, self._ports.clock.now_ms()
+        value = record.value
+        now_ms = self._ports.clock.now_ms()
         if value.state is not UnaccountedState.OPEN:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         if action is not SettleAction.HANDLED and value.kind is not UnaccountedKind.UNKNOWN_PAYMENT:
@@ -219,12 +220,14 @@ async def describe(
 ) -> UnaccountedOut:
     """Build the API representation of an item returned by `UnaccountedStore.unsettled`."""
     record = item[0]
-    value, provider_payment = record.value, record.value.listed
+    value = record.value
+    provider_payment = record.value.listed
     name, email = (
         ("", "") if provider_payment is None else (provider_payment.payer_name, provider_payment.payer_email)
     )
     if not email and (payer := await _payer(queries, vault, payments, record)):
-        name, email = name or payer.name, payer.email
+        name = name or payer.name
+        email = payer.email
     title = "" if provider_payment is None else provider_payment.title
     if not title and record.document.event and (view := await queries.event(record.document.event)):
         title = view.event.spec.title.best("")

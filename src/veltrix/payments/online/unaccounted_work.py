@@ -52,7 +52,8 @@ class UnaccountedWork:
 
         Raises `PortError` or `Problem` if a retry is needed.
         """
-        organizer, value = record.document.organizer, deepcopy(record.value)
+        organizer = record.document.organizer
+        value = deepcopy(record.value)
         # Only payments without a registration have `listed`, the provider's description of them.
         if value.listed is None or value.state in (UnaccountedState.HANDLED, UnaccountedState.ASSIGNED):
             return await self._save(record, value, archive=not await self._store.is_unsettled(value))
@@ -90,7 +91,8 @@ class UnaccountedWork:
 
     async def _sync(self, organizer: str, account: StoredProviderAccount, value: Unaccounted) -> None:
         """Read what has become of the payment, and refund the rest if the organizer has asked for that."""
-        provider, now_ms = self._payments.accounts.providers[value.provider], self._clock.now_ms()
+        provider = self._payments.accounts.providers[value.provider]
+        now_ms = self._clock.now_ms()
         await self._payments.wait_for_throttle(organizer)
         status = await provider.look(account.credentials, value.provider_id)
         await self._payments.wait_for_throttle(organizer)

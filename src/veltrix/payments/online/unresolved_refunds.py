@@ -36,7 +36,9 @@ class UnresolvedRefundIndex:
 
         Only the process that adds a failure counts and logs it.
         """
-        value, organizer, event = payment.value, payment.document.organizer, payment.document.event
+        value = payment.value
+        organizer = payment.document.organizer
+        event = payment.document.event
         for refund in value.refunds:
             if refund.state is not RefundState.FAILED or value.provider == TEST_MODE_PROVIDER:
                 continue

@@ -51,7 +51,8 @@ def bank_transfer_view(
     deadlines_ms = (booked.registration.pay_by_ms for booked in occurrences if booked.is_active)
     due_ms = min(filter(None, deadlines_ms), default=account.due_ms(first.decided_ms, spec.starts_ms()))
     deadline: Instant = due_ms
-    day, in_time = local_day(due_ms, spec.time_zone), fmt.now_ms < due_ms
+    day = local_day(due_ms, spec.time_zone)
+    in_time = fmt.now_ms < due_ms
     invoice = open_invoice(first, order_of(first))
     if invoice is not None and invoice.due not in (UNSET, day.isoformat()):
         deadline = f"{invoice.due}T23:59"

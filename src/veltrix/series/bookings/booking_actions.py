@@ -301,7 +301,8 @@ class BookingActions:
             undecided = total_retainable(occurrences)
             progress.undecided = [booked.registration.id for booked in occurrences if undecided]
             return 0
-        updated, combined_mail = list[BookedOccurrence](), len(progress.undecided) > 1
+        updated = list[BookedOccurrence]()
+        combined_mail = len(progress.undecided) > 1
         for registration_id in progress.undecided:
             current = await self._load_registration(registration_id)
             command = ReturnMoney(current.id, keep=keep or UNSET, told=combined_mail or UNSET)
@@ -320,7 +321,9 @@ class BookingActions:
     ) -> dict[str, Registration]:
         """Record each share, and return the updated registrations. A refused share goes to the first
         registration, because the money has arrived."""
-        refused_minor, updated, results = 0, dict[str, Registration](), list[DecidedCommand]()
+        refused_minor = 0
+        updated = dict[str, Registration]()
+        results = list[DecidedCommand]()
         for number, (registration_id, amount_minor) in enumerate(parts):
             registration = await self._load_registration(registration_id)
             command = _share_command(context, params, registration, amount_minor)
@@ -359,7 +362,8 @@ class BookingActions:
                 raise result
             decisions.append(result)
         any_cancelled = any(outcome.decision.outcome is Outcome.ACCEPTED for outcome in decisions)
-        refusal, updated = Refusal.NOT_ACTIVE, dict[str, Registration]()
+        refusal = Refusal.NOT_ACTIVE
+        updated = dict[str, Registration]()
         for registration, decided in zip(registrations, decisions, strict=True):
             # The holder asked in time, but the log was unavailable until after the deadline.
             is_late = any_cancelled and decided.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
@@ -390,7 +394,8 @@ class BookingActions:
         """Whether the combined mail states this registration's refund. If the organizer decides on it later,
         a separate mail follows then."""
         event = (await self._event_cache.latest(registration.event)).event
-        booked, now_ms = BookedOccurrence(registration, event), self._clock.now_ms()
+        booked = BookedOccurrence(registration, event)
+        now_ms = self._clock.now_ms()
         is_cancelled_by_holder = _is_by_registrant(context.params) and may_cancel_occurrence(booked, now_ms)
         return is_cancelled_by_holder and has_refund_terms(booked, now_ms)
 
@@ -495,7 +500,8 @@ def _share_command(
     If the registration now belongs to somebody other than the payer, that holder is mailed about a non-zero
     share, and the holder's own charges are never waived.
     """
-    target, is_shared = (registration.id, registration.person), len(context.progress.parts or ()) > 1
+    target = (registration.id, registration.person)
+    is_shared = len(context.progress.parts or ()) > 1
     if amount_minor >= 0:
         payer = context.progress.payers.get(registration.id, UNSET)
         charges = registration.account.charges if payer and registration.account else ()
@@ -550,7 +556,8 @@ def split_payment(
     """
     currency = first.seats[0].currency
     occurrences = [booked for booked in occurrences if booked.registration.seats[0].currency == currency]
-    parts, remaining_minor = {first.id: 0}, abs(amount_minor)
+    parts = {first.id: 0}
+    remaining_minor = abs(amount_minor)
     if amount_minor > 0 and all_cancelled(occurrences):  # a late payment covers the cancellation fees first
         unpaid = [(booked, _never_paid_minor(booked)) for booked in occurrences]
         cap_rounds = [[(booked, minor[index]) for booked, minor in unpaid] for index in (0, 1)]

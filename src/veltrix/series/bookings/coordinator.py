@@ -101,7 +101,8 @@ class BookingCoordinator:
 
     async def take_holds(self, record: Record[Booking], envelopes: Sequence[Envelope]) -> Record[Booking]:
         """Request the missing holds until one is refused or not decided in time, and advance the booking."""
-        now_s, by_command = self._ports.clock.monotonic_s, {envelope.id: envelope for envelope in envelopes}
+        now_s = self._ports.clock.monotonic_s
+        by_command = {envelope.id: envelope for envelope in envelopes}
         until_s = now_s() + limits.WAIT_MAX_S
         for occurrence in _undecided(record.value):
             if now_s() >= until_s or not await self._request_hold(by_command[occurrence.command]):
@@ -116,7 +117,8 @@ class BookingCoordinator:
         released, unless a bank transfer may be on its way. A booking with a single registration needs no
         record.
         """
-        now_ms, record = self._ports.clock.now_ms(), await self.records.get(organizer, booking_id)
+        now_ms = self._ports.clock.now_ms()
+        record = await self.records.get(organizer, booking_id)
         if record is not None and record.value.stage is BookingStage.TAKING:
             booking = deepcopy(record.value)
             await self._load_decisions(booking)
@@ -374,15 +376,14 @@ class BookingCoordinator:
         command: _Command,
     ) -> bool:
         """Submit an idempotent command for the registration, and return whether it has been decided."""
-        cached_event, name = (
-            await self._event_cache.find(registration.event),
-            _command_name(record, type(command)),
-        )
+        cached_event = await self._event_cache.find(registration.event)
+        name = _command_name(record, type(command))
         return await self._commands.submit_named(cached_event, command, _TOPIC, name) is not None
 
     async def _load_registrations(self, booking: Booking) -> list[Registration]:
         """The booking's registrations, with every change that has been decided."""
-        queries, entries = self._ports.queries, booking.registrations()
+        queries = self._ports.queries
+        entries = booking.registrations()
         if entries:
             # Make sure that the following reads are not stale.
             await queries.sync_reads()
@@ -391,7 +392,8 @@ class BookingCoordinator:
 
     async def _request_hold(self, envelope: Envelope) -> bool:
         """Whether the hold was granted. Errors are only logged: the outcome is read from the ledger later."""
-        partition, wait_s = partition_of(envelope.event), self._gateway.wait_default_s
+        partition = partition_of(envelope.event)
+        wait_s = self._gateway.wait_default_s
         try:
             outcome = await self._gateway.append_and_wait(envelope, partition, wait_s, "")
         except Problem as problem:

@@ -219,7 +219,8 @@ class EmailSync:
             await self._mails.notify_new_links(organizer, dedup_key, held)
         covered_ids = set[str]()
         for buyer, occurrence in buyer_occurrences:
-            registration, spec = buyer.registration, occurrence.event.spec
+            registration = buyer.registration
+            spec = occurrence.event.spec
             statement = order_statement(buyer.order, [(occurrence.event, registration)])
             has_own_mail = occurrence.is_active or registration.status is RegistrationStatus.UNVERIFIED
             is_covered = buyer.is_holder and (has_own_mail or registration.id in covered_ids)
@@ -250,7 +251,8 @@ class EmailSync:
     ) -> BuyerContact:
         """Correct the address in one registration on behalf of the requester. Raises `Problem` if it has
         changed meanwhile or the command is not decided yet, so that the step is retried."""
-        registration, by_registrant = buyer.registration, context.params.by_registrant
+        registration = buyer.registration
+        by_registrant = context.params.by_registrant
         cached_event = await self._event_cache.latest(registration.event)
         name = f"{context.id}/{registration.id}/{registration.version}"
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER

@@ -249,7 +249,8 @@ class BookingMails:
             sequence = await latest_sequence(self._queries, cached)
             # Calendar programs use the iCalendar UID and SEQUENCE to update an existing entry.
             uid, sequence = entry_identity(registration.id, None, decrypted.person, sequence)
-            event, join_url = cached.event, join_url_for(cached.event, registration)
+            event = cached.event
+            join_url = join_url_for(cached.event, registration)
             periods = calendar_periods(event.spec, uid, party_schedule(event.spec, registration))
             entries += [
                 CalendarEntry(
@@ -296,7 +297,8 @@ class BookingMails:
         )
 
     async def _refund_mail(self, booked: BookedRegistrations, fmt: Formatter, sent_minor: int) -> DirectMail:
-        title, url = _titles(booked, fmt), self._page_url(booked[0][0])
+        title = _titles(booked, fmt)
+        url = self._page_url(booked[0][0])
         if sent_minor:
             return BookingRefundedMail(fmt.language, title, _format_amount(sent_minor, booked, fmt), url)
         refund = _refund_summary(await self._with_events(booked), fmt)
@@ -322,7 +324,8 @@ class BookingMails:
         Each date links to its own page, which stays valid if the first date is transferred.
         """
         (first, spec), occurrences = booked[0], await self._with_events(booked)
-        due_minor, paid_minor = total_amount_due(occurrences), booking_statement(occurrences).paid_minor
+        due_minor = total_amount_due(occurrences)
+        paid_minor = booking_statement(occurrences).paid_minor
         at_door = first.payment is not UNSET and first.payment.method is PaymentMethod.AT_DOOR
         dates = [
             (scheduled_for(registration, spec), self._page_url(registration)) for registration, spec in booked
@@ -385,7 +388,8 @@ def _refund_summary(cancelled: Sequence[BookedOccurrence], fmt: Formatter) -> Re
     statement = booking_statement(cancelled)
     if not cancelled or statement.undecided_minor:
         return RefundSummary()
-    by_method, currency = refundable_by_method(cancelled), statement.currency
+    by_method = refundable_by_method(cancelled)
+    currency = statement.currency
     return RefundSummary(
         kept=fmt.money(statement.fee_minor, currency) if statement.fee_minor else "",
         amount=fmt.money(sum(by_method.values()), currency) if by_method else "",

@@ -229,7 +229,8 @@ class BookingOperations:
 
         A repeated request skips the admission checks, because its own booking may be holding the last seat.
         """
-        coordinator, organizer = self._coordinator, cached_events[0].event.organizer
+        coordinator = self._coordinator
+        organizer = cached_events[0].event.organizer
         booking_id = _booking_id(organizer, identity)
         request_hash = cached_events[0].hashes.request(canonical_json(body))
         record = await coordinator.records.get(organizer, booking_id)
@@ -309,7 +310,8 @@ class BookingOperations:
             occupancy.hall.pool_of(cached_events[0].event.spec.ticket_type(key))
             for key in commands[0].categories
         ]
-        seated_pools, held = list(filter(None, pools)), existing.value.registrations() if existing else []
+        seated_pools = list(filter(None, pools))
+        held = existing.value.registrations() if existing else []
         if held and (registration := await self._queries.registration(held[0].registration)):
             seats = iter(list(registration.reserved_seats().values()))
         elif seated_pools and occupancy.has_room_for(seated_pools):
@@ -376,9 +378,11 @@ class BookingOperations:
         This applies to events with a pending draw, required approval, or a different bank account or
         currency.
         """
-        faults, accounts = [], list[tuple[str, str]]()
+        faults = []
+        accounts = list[tuple[str, str]]()
         for index, (cached, occurrence) in enumerate(zip(cached_events, body.dates, strict=True)):
-            event, spec = cached.event, cached.event.spec
+            event = cached.event
+            spec = cached.event.spec
             is_separate = event.has_pending_draw or spec.needs_approval_for(
                 [ticket.category for ticket in occurrence.seats]
             )
@@ -417,7 +421,8 @@ class BookingOperations:
         if occurrence.access_code is not None and request.key is None:
             # The lookup throttles the guessing of access codes.
             self._access_codes.find(request, cached, occurrence.access_code)
-        spec, is_course = cached.event.spec, not await self._series_reader.is_sold_individually(cached.event)
+        spec = cached.event.spec
+        is_course = not await self._series_reader.is_sold_individually(cached.event)
         method = _payment_method(spec, body.payment, self._clock.now_ms())
         register_body = RegisterBody(
             body.contact,
@@ -455,7 +460,9 @@ class BookingOperations:
         return envelope
 
     async def _booking_out(self, record: Record[Booking]) -> BookingOut:
-        amount_minor, currency, occurrences = 0, None, []
+        amount_minor = 0
+        currency = None
+        occurrences = []
         for occurrence in record.value.dates:
             registration = (
                 await self._queries.registration(occurrence.registration) if occurrence.registration else None
@@ -471,7 +478,8 @@ class BookingOperations:
             occurrences.append(
                 DateOut(occurrence.event, registration.id, registration.status, link, self._links.page(link))
             )
-            amount_minor, currency = amount_minor + registration.total_minor(), registration.seats[0].currency
+            amount_minor = amount_minor + registration.total_minor()
+            currency = registration.seats[0].currency
         return BookingOut(record.id, record.value.stage, amount_minor, currency, occurrences)
 
 

@@ -101,7 +101,8 @@ class RelatedRegistrations:
         origins = {
             record.value.registration: record.id async for record in self._rebookings.scan(event.organizer)
         }
-        predecessors, last_id = list[Registration](), registration.id
+        predecessors = list[Registration]()
+        last_id = registration.id
         while last_id in origins and (replaced := await self._queries.registration(origins.pop(last_id))):
             predecessors.append(replaced)
             if replaced.is_passed_on:

@@ -173,7 +173,8 @@ class PassOperations:
         """Load an event, and raise `Problem` unless it is an occurrence of the pass's series."""
         _require_pass(access)
         view = await self._queries.event(event) if is_id(EVENT, event) else None
-        pass_series, event_series = access.cached_event.event.spec.series, view and view.event.spec.series
+        pass_series = access.cached_event.event.spec.series
+        event_series = view and view.event.spec.series
         if (
             not (view and pass_series and event_series and pass_series.id == event_series.id)
             or event == access.registration.event
@@ -185,7 +186,8 @@ class PassOperations:
         self, access: RegistrationAccess, request: RequestIdentity, choice: VisitIn
     ) -> Record[Visit]:
         """Book an occurrence for the holder of a pass. Raises `Problem`."""
-        visit_pass, occurrence = access.registration, await self.occurrence_for(access, choice.event)
+        visit_pass = access.registration
+        occurrence = await self.occurrence_for(access, choice.event)
         if choice.spot and not ((hall := hall_of(occurrence.event.spec)) and choice.spot in hall.seats):
             raise invalid_body(FieldFault("/spot", "no_spot"))
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
@@ -208,7 +210,8 @@ class PassOperations:
 
         The limit is the end of the legal withdrawal period, unless the buyer asked to begin early.
         """
-        spec, visit_pass = access.cached_event.event.spec, access.registration
+        spec = access.cached_event.event.spec
+        visit_pass = access.registration
         ends_ms = withdrawal_ends_ms(spec, visit_pass)
         return 0 if begins_early or self._clock.now_ms() >= ends_ms else ends_ms
 
@@ -282,7 +285,9 @@ class PassOperations:
     async def pass_out(self, access: RegistrationAccess) -> CardOut:
         """The balance of a pass, with its visits; a holder sees only their own. Raises `Problem`."""
         _require_pass(access)
-        visit_pass, cached_event, now_ms = access.registration, access.cached_event, self._clock.now_ms()
+        visit_pass = access.registration
+        cached_event = access.cached_event
+        now_ms = self._clock.now_ms()
         spec = cached_event.event.spec
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
         begins_early = (

@@ -91,13 +91,15 @@ class PassSaleSync:
         it."""
         occurrences = active_occurrences(series, self._clock.now_ms())
         is_endless = not is_finite(series.calendar, series.zone)
-        source, on_sale = series.template, series.open and (is_endless or bool(occurrences))
+        source = series.template
+        on_sale = series.open and (is_endless or bool(occurrences))
         for occurrence in () if series.open else occurrences:
             view = await self._queries.event(occurrence.event) if occurrence.event else None
             if view is not None and view.event.status in PUBLISHED_STATUSES:
                 hashes = (await self._event_cache.find(view.event.id)).hashes
                 event_body = msgspec.to_builtins(event_out(view.event, "", full=True, hashes=hashes))
-                source, on_sale = copy_request_body(event_body), True
+                source = copy_request_body(event_body)
+                on_sale = True
                 break
         last_start = "" if is_endless else max((occurrence.starts for occurrence in series.dates), default="")
         # Passes exist only for admission tickets, not for add-ons or donations (which admit nobody).
@@ -124,10 +126,8 @@ class PassSaleSync:
         if _without_wording(settings) == _without_wording(series.card_model):
             return
         digest = blake2b(msgspec.json.encode(settings), digest_size=8).hexdigest()
-        api_key, idempotency_key = (
-            series_api_key(record.document.organizer, record.id),
-            f"{series.card_changes} {digest}",
-        )
+        api_key = series_api_key(record.document.organizer, record.id)
+        idempotency_key = f"{series.card_changes} {digest}"
         await self._jobs.start(api_key, self.job_kind, PassSyncParams(record.id), dedup_key=idempotency_key)
 
     async def step(self, context: _Context) -> int | None:
@@ -135,14 +135,13 @@ class PassSaleSync:
         nothing."""
         series_id = context.params.series
         series = (await self._store.find(context.organizer, series_id)).value
-        old_settings, new_settings = series.card_model, await self.current_settings(context.organizer, series)
+        old_settings = series.card_model
+        new_settings = await self.current_settings(context.organizer, series)
         view = await self._queries.event(series.card)
         if view is not None and old_settings is not None:
             patch = await self.build_patch(view.event, old_settings, new_settings)
-            path, of_series = (
-                f"/v1/events/{series.card}",
-                SeriesMembership(series_id, SeriesAnnouncement.CHANGE),
-            )
+            path = f"/v1/events/{series.card}"
+            of_series = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
             for name, value in patch.items():  # separately, so that a refused field does not block the others
                 await self._send_ignoring_refusal(
                     context, "PATCH", path, {name: value, "full_refund_until": None}, of_series
@@ -171,7 +170,8 @@ class PassSaleSync:
 
         Fields that the organizer has edited since the last sync are omitted.
         """
-        current, starts = editable_fields(sale), sale.spec.starts_local
+        current = editable_fields(sale)
+        starts = sale.spec.starts_local
         ticket_types = [
             *(
                 _synced_ticket_type(ticket_type, old_settings, new_settings)

@@ -217,7 +217,8 @@ class PassVisits:
         started under a derived idempotency key.
         """
         occurrence = await self._event_cache.find(choice.event)
-        organizer, event = occurrence.event.organizer, occurrence.event
+        organizer = occurrence.event.organizer
+        event = occurrence.event
         while True:
             identity = command_id(
                 (organizer, ROUTE, visit_pass.id, event.id, request.credential, request.key)
@@ -240,7 +241,8 @@ class PassVisits:
         choice: VisitIn,
     ) -> Record[Visit]:
         """Store a visit, unless it exists. Raises `Problem` if its seat could not be requested."""
-        event, now_ms = occurrence.event, self._clock.now_ms()
+        event = occurrence.event
+        now_ms = self._clock.now_ms()
         seat_request = replace(request, route=ROUTE, key=f"{visit_pass.id}/{request.key}")
         command = self._submitter.command_id(seat_request, occurrence)
         visit = Visit(visit_pass.id, visit_pass.event, event.id, event.spec.starts_ms(), command)
@@ -313,7 +315,8 @@ class PassVisits:
 
     async def checked_in_early(self, organizer: str, visit_pass: Registration) -> tuple[str, ...]:
         """The ids of a pass's visits that are checked in although their occurrences have not started."""
-        now_ms, visit_ids = self._clock.now_ms(), []
+        now_ms = self._clock.now_ms()
+        visit_ids = []
         for record in await self.used_visits(organizer, visit_pass):
             if record.value.stage is VisitStage.BOOKED and record.value.starts_ms > now_ms:
                 ticket = await self._current_ticket(record.value)
@@ -446,7 +449,8 @@ class PassVisits:
             and await is_same_person(self._vault, visit_pass, ticket)
         )
         # As in a rebooking, `moved` marks a cancellation that another mail announces.
-        command, name = Cancel(ticket.id, moved=is_announced or UNSET), f"{record.id}/cancel/{ticket.id}"
+        command = Cancel(ticket.id, moved=is_announced or UNSET)
+        name = f"{record.id}/cancel/{ticket.id}"
         if await self._commands.submit_named(occurrence, command, "card", name) is None:
             return False
         await self._queries.sync_reads()
@@ -458,10 +462,12 @@ class PassVisits:
 
         Return 0 when done, or a retry time.
         """
-        sale, tried = await self._event_cache.latest(visit.sale), set[str]()
+        sale = await self._event_cache.latest(visit.sale)
+        tried = set[str]()
         await self._queries.sync_reads()
         while (visit_pass := await self._current_pass(record)) is not None and visit_pass.id not in tried:
-            command, name = ReturnVisit(visit_pass.id, record.id), f"{record.id}/return/{visit_pass.id}"
+            command = ReturnVisit(visit_pass.id, record.id)
+            name = f"{record.id}/return/{visit_pass.id}"
             if await self._commands.submit_named(sale, command, "card", name) is None:
                 return self._clock.now_ms() + _RETRY_MS
             tried.add(visit_pass.id)
@@ -500,7 +506,8 @@ class PassVisits:
 
         If it is no longer valid, use up its command id so that it can never succeed.
         """
-        visit, gateway = record.value, self._submitter.gateway
+        visit = record.value
+        gateway = self._submitter.gateway
         envelope = await self._envelope_if_still_valid(record, occurrence)
         if envelope is None:
             await self._commands.fence(occurrence.event.organizer, visit.date, visit.command)
@@ -577,7 +584,8 @@ class PassVisits:
 
 def _drop_refused_answers(body: RegisterBody, problem: Problem) -> bool:
     """Remove the answers that the date's form does not accept. Returns whether there were any."""
-    refused, has_dropped = {fault.field for fault in problem.errors}, False
+    refused = {fault.field for fault in problem.errors}
+    has_dropped = False
     for pointer, answers in ("", body.answers), ("/seats/0", body.seats[0].answers or {}):
         for key in [key for key in answers if f"{pointer}/answers/{escape_pointer(key)}" in refused]:
             del answers[key]

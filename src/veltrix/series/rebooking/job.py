@@ -161,7 +161,8 @@ class RebookingJob:
         return True
 
     async def _hold_seats(self, context: _Context, old: Registration) -> Registration:
-        target_id, booking = context.params.to, rebooking_booking_id(context.id)
+        target_id = context.params.to
+        booking = rebooking_booking_id(context.id)
         await self._replacements.claim(context.organizer, old, RebookingRecord(target_id, job=context.id))
         if slot := context.params.slot:
             tickets = (
@@ -209,10 +210,8 @@ class RebookingJob:
         )
 
     async def _leave(self, context: _Context, old: Registration, departure: Departure) -> DecidedCommand:
-        cached_event, name = (
-            await self._event_cache.latest(old.event),
-            f"{context.id}/leave-{departure.version}",
-        )
+        cached_event = await self._event_cache.latest(old.event)
+        name = f"{context.id}/leave-{departure.version}"
         envelope = Envelope(
             command_id((context.organizer, ROUTE, old.event, name)),
             context.organizer,
@@ -232,7 +231,9 @@ class RebookingJob:
         return outcome
 
     async def _join(self, context: _Context, departure: Departure, new: Registration) -> int | None:
-        organizer, progress, replacements = context.organizer, context.progress, self._replacements
+        organizer = context.organizer
+        progress = context.progress
+        replacements = self._replacements
         old = await replacements.load(context.params.registration)
         assert old.account is not UNSET and old.account.rebooked is not None, "the departure was accepted"
         claim = await replacements.claim(organizer, old, RebookingRecord(new.event, job=context.id))

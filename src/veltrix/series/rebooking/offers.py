@@ -136,10 +136,8 @@ class Rebookings:
         (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
         email = "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
         allows_duplicate = by_staff and not series.only_together
-        views, slot_keys = (
-            list[EventView](),
-            ["", *(slot.key for slot in entry_times(event.spec, registration))],
-        )
+        views = list[EventView]()
+        slot_keys = ["", *(slot.key for slot in entry_times(event.spec, registration))]
         for occurrence in [
             occurrence
             for occurrence in upcoming_occurrences(series, now_ms)
@@ -185,7 +183,9 @@ class Rebookings:
         Buyers cannot move to a higher regular price, or to a date whose sale has not begun or was stopped.
         Staff can, as far as the rules version supports it.
         """
-        spec, tickets, now_ms = view.event.spec, registration.active_tickets(), self._ports.clock.now_ms()
+        spec = view.event.spec
+        tickets = registration.active_tickets()
+        now_ms = self._ports.clock.now_ms()
         keeps_prices = await self._has_journal(event.id) and await self._has_journal(view.event.id)
         allows_any_price_step = keeps_prices and await self._gateway.has_rules(
             view.partition, Fix.ANY_PRICE_STEP.since
@@ -380,7 +380,8 @@ def _has_room_for(view: EventView, registration: Registration, now_ms: int, slot
 
     `slot_key` selects a different entry time; "" keeps each ticket's current time slot.
     """
-    spec, tickets = view.event.spec, registration.active_tickets()
+    spec = view.event.spec
+    tickets = registration.active_tickets()
     if view.event.status not in PUBLISHED_STATUSES or spec.starts_ms() <= now_ms or view.waiting:
         return False
     free = {pool.key: pool.free for pool in view.pools}

@@ -78,7 +78,8 @@ class RebookingOperations:
         problems=REGISTRATION_READ_ERRORS,
     )
     async def list_alternatives(self, request: HttpRequest, access: RegistrationAccess) -> OtherDatesOut:
-        registration, event = access.registration, access.cached_event.event
+        registration = access.registration
+        event = access.cached_event.event
         by_staff = access.link is None
         items = [
             OtherDateOut(view.event.id, view.event.spec.starts_local, occupancy_of(view).free)
@@ -117,7 +118,8 @@ class RebookingOperations:
         ),
     )
     async def rebook(self, request: HttpRequest, body: OtherDateIn, access: RegistrationAccess) -> NewDateOut:
-        registration, event = access.registration, access.cached_event.event
+        registration = access.registration
+        event = access.cached_event.event
         if not _caller_sees(request, body.event):
             raise Problem("date_taken")
         replacement = await self._rebookings.rebook(

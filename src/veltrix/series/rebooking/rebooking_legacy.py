@@ -140,7 +140,9 @@ class LegacyRebookingJob:
                 await self._submit(context, ticket, Cancel(ticket.id), f"cancel-{ticket_id}")
 
     async def _claim_and_register(self, context: _Context, old: Registration) -> Registration:
-        organizer, target_id, replacements = context.organizer, context.params.to, self._replacements
+        organizer = context.organizer
+        target_id = context.params.to
+        replacements = self._replacements
         claim = await replacements.claim(organizer, old, RebookingRecord(target_id))
 
         def amend_command(command: Register) -> Register:
@@ -166,7 +168,8 @@ class LegacyRebookingJob:
 
     def _list_payments(self, progress: LegacyProgress, event: Event, old: Registration) -> None:
         """Store in `progress` the unrefunded part of each payment, and the day on which it arrived."""
-        zone, now_ms = event.spec.time_zone, self._clock.now_ms()
+        zone = event.spec.time_zone
+        now_ms = self._clock.now_ms()
         today = local_day(now_ms, zone).isoformat()
         # `held_minor` is the part that was not refunded; of that, `sending_minor` is being refunded now.
         lines = [line for line in statement_of(event, old).payments if line.held_minor > line.sending_minor]
@@ -186,7 +189,8 @@ class LegacyRebookingJob:
         The newest payment is debited first, because a debit without a reference takes the newest money. A
         payment that is being refunded right now is not moved.
         """
-        progress, credit_commands = context.progress, dict[int, RecordPayment]()
+        progress = context.progress
+        credit_commands = dict[int, RecordPayment]()
         for index, (source, amount_minor, reference) in reversed(list(enumerate(progress.payments or ()))):
             debit = RecordPayment(old.id, old.person, -amount_minor, reference, source, moved=True)
             if await self._submit(context, old, debit, f"money-{index}"):
@@ -221,7 +225,8 @@ def _is_invoice_recipient(registration: Registration) -> bool:
 def _deferred_invoice(command: Register, old: Registration) -> InvoiceWish | UnsetType:
     """Defer the invoice until the payments have been moved. For a bank transfer it would otherwise be issued
     during the hold, and demand the money again."""
-    request, has_price = command.invoice, any(ticket.price_minor for ticket in old.active_tickets())
+    request = command.invoice
+    has_price = any(ticket.price_minor for ticket in old.active_tickets())
     if request is UNSET or request.receipt or command.payment is not PaymentMethod.TRANSFER or not has_price:
         return request
     return replace(request, together=True)

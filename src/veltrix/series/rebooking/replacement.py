@@ -231,7 +231,8 @@ class Replacements:
             envelope.body.device = ""
         # The origin (network and mailbox) is what the limits on unpaid tickets are counted by.
         envelope.body.origin = origin_of(target, network, person.email)
-        anchor_ms, starts_ms = await self.refunds_from_ms(old, old_event), target.event.spec.starts_ms()
+        anchor_ms = await self.refunds_from_ms(old, old_event)
+        starts_ms = target.event.spec.starts_ms()
         if anchor_ms is not None and anchor_ms < starts_ms:
             envelope.body.lead_ms = starts_ms - anchor_ms
         return envelope
@@ -281,12 +282,16 @@ def _request_body(
     registration: Registration, decrypted: PersonalData, person: Person, target: EventSpec
 ) -> RegisterBody:
     """Build a registration request with the same attendees, tickets, answers and chosen prices."""
-    tickets, attendees, answers = [], dict(enumerate(person.attendees)), dict(enumerate(person.seat_answers))
+    tickets = []
+    attendees = dict(enumerate(person.attendees))
+    answers = dict(enumerate(person.seat_answers))
     for index, ticket in enumerate(registration.seats):
         if not ticket.active or ticket.addon is not UNSET:
             continue
-        guest, addons = decrypted.seats.get(ticket.number), active_addons(registration, ticket.number)
-        attendee, ticket_type = guest or attendees.get(index), target.ticket_type(ticket.category)
+        guest = decrypted.seats.get(ticket.number)
+        addons = active_addons(registration, ticket.number)
+        attendee = guest or attendees.get(index)
+        ticket_type = target.ticket_type(ticket.category)
         tickets.append(
             SeatIn(
                 ticket.category,

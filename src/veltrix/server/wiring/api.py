@@ -152,7 +152,8 @@ def _event_settings(base: Foundation, features: Features) -> list[object]:
 
 
 def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
-    series, actions = features.series, features.registrations.actions
+    series = features.series
+    actions = features.registrations.actions
     return [
         *_event_settings(base, features),
         BeaconOperations(base.beacon, base.ports.clock),
@@ -249,13 +250,13 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
 
 
 def _bank_statements(base: Foundation, features: Features) -> list[object]:
-    ports, event_cache, bookings, locks = (
-        base.ports,
-        base.event_cache,
-        base.booked_occurrences,
-        base.stores.locks,
-    )
-    queries, clock, refund_accounts = ports.queries, ports.clock, base.stores.refund_accounts
+    ports = base.ports
+    event_cache = base.event_cache
+    bookings = base.booked_occurrences
+    locks = base.stores.locks
+    queries = ports.queries
+    clock = ports.clock
+    refund_accounts = base.stores.refund_accounts
     history = SeenPaymentStore(ports.documents, base.signer, ports.entropy)
     unmatched = base.stores.unmatched_payments
     allocator = BookingTransferAllocator(queries, features.bookings.actions)
@@ -471,7 +472,8 @@ def _mail_templates(base: Foundation) -> list[object]:
 
 
 def _mail_accounts(base: Foundation, features: Features) -> list[object]:
-    notification, mailer = base.notification, features.mails.mailer
+    notification = base.notification
+    mailer = features.mails.mailer
     return [
         MailAccountOperations(
             base.ports.clock,
@@ -492,7 +494,8 @@ def _mail_accounts(base: Foundation, features: Features) -> list[object]:
 
 def _messages(base: Foundation, features: Features) -> list[object]:
     """Organizers' messages to attendees."""
-    notification, sender = base.notification, features.bulk.messages
+    notification = base.notification
+    sender = features.bulk.messages
     return [
         MessageOperations(
             base.ports,

@@ -248,7 +248,8 @@ class SeriesParts:
         refund_files: RefundFiles,
         alerts: LowBookingAlerts | None,
     ) -> None:
-        store, runner = base.stores.series, jobs.runner
+        store = base.stores.series
+        runner = jobs.runner
         self.pass_sync = PassSaleSync(
             base.ports.queries,
             base.ports.clock,
@@ -397,7 +398,8 @@ class BulkParts:
         register: RegisterHandler,
         doors: DoorAccess,
     ) -> None:
-        notification, runner = base.notification, jobs.runner
+        notification = base.notification
+        runner = jobs.runner
         send_tickets = partial(queue_ticket_resend, base.ports.clock, notification.notification_settings)
         self.reports = JobReports(base.ports, base.signer, runner, jobs.files, base.isolation)
         self.actions = BulkActions(
@@ -699,7 +701,8 @@ def _registration_operations(base: Foundation) -> RegistrationOperations:
 
 
 def _draw_worker(base: Foundation) -> DrawWorker:
-    ports, gateway = base.ports, base.submitter.gateway
+    ports = base.ports
+    gateway = base.submitter.gateway
     return DrawWorker(
         ports.queries, ports.clock, base.event_cache, gateway, base.beacon, base.meters, base.stores.restores
     )
@@ -752,8 +755,11 @@ def _rebookings(
     find_buyer: FindBuyer,
     refund_files: RefundFiles,
 ) -> Rebookings:
-    clock, cache, gateway = base.ports.clock, base.event_cache, base.submitter.gateway
-    commands, accounts = base.system_commands, base.stores.refund_accounts
+    clock = base.ports.clock
+    cache = base.event_cache
+    gateway = base.submitter.gateway
+    commands = base.system_commands
+    accounts = base.stores.refund_accounts
     replacements = Replacements(base.ports, base.signer, cache, base.submitter, store, register)
     job = RebookingJob(clock, cache, gateway, commands, accounts, replacements)
     legacy_job = LegacyRebookingJob(clock, cache, commands, accounts, replacements, find_buyer)

@@ -354,5 +354,6 @@ class Foundation:
 
 def _code_guesses(clock: Clock, settings: Settings) -> RateLimiter:
     """Limits how often a client may type a wrong access code."""
-    per_s, burst = 1 / limits.CODE_GUESS_S, limits.CODE_GUESSES_MAX
+    per_s = 1 / limits.CODE_GUESS_S
+    burst = limits.CODE_GUESSES_MAX
     return RateLimiter(clock, per_s, burst, settings.trusted_proxies, settings.rate_buckets, "codes ")

@@ -23,7 +23,9 @@ class InvitationParts:
     def __init__(
         self, base: Foundation, jobs: JobRunner, mailer: DirectMailer, messages: MessageSender
     ) -> None:
-        ports, store, cache = base.ports, base.stores.invitations, base.event_cache
+        ports = base.ports
+        store = base.stores.invitations
+        cache = base.event_cache
         webhooks = base.record_webhooks
         self.removal = InvitationRemoval(ports.queries, ports.clock, store, base.notification, jobs)
         self.answers = answers = InvitationAnswers(

@@ -179,7 +179,8 @@ def _event_pages(
     renderer: RegistrationRenderer,
 ) -> list[object]:
     """The pages before registering."""
-    registrations, ports = features.registrations, base.ports
+    registrations = features.registrations
+    ports = base.ports
     lists, views = public_events.lists, public_events.views
     codes = CodeChecks(ports.clock, base.event_cache, base.access_codes)
     events = EventPages(
@@ -230,9 +231,11 @@ def _registration_pages(
     bounced_attendees: BouncedAttendeesSection,
 ) -> list[object]:
     """A registration's page and its forms."""
-    actions, payments = features.registrations.actions, features.online_payments
+    actions = features.registrations.actions
+    payments = features.online_payments
     pay_pages = PayPages(base.ports.clock, pages, actions, renderer, payments)
-    added, questions = features.registrations.added_tickets, _added_questions(base, features, pages)
+    added = features.registrations.added_tickets
+    questions = _added_questions(base, features, pages)
     return [
         RegistrationPages(
             base.ports.clock, base.settings, base.signer, pages, actions, payments, renderer, added, questions
@@ -299,7 +302,8 @@ def _series_pages(
     rebooking: RebookingSections,
 ) -> list[object]:
     """Rebooking and passes."""
-    actions, series = features.registrations.actions, features.series
+    actions = features.registrations.actions
+    series = features.series
     return [
         RebookingPages(
             base.signer,
@@ -354,7 +358,8 @@ def _ticket_pages(base: Foundation, features: Features, pages: Pages) -> list[ob
 def preference_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
     """Construct the pages for mail preferences and for resending tickets."""
     notification = base.notification
-    actions, hashes = features.registrations.actions, AddressHashes.from_secret(base.signer.secret)
+    actions = features.registrations.actions
+    hashes = AddressHashes.from_secret(base.signer.secret)
     resending = ResendTicketsOperations(
         base.ports.queries,
         base.ports.clock,
@@ -383,7 +388,8 @@ def preference_pages(base: Foundation, features: Features, pages: Pages) -> list
 
 def address_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
     """Construct the pages for changing an e-mail address and for finding the tickets sent to an address."""
-    notification, mailer = base.notification, features.mails.mailer
+    notification = base.notification
+    mailer = features.mails.mailer
     actions = features.registrations.actions
     finder = TicketFinder(
         base.ports.queries, base.ports.vault, base.ports.clock, base.links, _transferred_tickets(base)

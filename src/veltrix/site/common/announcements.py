@@ -73,7 +73,8 @@ class HolderAnnouncements:
 
     async def load(self, access: RegistrationAccess, name: str, fmt: Formatter) -> list[Announcement]:
         """The changes since the reader registered, and the messages pinned for the reader."""
-        event, registration = access.cached_event.event, access.registration
+        event = access.cached_event.event
+        registration = access.registration
         changes = [change for change in event.changes if change.at_ms >= registration.decided_ms]
         announcements = []
         if changes and registration.status in ACTIVE:

@@ -85,7 +85,8 @@ def awaits_draw(event: Event) -> bool:
 def followed_draw(event: Event, now_ms: int) -> FollowedDraw | None:
     if event.spec.draw is None or not event.has_pending_draw:
         return None
-    closes_ms, is_open = event.spec.draw.closes_ms, event.draw_phase(now_ms) is DrawPhase.OPEN
+    closes_ms = event.spec.draw.closes_ms
+    is_open = event.draw_phase(now_ms) is DrawPhase.OPEN
     phase = DrawPhase.OPEN if is_open else DrawPhase.CLOSED
     return FollowedDraw(f"/v1/events/{event.id}/draw", phase, rfc3339(closes_ms))
 
@@ -95,7 +96,8 @@ def has_won(registration: Registration, event: Event) -> bool:
 
     Protocol version 1 stores no outcome, so it is inferred.
     """
-    entry, progress = registration.entry, event.draw
+    entry = registration.entry
+    progress = event.draw
     if (
         not (entry and entry.place and progress)
         or registration.status not in SEATED
@@ -108,11 +110,15 @@ def has_won(registration: Registration, event: Event) -> bool:
 
 
 def entry_view(registration: Registration, event: Event, fmt: Formatter) -> EntryView | None:
-    draw, entry, progress = event.spec.draw, registration.entry, event.draw
+    draw = event.spec.draw
+    entry = registration.entry
+    progress = event.draw
     if draw is None or not entry or event.status is EventStatus.CANCELLED:
         return None
-    is_open, place = event.draw_phase(fmt.now_ms) is DrawPhase.OPEN, drawn_place(registration)
-    entry_texts, why_waiting = texts(fmt.language, "pages")["entry"], ""
+    is_open = event.draw_phase(fmt.now_ms) is DrawPhase.OPEN
+    place = drawn_place(registration)
+    entry_texts = texts(fmt.language, "pages")["entry"]
+    why_waiting = ""
     is_winner = has_won(registration, event)
     # The last rank that got seats. Until the draw has finished, the entry's own rank stands in for it.
     last_winning_rank = (progress.last_seated_place or 0) if progress and progress.finished_ms else place
@@ -139,7 +145,8 @@ def entry_view(registration: Registration, event: Event, fmt: Formatter) -> Entr
 
 def is_withdrawn_entry(registration: Registration, event: Event) -> bool:
     """Return whether the entry was cancelled before the draw decided it."""
-    entry, finished_ms = registration.entry, event.draw and event.draw.finished_ms
+    entry = registration.entry
+    finished_ms = event.draw and event.draw.finished_ms
     if registration.status is not RegistrationStatus.CANCELLED or not entry or entry.place:
         return False
     return entry.listed or not finished_ms or registration.changed_ms <= finished_ms
@@ -160,8 +167,10 @@ def refused_entry_status(refusal: str, language: str) -> tuple[str, str]:
 
 def entry_status(registration: Registration, event: Event, fmt: Formatter) -> tuple[str, str]:
     """Return the heading and explanation for an order that awaits its confirmation or the draw's result."""
-    text, draw = texts(fmt.language, "pages"), event.spec.draw
-    entry_texts, phase = text["entry"], event.draw_phase(fmt.now_ms)
+    text = texts(fmt.language, "pages")
+    draw = event.spec.draw
+    entry_texts = text["entry"]
+    phase = event.draw_phase(fmt.now_ms)
     if event.status is EventStatus.ENDED:
         return text["status_over"], ""
     if registration.status is RegistrationStatus.UNVERIFIED:

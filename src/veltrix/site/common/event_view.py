@@ -246,8 +246,10 @@ def cancellation_policy_text(
 ) -> str:
     """The cancellation policy as text: deadline and refund. A free event states only a deadline. For a
     `course`, the first occurrence determines the policy."""
-    ends_ms, refund_steps = spec.cancellation_deadline_ms(), current_refund_terms(spec)
-    text, fmt = texts(language, "pages"), Formatter(language, now_ms, read_later=True)
+    ends_ms = spec.cancellation_deadline_ms()
+    refund_steps = current_refund_terms(spec)
+    text = texts(language, "pages")
+    fmt = Formatter(language, now_ms, read_later=True)
     has_prices = any(ticket_type.may_cost for ticket_type in spec.categories) and not spec.sells_passes
     if not spec.returning or (course is not None and not course.returns_ms):
         return str(text["returning_never"]) if has_prices else ""
@@ -284,7 +286,9 @@ def bank_transfer_is_late(spec: EventSpec, now_ms: int) -> bool:
 def _payment_options(spec: EventSpec, language: str, now_ms: int, *, waits: bool) -> list[PaymentOption]:
     """The payment methods available now, the default first. With `waits`, their texts say that nothing is due
     while on the waitlist."""
-    text, terms, options = texts(language, "pages"), spec.payment, []
+    text = texts(language, "pages")
+    terms = spec.payment
+    options = []
     if terms is None:
         return []
     if terms.online is not None:
@@ -415,10 +419,8 @@ def describe_changes(
         old, new = seen_terms.get(f".{ticket_type.key}"), current_terms.get(f".{ticket_type.key}")
         if old is None or new is None or ticket_type.key not in chosen:
             continue
-        title, price = (
-            ticket_type.title.best(language),
-            fmt.price(ticket_type.price_minor, ticket_type.currency),
-        )
+        title = ticket_type.title.best(language)
+        price = fmt.price(ticket_type.price_minor, ticket_type.currency)
         # In a match, group 2 is the title's hash, 3 the price and 4 the currency.
         if old[2] != new[2]:
             sentences.append(page_texts["changed_ticket"].format(ticket=title))

@@ -217,7 +217,8 @@ def register_body_from_form(
     count = requested_ticket_count(values, limits.SEATS_PER_REGISTRATION_MAX)
     tickets = []
     for index in range(count):
-        type_key, addons = values.get(f"s{index}.category", ""), addons_chosen(values, index, spec.categories)
+        type_key = values.get(f"s{index}.category", "")
+        addons = addons_chosen(values, index, spec.categories)
         ticket: dict[str, object] = {"category": type_key}
         if seat_count(spec, type_key) > 1:
             ticket["joins_group"] = True
@@ -395,7 +396,8 @@ def lacks_fields(values: Mapping[str, str], index: int, spec: EventSpec) -> bool
     rendered_for = values.get(f"s{index}.drawn")
     if rendered_for is None:
         return False
-    type_key, addons = values.get(f"s{index}.category", ""), addons_chosen(values, index, spec.categories)
+    type_key = values.get(f"s{index}.category", "")
+    addons = addons_chosen(values, index, spec.categories)
     offered = {ticket_type.key for ticket_type in spec.categories if ticket_type.adds_to(type_key)}
     if not offered.issuperset(addons):
         return True
@@ -430,7 +432,8 @@ def field_for_pointer(pointer: str) -> str:
     if parts == ["access_code"]:
         return "code"
     if parts[:1] == ["seats"] and len(parts) > 2:
-        prefix, name = f"s{parts[1]}.", parts[2]
+        prefix = f"s{parts[1]}."
+        name = parts[2]
         if name == "answers" and len(parts) > 3:
             return f"{prefix}q.{parts[3]}"
         return f"{prefix}email" if name == "attendee" and parts[3:] == ["email"] else prefix + name

@@ -78,7 +78,8 @@ class PageCache:
         key = (request.scope["path"], query, url_language(request.scope), languages)
         if key in self._rendering:
             await self._rendering[key].wait()
-        entry, now_ms = self._entries.get(key), self._clock.now_ms()
+        entry = self._entries.get(key)
+        now_ms = self._clock.now_ms()
         if (
             entry is not None
             and entry.rendered_ms <= now_ms < min(entry.rendered_ms + fresh_s * 1000, entry.sale_changes_ms)

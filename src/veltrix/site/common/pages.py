@@ -300,11 +300,9 @@ class Pages:
         With `placeholders` for the personal values, the rendering is cached and shared (see
         `shared_renderings`).
         """
-        language, fmt, offered = (
-            self.text_language(request),
-            self.formatter(request),
-            _page_languages(request),
-        )
+        language = self.text_language(request)
+        fmt = self.formatter(request)
+        offered = _page_languages(request)
         shared = {
             "languages": offered,
             "other_languages": [(tag, language_names()[tag]) for tag in offered if tag != language],
@@ -355,7 +353,8 @@ class Pages:
         browser's preference, the browser's preference comes first. So a French visitor still gets French
         event texts when the page itself is only offered in English.
         """
-        from_url, accepted = url_language(request.scope), _accepted_languages(request)
+        from_url = url_language(request.scope)
+        accepted = _accepted_languages(request)
         if not from_url:
             return accepted
         if from_url == language_of(

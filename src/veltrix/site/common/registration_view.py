@@ -277,7 +277,8 @@ class RegistrationViewBuilder:
 
         The key omits the waitlist position (see `lead`), and is not valid for multi-date bookings.
         """
-        spec, deadline_ms = self._event.spec, self._registration.hold_deadline_ms
+        spec = self._event.spec
+        deadline_ms = self._registration.hold_deadline_ms
         deadline = deadline_ms and (
             deadline_ms < spec.ends_ms(),
             self._fmt.deadline(deadline_ms, spec.time_zone),
@@ -293,7 +294,8 @@ class RegistrationViewBuilder:
         return lead
 
     def ticket_identity(self, index: int, ticket: Ticket, *, is_valid: bool) -> TicketIdentity:
-        event, seat_id = self._event, self._registration.seat_of(ticket)
+        event = self._event
+        seat_id = self._registration.seat_of(ticket)
         code = self._signer.ticket(event.id, ticket.number, ticket.holder) if is_valid else ""
         return TicketIdentity(
             *self._attendee(index, ticket),
@@ -371,7 +373,8 @@ class RegistrationViewBuilder:
         """Return whether the event has ended but still has upcoming slots, which older rules versions
         allowed.
         """
-        spec, is_cancelled = self._event.spec, self._event.status is EventStatus.CANCELLED
+        spec = self._event.spec
+        is_cancelled = self._event.status is EventStatus.CANCELLED
         return not is_cancelled and spec.ends_ms() <= self._now_ms < extended_to_last_slot(spec).ends_ms()
 
     def _hold_ends_ms(self) -> int:

@@ -81,7 +81,9 @@ class Placeholders:
 
     def fill(self, parts: Sequence[bytes]) -> bytes:
         """Join `parts`, which alternate between HTML and placeholder names, inserting the escaped values."""
-        filled, names, values = list(parts), parts[1::2], self.named | self.numbered
+        filled = list(parts)
+        names = parts[1::2]
+        values = self.named | self.numbered
         escaped = {name: escape(values[name.decode()]).encode() for name in set(names)}
         filled[1::2] = map(escaped.__getitem__, names)
         return b"".join(filled)

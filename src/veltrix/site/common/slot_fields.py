@@ -62,7 +62,8 @@ def slot_request(
 
 def slot_fields_of(order: Registration, spec: EventSpec) -> dict[str, str]:
     """Return the form fields that preselect the slots of an existing order."""
-    names, fields = entry_fields(spec), {}
+    names = entry_fields(spec)
+    fields = {}
     for index, ticket in enumerate(order.tickets()):
         if ticket.slot:
             fields[names[row_key_of(ticket.slot)]] = ticket.slot

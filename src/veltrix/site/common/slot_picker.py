@@ -51,14 +51,17 @@ class SlotPicker:
     """Builds the groups of slot options. With `may_wait`, full slots are offered if there is a waitlist."""
 
     def __init__(self, view: EventView, fmt: Formatter, *, may_wait: bool = True) -> None:
-        self._view, self._spec, self._fmt = view, view.event.spec, fmt
+        self._view = view
+        self._spec = view.event.spec
+        self._fmt = fmt
         self._may_wait = may_wait and self._spec.waitlist is not None
         self._text = texts(fmt.language, "pages")["slots"]
         self._time = cache(lambda at_ms: fmt.time(at_ms, self._spec.time_zone))
 
     def entry_groups(self, tickets: Collection[str], chosen: Collection[str]) -> list[SlotGroup]:
         """The entry times for tickets of these types. Rows with the same heading are shown as one."""
-        fields, groups = entry_fields(self._spec), dict[tuple[str, str, str], list[SlotOption]]()
+        fields = entry_fields(self._spec)
+        groups = dict[tuple[str, str, str], list[SlotOption]]()
         for slots in self._rows(tickets):
             options = [self._option(slot, chosen)._replace(value=slot.key) for slot in slots]
             heading = fields[slots[0].row.key], options[0].name, self._day_and_place(slots[0])
@@ -78,9 +81,11 @@ class SlotPicker:
     ) -> list[SlotGroup]:
         """Return the add-on slots that a ticket of this type can get in addition to those `booked`."""
         prices = {addon.key: addon.price if addon.full_minor else "" for addon in addons}
-        row_groups, by_time = [], defaultdict[tuple[int, int], list[SlotOption]](list)
+        row_groups = []
+        by_time = defaultdict[tuple[int, int], list[SlotOption]](list)
         for slots in self._rows(prices):
-            first, row = slots[0], slots[0].row
+            first = slots[0]
+            row = slots[0].row
             is_already_booked = (row.once or row.count == 1) and any(
                 other.row.key == row.key for other in booked
             )
@@ -122,7 +127,8 @@ class SlotPicker:
         return _joined(day, slot_place(slot, fmt.language))
 
     def _row_group(self, field: str, options: list[SlotOption]) -> SlotGroup:
-        spec, first = self._spec, options[0].slot
+        spec = self._spec
+        first = options[0].slot
         detail = _joined(
             self._day_and_place(first),
             self._format_duration(first.row.minutes) if spec.is_addon_row(first.row) else "",
@@ -147,7 +153,10 @@ class SlotPicker:
     def _option(
         self, slot: Slot, chosen: Collection[str], booked: Sequence[Slot] = (), price: str = ""
     ) -> SlotOption:
-        text, language, free, note = self._text, self._fmt.language, self._view.free_in(slot), ""
+        text = self._text
+        language = self._fmt.language
+        free = self._view.free_in(slot)
+        note = ""
         if other := clashing_slot(slot, booked):
             note = (
                 text["busy"]
@@ -159,7 +168,8 @@ class SlotPicker:
         elif slot.capacity > 1 and self._is_scarce(slot, free):
             note = text["left"].format(count=free)
         is_offered = other is None and (free > 0 or self._may_wait)
-        value, label = slot.key if free else slot.key + WAITLIST_SUFFIX, self._time(slot.starts_ms)
+        value = slot.key if free else slot.key + WAITLIST_SUFFIX
+        label = self._time(slot.starts_ms)
         return SlotOption(
             value,
             label,

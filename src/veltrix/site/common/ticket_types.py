@@ -149,7 +149,9 @@ class TicketTypeViewBuilder:
         )
 
     def _view(self, ticket_type: TicketType) -> TicketTypeView:
-        text, language, currency = self._text, self._language, ticket_type.currency
+        text = self._text
+        language = self._language
+        currency = ticket_type.currency
         availability = self._availability(ticket_type)
         price_minor = price_with(self._code, ticket_type)
         full_minor = ticket_type.price_minor
@@ -274,7 +276,8 @@ class TicketTypeViewBuilder:
 
     def _base_availability(self, ticket_type: TicketType) -> TicketTypeAvailability:
         """The availability by sales window and free seats alone."""
-        window, waitlist = ticket_type.window, self._spec.waitlist
+        window = ticket_type.window
+        waitlist = self._spec.waitlist
         if window is not None and not window.contains(self._now_ms):
             early = window.opens_ms is not None and self._now_ms < window.opens_ms
             return TicketTypeAvailability.LATER if early else TicketTypeAvailability.OVER

@@ -81,7 +81,8 @@ class TransferredTickets:
         return parts
 
     async def _rebooked_from(self, source: OrderPart) -> list[OrderPart]:
-        account, order = source.registration.account, source.order
+        account = source.registration.account
+        order = source.order
         # Registrations from older business rules have no `account` that would name their replacement.
         if account is UNSET:
             organizer = source.event.organizer
@@ -125,7 +126,8 @@ def transferred_view(
     """Build the payment section for transferred tickets, with the reference from the previous holder's
     invoice.
     """
-    spec, orders = access.cached_event.event.spec, {part.order for part in parts}
+    spec = access.cached_event.event.spec
+    orders = {part.order for part in parts}
     statement = orders_statement(orders, [(part.event, part.registration) for part in parts])
     cancelled = orders_statement(
         orders,

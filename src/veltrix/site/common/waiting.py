@@ -103,7 +103,8 @@ class WaitingPages:
         return msgspec.structs.replace(operation, handler=handler)
 
     async def _hold(self, handler: Handler, request: HttpRequest) -> Sendable:
-        body, began_s = await _small_body(request), self._now_s()
+        body = await _small_body(request)
+        began_s = self._now_s()
         form = _HeldForm(request, body, partial(self._may_wait, began_s), self._random_bytes)
         request.retry_policy, receive, path = form, request.receive, request.scope["path"]
         params = request.params

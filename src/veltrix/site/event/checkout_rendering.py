@@ -69,14 +69,15 @@ def render_checkout(
     is_shared: bool = False, **variables: Any,
 ) -> HttpResponse:  # fmt: skip
     """Render a checkout step. With `is_shared`, the page is cacheable and has no idempotency key."""
-    fmt, values, page_view, spec = (
-        pages.formatter(request),
-        checkout.values,
-        checkout.page,
-        checkout.view.event.spec,
-    )
-    notice, problem, earlier = feedback.notice, feedback.problem, _earlier_registration_time(values)
-    errors, key = faults_by_field(problem, fmt.language), values.get("key", "")
+    fmt = pages.formatter(request)
+    values = checkout.values
+    page_view = checkout.page
+    spec = checkout.view.event.spec
+    notice = feedback.notice
+    problem = feedback.problem
+    earlier = _earlier_registration_time(values)
+    errors = faults_by_field(problem, fmt.language)
+    key = values.get("key", "")
     if feedback.code_fault:
         errors["new_code"] = problem_text(feedback.code_fault, fmt.language).title
     has_other_methods = request.test_mode_notice == NOT_SET_UP and page_view.ways_to_pay
@@ -114,7 +115,9 @@ def offered_page(
     applied: AppliedCode | None, fmt: Formatter,
 ) -> EventPageView:  # fmt: skip
     """Build the event's view model, adjusted for courses, invitations, passes and usable payment methods."""
-    spec, language, now_ms = translated.spec, fmt.language, fmt.now_ms
+    spec = translated.spec
+    language = fmt.language
+    now_ms = fmt.now_ms
     may_wait = spec.waitlist is not None and view.waiting < spec.waitlist.size
     page_view = event_view(translated, language, now_ms, view.pools, view.waiting, applied, may_wait=may_wait)
     if request.course is not None:

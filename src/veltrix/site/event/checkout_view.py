@@ -93,10 +93,8 @@ class SummaryLine(NamedTuple):
     @classmethod
     def of(cls, title: str, dates: Sequence[QuoteLine]) -> SummaryLine:
         """Build the line for one ticket or add-on by summing its prices over all booked dates."""
-        price_minor, full_minor = (
-            sum(line.price_minor for line in dates),
-            sum(line.full_minor for line in dates),
-        )
+        price_minor = sum(line.price_minor for line in dates)
+        full_minor = sum(line.full_minor for line in dates)
         return cls(
             title,
             1,
@@ -162,10 +160,13 @@ class Checkout:
         *,
         is_new_code: bool = False,
     ) -> None:
-        self.view, self.page, self._spec = view, page_view, view.event.spec
+        self.view = view
+        self.page = page_view
+        self._spec = view.event.spec
         self.applied, self._fmt = applied, fmt
         self._code = None if applied is None else applied.code
-        self._free, self._text = free_by_pool(view), texts(fmt.language, "pages")
+        self._free = free_by_pool(view)
+        self._text = texts(fmt.language, "pages")
         self.values = dict(values)
         self._tickets = self._tickets_on_sale(is_new_code=is_new_code)
         self.steps = ticket_types_across_steps(self._spec, self._tickets, fmt.now_ms, self._free, self._code)
@@ -297,7 +298,8 @@ class Checkout:
     def _row(self, ticket_type: TicketTypeView, chosen: int) -> TicketRow:
         steps = [step.key for step in price_steps(self._spec, ticket_type.key, self._code)]
         next_step = next((ticket for ticket in self.page.tickets if [ticket.key] == steps[1:2]), None)
-        note, max_quantity = ticket_type.note, self.page.seats_most
+        note = ticket_type.note
+        max_quantity = self.page.seats_most
         if ticket_type.offer is TicketTypeAvailability.FREE and (
             ticket_type.free > limits.FEW_TICKETS_LEFT
             or ticket_type.free > free_seats_for(self.view, ticket_type.key)  # its entry times have fewer
@@ -411,7 +413,8 @@ class Checkout:
             for addon in self.page.timed_addons
             if addon.fits(form.category) and not form.is_donation
         ]
-        chosen, groups = addon_slots(self.values, index, self._spec), []
+        chosen = addon_slots(self.values, index, self._spec)
+        groups = []
         if self.values.get("redraw") != "total":  # the script takes only the summary from that page
             picker = SlotPicker(self.view, self._fmt)
             groups = picker.addon_groups(f"s{index}.t.", form.category, addons, {slot.key for slot in chosen})
@@ -448,7 +451,8 @@ class Checkout:
     @cached_property
     def price_errors(self) -> dict[str, str]:
         """By field, what is wrong with the prices that the buyer typed. With any, there is no total."""
-        prices, errors = chosen_prices(self.values, self.steps, self._spec, self._fmt.language), {}
+        prices = chosen_prices(self.values, self.steps, self._spec, self._fmt.language)
+        errors = {}
         for index, (form, price) in enumerate(zip(self.seats, prices, strict=True)):
             ticket_type = self._spec.ticket_type(form.category)
             if not (

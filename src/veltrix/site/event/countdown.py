@@ -43,7 +43,8 @@ def countdown_of(
         if ticket.offer is TicketTypeAvailability.LATER and ticket.note
     )
     if page_view.opens:
-        opens_ms, title = fmt.now_ms + page_view.opens_in_ms, page_view.opens
+        opens_ms = fmt.now_ms + page_view.opens_in_ms
+        title = page_view.opens
     elif upcoming_sales and not has_form and upcoming_sales[0][0] - fmt.now_ms <= limits.TICKET_COUNTDOWN_MS:
         opens_ms, ticket_title = upcoming_sales[0]
         template = texts(fmt.language, "pages")["ticket_opens"]

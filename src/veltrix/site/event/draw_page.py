@@ -198,7 +198,8 @@ def _steps(
 ) -> list[Step]:
     if proof.closed_at is None or proof.entries is None:
         return []
-    step_texts, zone = words["steps"], event.spec.time_zone
+    step_texts = words["steps"]
+    zone = event.spec.time_zone
     closing_time = f"{fmt.day(proof.closed_at, zone)}, {fmt.time(proof.closed_at, zone)}"
     entry_count_text = step_texts["entries"].format(count=fmt.count(proof.entries))
     if proof.round is None or proof.signature is None:

@@ -150,12 +150,14 @@ class PublicEventListPages:
         return RenderedPage(response, [view.event.spec for view in upcoming])
 
     def _event_card(self, request: HttpRequest, view: EventView, branding: Branding) -> ListedEvent:
-        event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
+        event = self._pages.translated(request, view.event)
+        fmt = self._pages.formatter(request)
         page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting)
         text = texts(fmt.language, "pages")
         note = text["offer_waitlist"] if page_view.waits else ""
         if page_view.draw is not None and page_view.enters:
-            draw, words = page_view.draw, text["entry"]
+            draw = page_view.draw
+            words = text["entry"]
             note = words["listed"].format(time=draw.closes) if draw.is_open else words["running"]
         schedule = describe_days(event.spec.days, event.spec.time_zone, fmt)
         return ListedEvent(
@@ -172,7 +174,8 @@ class PublicEventListPages:
         )
 
     def _series_card(self, request: HttpRequest, series: SeriesListRow) -> ListedEvent:
-        fmt, branding = self._pages.formatter(request), request.branding
+        fmt = self._pages.formatter(request)
+        branding = request.branding
         return ListedEvent(
             series.starts,
             series.url,
@@ -197,7 +200,8 @@ class PublicEventListPages:
         )
 
     async def _render_start(self, request: HttpRequest, candidates: Sequence[str]) -> RenderedPage:
-        version, now_ms = self._settings.current.version, self._clock.now_ms()
+        version = self._settings.current.version
+        now_ms = self._clock.now_ms()
         organizers = []
         for organizer in candidates:
             try:
@@ -265,8 +269,10 @@ class PublicEventListPages:
 
     def _calendar_entries(self, request: HttpRequest, view: EventView) -> Iterator[icalendar.Event]:
         event = self._pages.translated(request, view.event.public_view())
-        spec, language = event.spec, self._pages.language(request)
-        title, venue = spec.title.best(language), spec.venue.best(language) if spec.venue else None
+        spec = event.spec
+        language = self._pages.language(request)
+        title = spec.title.best(language)
+        venue = spec.venue.best(language) if spec.venue else None
         url = self._links.event_page(event.id)
         description = markdown_to_text(spec.description.best(language)) if spec.description else None
         for uid, day, cancelled in calendar_days(spec, event.id):
@@ -283,8 +289,10 @@ class PublicEventListPages:
 
     async def _series_rows(self, request: HttpRequest, organizer: str) -> list[SeriesListRow]:
         """One row for each listed, open series with upcoming occurrences."""
-        unlisted, language = (await self._websites.find(organizer)).unlisted, self._pages.language(request)
-        now_ms, rows = self._clock.now_ms(), []
+        unlisted = (await self._websites.find(organizer)).unlisted
+        language = self._pages.language(request)
+        now_ms = self._clock.now_ms()
+        rows = []
         for record in await self._all_series.latest(organizer):
             upcoming = [
                 occurrence
@@ -311,7 +319,8 @@ class PublicEventListPages:
         return [view for view in views if not (view.event.id in unlisted or view.event.spec.invited_only)]
 
     async def _load_standalone_events(self, organizer: str) -> Sequence[EventView]:
-        queries, occurrence_ids = self._queries, await self.series.store.series_ids_by_event(organizer)
+        queries = self._queries
+        occurrence_ids = await self.series.store.series_ids_by_event(organizer)
         ids = [event_id for event_id in await queries.event_ids(organizer) if event_id not in occurrence_ids]
         views = [await queries.event(event_id) for event_id in ids[-limits.LISTED_SCANNED_MAX :]]
         public = [view for view in views if view is not None and view.event.status in _PUBLIC_STATUSES]

@@ -251,7 +251,8 @@ class EventPages:
             redraw = values.get(RERENDER_FIELD, "")
             copy_first_ticket(values, redraw, view.event.spec.categories)
             step = _TICKETS if redraw == _TICKETS and values.get("step") != _DETAILS else _DETAILS
-            seat_map, spec = None, view.event.spec
+            seat_map = None
+            spec = view.event.spec
             keep_reserved_seats(values, spec, request.last_order)
             if redraw == "spots" and spec.choose_spots:
                 occupancy = await self._availability.occupancy(view.event)
@@ -380,7 +381,8 @@ class EventPages:
         self, request: HttpRequest, view: EventView, code: AccessCodeCheck, tickets: Sequence[str]
     ) -> bool:
         """Whether a registration for these ticket types would be waitlisted now."""
-        language, now_ms = self._pages.language(request), self._ports.clock.now_ms()
+        language = self._pages.language(request)
+        now_ms = self._ports.clock.now_ms()
         page_view = event_view(view.event, language, now_ms, view.pools, view.waiting, code.applied)
         offered = {
             ticket_type.key
@@ -395,7 +397,8 @@ class EventPages:
         """Return whether the buyer would give up an existing reservation without getting the new tickets."""
         if request.last_order is None or not is_reservation(request.last_order):
             return False
-        language, now_ms = self._pages.language(request), self._ports.clock.now_ms()
+        language = self._pages.language(request)
+        now_ms = self._ports.clock.now_ms()
         page_view = event_view(view.event, language, now_ms, view.pools, view.waiting, code.applied)
         if page_view.closed or page_view.opens or page_view.waits or code.fault:
             return True
@@ -476,7 +479,8 @@ class EventPages:
         receipt = self._links.receipt(envelope.id, queued.partition, queued.offset, envelope.fingerprint)
         response = self._pages.redirect(request, f"/d/{receipt}", "&entry=1" if awaits_draw(event) else "")
         if isinstance(envelope.body, Register):
-            now_ms, secure = self._ports.clock.now_ms(), self._settings.current.base_url.startswith("https:")
+            now_ms = self._ports.clock.now_ms()
+            secure = self._settings.current.base_url.startswith("https:")
             cookie = self._recent_cookie.set_cookie_header(
                 request.headers, event.id, envelope.body.person, now_ms, secure=secure, command=envelope.id
             )
@@ -533,7 +537,8 @@ class EventPages:
         self, request: HttpRequest, values: dict[str, str], event: Event, cached_event: CachedEvent
     ) -> Envelope:
         """Build the registration command from the form. Raises `Problem`."""
-        key, form = values.get("key", ""), event.spec.form
+        key = values.get("key", "")
+        form = event.spec.form
         if not is_strong_key(key):
             raise Problem("weak_key")
         if values.get("form_version", "") not in ("", str(form.version)):
@@ -558,7 +563,8 @@ class EventPages:
 
         With `is_shared`, the page is rendered for the shared cache and has no idempotency key.
         """
-        event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
+        event = self._pages.translated(request, view.event)
+        fmt = self._pages.formatter(request)
         values = _with_invitee(values, request.invitee)
         page_view = offered_page(request, event, view, values, code.applied, fmt)
         checkout = Checkout(view, page_view, values, code.applied, fmt, is_new_code=code.is_new)
@@ -604,7 +610,8 @@ class EventPages:
             public_path = EMBED_PATH_PREFIX + event.id
         elif request.invitee is not None:
             public_path = f"/i/{request.invitee.link}/order"
-        language, branding = self._pages.language(request), request.branding
+        language = self._pages.language(request)
+        branding = request.branding
         return {
             "spec": event.spec,
             "path": request.scope["path"] if is_preview else public_path,
@@ -629,7 +636,8 @@ class EventPages:
 
     def _changed_terms(self, request: HttpRequest, values: dict[str, str], event: Event) -> list[str]:
         """One sentence for each change of the event since the form was shown."""
-        seen, terms = values.get("terms", ""), terms_fingerprint(event.spec)
+        seen = values.get("terms", "")
+        terms = terms_fingerprint(event.spec)
         if seen in ("", terms):
             return []
         chosen = {value for name, value in values.items() if re.fullmatch(r"s[0-9]+\.category", name)}

@@ -72,7 +72,8 @@ def _head(event: Event, data: dict[str, Any], language: str, branding: Branding,
     text = " ".join(markdown_to_text(description.best(language)).split()) if description else ""
     if len(text) > _EXCERPT_CHARS:
         text = text[:_EXCERPT_CHARS].rpartition(" ")[0] + " …"
-    image, size = links.file(branding.picture), (branding.picture_width, branding.picture_height)
+    image = links.file(branding.picture)
+    size = (branding.picture_width, branding.picture_height)
     if not branding.picture:
         image = f"{links.event_page(event.id)}/preview.png?lang={language}&v={event.version}"
         size = PREVIEW_IMAGE_SIZE
@@ -91,7 +92,8 @@ def _head(event: Event, data: dict[str, Any], language: str, branding: Branding,
 
 def _json_ld(event: Event, page_view: EventPageView, language: str, url: str) -> dict[str, Any]:
     """Return the schema.org Event, with time, location and ticket offers."""
-    spec, venue = event.spec, event_venue(event.spec, language)
+    spec = event.spec
+    venue = event_venue(event.spec, language)
     attendance = attendance_of(spec)
     status = "Cancelled" if event.status is EventStatus.CANCELLED else "Scheduled"
     data: dict[str, Any] = {

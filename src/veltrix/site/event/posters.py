@@ -196,7 +196,8 @@ class PosterOperations:
 def poster_data(event: Event, branding: Branding, locale: str) -> dict[str, object]:
     """The template data of a poster or link preview image."""
     language = regional(written_language(locale, event.spec, branding.languages), branding.region)
-    spec, venue = event.spec, event_venue(event.spec, language)
+    spec = event.spec
+    venue = event_venue(event.spec, language)
     day, hours = format_day_and_hours(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language)
     comma = "" if hours.startswith("–") else ","
     return {

@@ -116,7 +116,8 @@ class _PendingRegistrationSource:
         )
 
     def _queue_status(self) -> QueueStatus:
-        queue_entry, event = self._queue_entry, self._request.params["event"]
+        queue_entry = self._queue_entry
+        event = self._request.params["event"]
         partition = partition_of(event)
         progress = self._gateway.progress[partition]
         if queue_entry.offset is None:
@@ -139,7 +140,8 @@ class _PendingRegistrationSource:
     def _is_mail_deliverable(self, event: str) -> bool:
         """Whether mail can be delivered to the contact. Starts the lookup in the background, and is False
         until it finishes."""
-        cached_event, client = self._event_cache.get_cached(event), self._client
+        cached_event = self._event_cache.get_cached(event)
+        client = self._client
         if self._deliverability_task is None and cached_event is not None and client is not None:
             lookup = self._deliverability.is_deliverable(
                 cached_event.event.organizer, self._queue_entry.email

@@ -125,20 +125,23 @@ class Reservations:
     def notice(self, order: Registration | None, event: Event, code: str) -> ReservationNotice | None:
         if order is None or not is_reservation(order) or event.status is EventStatus.CANCELLED:
             return None
-        link, selection = self._signer.link(order.id, order.holder), self._selection(order, event.spec, code)
+        link = self._signer.link(order.id, order.holder)
+        selection = self._selection(order, event.spec, code)
         return ReservationNotice(self._token(order), link, len(order.tickets()), selection)
 
     async def transfer_path(self, request: HttpRequest, access: RegistrationAccess) -> str:
         """Return the path at which this browser can reorder the same tickets by bank transfer, or "" if
         that is not possible.
         """
-        order, event = access.registration, access.cached_event.event
+        order = access.registration
+        event = access.cached_event.event
         if not offers_transfer(event.spec, self._clock.now_ms()):
             return ""
         is_own = access.seat is None and self._read_cookie(request, event.id) == (order.id, order.holder)
         if not (is_own and is_reservation(order) and event.status is EventStatus.OPEN):
             return ""
-        selection, view = self._selection(order, event.spec, ""), await self._queries.event(event.id)
+        selection = self._selection(order, event.spec, "")
+        view = await self._queries.event(event.id)
         if not selection or view is None or view.waiting:
             return ""
         pools = without_reservation(view, order).pools
@@ -188,7 +191,8 @@ class Reservations:
 
         A single difference may be a correction.
         """
-        name, email = values.get("name", "").casefold().split(), values.get("email", "").strip()
+        name = values.get("name", "").casefold().split()
+        email = values.get("email", "").strip()
         if not (name and email):
             return False
         contact = await decrypt_contact(self._vault, order)

@@ -26,10 +26,8 @@ class SeatWishes(NamedTuple):
 
 def seat_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> SeatWishes | None:
     """Return the seats chosen so far, or None if these tickets have no reserved seating."""
-    hall, ticket_type_keys = (
-        hall_of(spec),
-        (key for name, key in values.items() if name.endswith(".category")),
-    )
+    hall = hall_of(spec)
+    ticket_type_keys = (key for name, key in values.items() if name.endswith(".category"))
     if hall is None or not any(
         map(
             hall.pool_of,
@@ -43,7 +41,8 @@ def seat_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> Se
 
 def keep_reserved_seats(values: dict[str, str], spec: EventSpec, last_order: Registration | None) -> None:
     """Preselect the seats of the unpaid order being replaced, if they cover all tickets."""
-    reserved, hall = _reserved_seats(last_order), hall_of(spec)
+    reserved = _reserved_seats(last_order)
+    hall = hall_of(spec)
     if not (reserved and hall and spec.choose_spots) or any(name.endswith(".spot") for name in values):
         return
     preselected = {}
@@ -66,7 +65,8 @@ def checkout_map(
     """Build the seat map with the seats that the order would get now, or return None if it would get none."""
     if reserved := _reserved_seats(last_order):
         occupancy = Occupancy(occupancy.hall, occupancy.taken.difference(reserved))
-    titles, pools = {}, []
+    titles = {}
+    pools = []
     for field, ticket_type, pool in _seated_tickets(spec, occupancy.hall, values):
         titles[field] = ticket_type.title.best(language)
         pools.append(pool)

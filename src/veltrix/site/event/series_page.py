@@ -134,10 +134,8 @@ class SeriesPages:
             else None
         )
         page_path = series_path(organizer, series_id, series.slug)
-        url, feed_url = (
-            self._links.file(page_path),
-            self._links.file(f"/e/{organizer}/{series_id}/calendar.ics"),
-        )
+        url = self._links.file(page_path)
+        feed_url = self._links.file(f"/e/{organizer}/{series_id}/calendar.ics")
         course_state = await self._course_state(series, course)
         next_rows = [
             self._occurrence_view(request, event_state, course_state)
@@ -193,7 +191,8 @@ class SeriesPages:
         remaining = None if sale is None else _remaining_if_too_few(sale.event.spec, series, now_ms)
         if sale is None or remaining == 0:
             return {"passes": []}
-        event, language = self._pages.translated(request, sale.event), self._pages.language(request)
+        event = self._pages.translated(request, sale.event)
+        language = self._pages.language(request)
         return {
             "passes": event_view(event, language, now_ms, sale.pools).on_sale,
             "sale": event.id,
@@ -201,7 +200,8 @@ class SeriesPages:
         }
 
     def _head(self, request: HttpRequest, url: str, views: Sequence[EventView]) -> EventHead:
-        language, now_ms = self._pages.language(request), self._clock.now_ms()
+        language = self._pages.language(request)
+        now_ms = self._clock.now_ms()
         occurrences = []
         for view in views:
             event = self._pages.translated(request, view.event)
@@ -283,7 +283,8 @@ class SeriesPages:
 
     async def id_in_path(self, request: HttpRequest) -> str:
         """The id of the series that a path names by its id or slug. Raises `Problem` unknown_event."""
-        organizer, params = request.params["organizer"], request.params
+        organizer = request.params["organizer"]
+        params = request.params
         series_id = (
             await self.store.slugs.find(organizer, params["name"]) if "name" in params else params["slug"]
         )
@@ -319,7 +320,8 @@ class SeriesPages:
 
     async def bookable_occurrences(self, organizer: str, series_id: str) -> list[EventView]:
         """The occurrences that can be booked now. Raises `Problem` unknown_event."""
-        series, now_ms = await self.find(organizer, series_id), self._clock.now_ms()
+        series = await self.find(organizer, series_id)
+        now_ms = self._clock.now_ms()
         upcoming = public_occurrences(series, now_ms)[: limits.BOOKED_DATES_MAX]
         views = [await self._load_event(occurrence) for occurrence in upcoming]
         return [
@@ -392,11 +394,13 @@ class SeriesPages:
         return by_day
 
     def _course_view(self, request: HttpRequest, occurrences: Sequence[EventView]) -> CourseView:
-        language, now_ms = self._pages.language(request), self._clock.now_ms()
+        language = self._pages.language(request)
+        now_ms = self._clock.now_ms()
         event = event_view(
             self._pages.translated(request, occurrences[0].event), language, now_ms, occurrences[0].pools
         )
-        without_code, fmt = [(view, None) for view in occurrences], self._pages.formatter(request)
+        without_code = [(view, None) for view in occurrences]
+        fmt = self._pages.formatter(request)
         rows = [self._occurrence_view(request, occurrence, "free") for occurrence in occurrences]
         return CourseView(
             rows,
@@ -450,20 +454,24 @@ class SeriesPages:
     def _occurrence_view(self, request: HttpRequest, view: EventView, course_state: str) -> OccurrenceView:
         """Build the view of an occurrence. A course (see `course_state`) has no waitlist, and is available
         entirely or not at all."""
-        language, now_ms = self._pages.language(request), self._clock.now_ms()
-        words, spec = texts(language, "pages"), view.event.spec
+        language = self._pages.language(request)
+        now_ms = self._clock.now_ms()
+        words = texts(language, "pages")
+        spec = view.event.spec
         page_view = event_view(view.event, language, now_ms, view.pools, view.waiting)
         bookable = not page_view.closed and not page_view.waits
         note = page_view.closed or page_view.opens or words["series_waitlist"]
         if bookable and not page_view.opens:
             note = words["series_left"].format(count=occupancy_of(view).free)
         if course_state not in ("", "free", "ask") and not page_view.opens:
-            note, bookable = "", False
+            note = ""
+            bookable = False
         if page_view.full or (course_state and page_view.waits):
             note = words["series_full"]
         if view.event.status is EventStatus.CANCELLED:
             note = words["several_called_off"]
-        fmt, zone = self._pages.formatter(request), spec.time_zone
+        fmt = self._pages.formatter(request)
+        zone = spec.time_zone
         venue = spec.localized(self._pages.preferred_languages(request)).venue
         venue_name = place_or_online("" if venue is None else venue.best(language), spec, language)
         # The start alone would hide the later entry times.
@@ -535,7 +543,8 @@ def course_price(
 
 def allows_booking(spec: EventSpec, now_ms: int) -> bool:
     """Whether the tickets are free, or can still be paid in some way."""
-    terms, has_price = spec.payment, any(ticket_type.price_minor for ticket_type in spec.categories)
+    terms = spec.payment
+    has_price = any(ticket_type.price_minor for ticket_type in spec.categories)
     return (
         not has_price
         or terms is None

@@ -33,9 +33,14 @@ class SlotSelection:
     def __init__(
         self, view: EventView, values: Mapping[str, str], tickets: Sequence[str], fmt: Formatter
     ) -> None:
-        self._view, self._spec, self._values, self._fmt = view, view.event.spec, values, fmt
-        self._text, self._taken = texts(fmt.language, "pages")["slots"], Counter[str]()
-        self.entry_fault, self.waits = "", False
+        self._view = view
+        self._spec = view.event.spec
+        self._values = values
+        self._fmt = fmt
+        self._text = texts(fmt.language, "pages")["slots"]
+        self._taken = Counter[str]()
+        self.entry_fault = ""
+        self.waits = False
         self.fields: dict[str, str] = {}
         self.faults: list[str] = []
         self.granted: list[list[str]] = [[] for _ in tickets]
@@ -63,7 +68,9 @@ class SlotSelection:
             self.entry_fault = self.entry_fault if self.waits else self._text["too_few"]
 
     def _add_addons(self, index: int, type_key: str, *, needs_addon_slot: bool) -> None:
-        spec, text, ticket_type = self._spec, self._text, self._spec.ticket_type(type_key)
+        spec = self._spec
+        text = self._text
+        ticket_type = self._spec.ticket_type(type_key)
         slots = [
             slot for slot in addon_slots(self._values, index, spec) if is_on_days_of(spec, type_key, slot)
         ]
@@ -74,10 +81,12 @@ class SlotSelection:
             self.faults.append(text["too_many"].format(most=limits.TIMED_ADDONS_PER_TICKET_MAX))
             return
         for position, slot in enumerate(slots):
-            label, is_on_sale = slot_label(spec, slot, self._fmt), slot.is_on_sale(self._fmt.now_ms)
+            label = slot_label(spec, slot, self._fmt)
+            is_on_sale = slot.is_on_sale(self._fmt.now_ms)
             if other := clashing_slot(slot, slots[:position]):
                 self.faults.append(text["clash"].format(slot=label, other=slot_label(spec, other, self._fmt)))
-            has_room, may_wait = is_on_sale and self._take(slot), is_on_sale and spec.waitlist is not None
+            has_room = is_on_sale and self._take(slot)
+            may_wait = is_on_sale and spec.waitlist is not None
             # If the slot has room for only part of the group, the summary shows who is waitlisted.
             was_warned = slot.key + WAITLIST_SUFFIX in self._values.values() or self._view.free_in(slot) > 0
             if has_room:

@@ -68,7 +68,8 @@ class AddedQuestions:
 
         Raises `Problem` if the command is refused.
         """
-        pages, identity = self._pages, self._pages.request(access, name, values)
+        pages = self._pages
+        identity = self._pages.request(access, name, values)
         if not isinstance(command, _Addition):
             return await pages.submit_and_redirect(request, access, identity, command, content)
         ticket, form = await self._open_questions(access, command)
@@ -96,10 +97,8 @@ class AddedQuestions:
             access, change.number = await self._registrations.resolve_for_page(request), ticket.number
             body = ChangeBody(seats=[change], form_version=form.version)
             if ticket.box is not None:  # a guest with separate personal data; the contact answers for them
-                access, body = (
-                    replace(access, holder=ticket.holder, seat=ticket.number),
-                    ChangeBody(answers=change.answers),
-                )
+                access = replace(access, holder=ticket.holder, seat=ticket.number)
+                body = ChangeBody(answers=change.answers)
             answers_command = await self._corrections.build_command(body, access, answers_identity)
             await pages.submit_and_redirect(request, access, answers_identity, answers_command, content)
         return response
@@ -110,7 +109,8 @@ class AddedQuestions:
         """Return the ticket that the command changes (None if it adds a ticket), and a form with the
         unanswered questions of the new ticket type.
         """
-        order, form = access.registration, access.cached_event.event.spec.form
+        order = access.registration
+        form = access.cached_event.event.spec.form
         if isinstance(command, AddTicket):
             return None, replace(form, questions=tuple(ticket_questions(form, [command.category])))
         item = active_ticket(order, command.seat)
@@ -145,7 +145,9 @@ class AddedQuestions:
         form: Form,
         problem: Problem | None = None,
     ) -> HttpResponse:
-        pages, event, fmt = self._pages, access.cached_event.event, self._pages.formatter(request)
+        pages = self._pages
+        event = access.cached_event.event
+        fmt = self._pages.formatter(request)
         event = pages.translated(request, replace(event, spec=replace(event.spec, form=form)))
         response = pages.page(
             request,

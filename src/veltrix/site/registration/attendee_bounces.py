@@ -48,7 +48,8 @@ class BouncedAttendeesSection:
         Only tickets with their own encrypted personal data (`box`) are checked. The list is empty for a link
         to a single ticket (`access.seat`).
         """
-        registration, event = access.registration, access.cached_event.event
+        registration = access.registration
+        event = access.cached_event.event
         guest_numbers = {
             ticket.number for ticket in registration.tickets() if ticket.active and ticket.box is not None
         }
@@ -85,7 +86,8 @@ class AttendeeBouncePages:
     async def correct_address(self, request: HttpRequest) -> HttpResponse:
         """Correct an attendee's address, so that the ticket is sent there."""
         values, access = await self._pages.read_registration_form(request)
-        number, email = parse_ticket_number(values), values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
+        number = parse_ticket_number(values)
+        email = values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
         try:
             identity = self._pages.request(access, "friend", values)
             if number not in [

@@ -58,7 +58,8 @@ class CheckoutRedirect:
         return response
 
     async def _start_payment(self, request: HttpRequest, access: RegistrationAccess) -> HttpResponse:
-        event, order_path = access.cached_event.event, f"/r/{access.link}"
+        event = access.cached_event.event
+        order_path = f"/r/{access.link}"
         if seat_warnings(access.registration, event.spec):
             return self._pages.redirect(request, order_path, "&done=register")
         identity = self._pages.request(access, "pay", {"key": f"first payment of {access.registration.id}"})

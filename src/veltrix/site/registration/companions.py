@@ -33,13 +33,15 @@ class CompanionSection:
         Prices follow the rules version that is active for the event, so they match what will be charged. The
         list is empty for a link to a single ticket (`access.seat`).
         """
-        registration, event = access.registration, access.cached_event.event
+        registration = access.registration
+        event = access.cached_event.event
         if access.seat is not None or registration.status not in ACTIVE:
             return []
         allowance = await self._invitations.allowance(event, registration)
         if allowance is None or party_size(registration) > allowance.companions:
             return []
-        view, fmt = await self._queries.event(event.id), self._pages.formatter(request)
+        view = await self._queries.event(event.id)
+        fmt = self._pages.formatter(request)
         pools = () if view is None else view.pools
         page = event_view(self._pages.translated(request, event), fmt.language, fmt.now_ms, pools)
         as_checkout = await self._gateway.has_rules(

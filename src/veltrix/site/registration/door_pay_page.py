@@ -97,13 +97,12 @@ class DoorPayPages:
     async def _render(
         self, request: HttpRequest, access: RegistrationAccess, problem: Problem | None = None
     ) -> HttpResponse:
-        event, registration = self._pages.translated(request, access.cached_event.event), access.registration
+        event = self._pages.translated(request, access.cached_event.event)
+        registration = access.registration
         language = self._pages.language(request)
         due_minor = statement_of(access.cached_event.event, access.registration).due_minor
-        can_pay_online, open_payment = (
-            await self._online_sales.accepts_real_payments(event),
-            await self._payments.find_open_checkout(event.organizer, registration),
-        )
+        can_pay_online = await self._online_sales.accepts_real_payments(event)
+        open_payment = await self._payments.find_open_checkout(event.organizer, registration)
         # The button continues an open combined payment (`one_mail`), so show that payment's amount.
         if can_pay_online and open_payment is not None and open_payment.value.one_mail:
             due_minor = open_payment.value.amount_minor or due_minor

@@ -194,7 +194,8 @@ def _editable_tickets(access: RegistrationAccess) -> list[TicketFields]:
 
     An attendee whose ticket has its own encrypted personal data (`box`) edits it through a separate link.
     """
-    registration, form = access.registration, access.cached_event.event.spec.form
+    registration = access.registration
+    form = access.cached_event.event.spec.form
     return [
         TicketFields(
             ticket.number,

@@ -217,7 +217,8 @@ class EmailChangeOperations:
     @html_page("GET", "/r/{link}/address", "addressPage", Audience.HOLDER)
     async def page(self, request: HttpRequest) -> HttpResponse:
         """Show the form for the new address, and the delivery status of the confirmation mail."""
-        access, query = await self._registrations.resolve_for_page(request), lenient_query(request.scope)
+        access = await self._registrations.resolve_for_page(request)
+        query = lenient_query(request.scope)
         sent = self._proofs.decrypt(
             query.get("sent", ""), _sent_mail_decoder, access.registration.id, _SENT_PURPOSE
         )
@@ -315,7 +316,8 @@ class EmailChangeOperations:
         self, request: HttpRequest, access: RegistrationAccess, email: str, deduplication_key: str = ""
     ) -> _SentMail:
         """Validate the new address, and mail a confirmation link to it. Raises `Problem`."""
-        registration, event = access.registration, access.cached_event.event
+        registration = access.registration
+        event = access.cached_event.event
         faults = [*check_email("/email", email, self._settings.current.private_domains)]
         if faults:
             raise invalid_body(*faults)
@@ -437,9 +439,11 @@ class EmailChangeOperations:
         *,
         sent: _SentMail | None = None,
     ) -> HttpResponse:
-        pages, event = self._pages, access.cached_event.event
+        pages = self._pages
+        event = access.cached_event.event
         await pages.load_branding(request, event.organizer, event.id)
-        language, person = pages.language(request), await self._person(access.registration, access.seat)
+        language = pages.language(request)
+        person = await self._person(access.registration, access.seat)
         status = None if sent is None else await self._mailer.status(sent.letter)
         return pages.render_form(
             request,
@@ -464,7 +468,8 @@ class EmailChangeOperations:
         cached_event: CachedEvent,
         problem: Problem | None = None,
     ) -> HttpResponse:
-        pages, event = self._pages, cached_event.event
+        pages = self._pages
+        event = cached_event.event
         await pages.load_branding(request, event.organizer, event.id)
         language = pages.language(request)
         response = pages.page(

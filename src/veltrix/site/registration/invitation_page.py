@@ -68,7 +68,8 @@ class InvitationPages:
     async def _open(self, request: HttpRequest) -> OpenedInvitation:
         """Load the invitation named in the path, and store the invitee on the request."""
         opened = await self._answers.open(request.params["invitation"])
-        event, invitation = opened.view.event, opened.invitation
+        event = opened.view.event
+        invitation = opened.invitation
         max_tickets = 1 + companions_allowed(event, invitation)
         request.invitee = Invitee(opened.link, invitation.name, invitation.email, max_tickets)
         return opened
@@ -83,9 +84,11 @@ class InvitationPages:
     async def _render(
         self, request: HttpRequest, opened: OpenedInvitation, problem: Problem | None = None
     ) -> HttpResponse:
-        pages, view = self._pages, as_invited(opened.view, request.invitee)
+        pages = self._pages
+        view = as_invited(opened.view, request.invitee)
         await pages.load_branding(request, view.event.organizer, view.event.id)
-        event, fmt = pages.translated(request, view.event), pages.formatter(request)
+        event = pages.translated(request, view.event)
+        fmt = pages.formatter(request)
         page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting, may_wait=True)
         cancellable = opened.cancellable if event.spec.may_return(fmt.now_ms) else None
         paid_types = [ticket for ticket in page_view.on_sale if ticket.price_minor]

@@ -52,7 +52,8 @@ class InvoicePages:
         buyer = Buyer(**{name: value for name in BUYER_FIELDS if (value := values.get(name, "").strip())})
 
         async def submit(billing: RegistrationAccess, command: IssueInvoice) -> HttpResponse:
-            identity, content = self._pages.request(billing, "invoice", values), msgspec.json.encode(buyer)
+            identity = self._pages.request(billing, "invoice", values)
+            content = msgspec.json.encode(buyer)
             return await self._pages.submit_and_redirect(
                 request, billing, identity, command, content.decode()
             )
@@ -82,7 +83,9 @@ class InvoicePart:
         Return None if the link is for a single ticket (`access.seat`), the organizer has not set up
         invoicing, or there is nothing to show.
         """
-        registration, invoices, language = access.registration, self._invoices, self._pages.language(request)
+        registration = access.registration
+        invoices = self._invoices
+        language = self._pages.language(request)
         if access.seat is not None or not (
             registration.has_price() or registration.invoices or registration.booking
         ):
@@ -95,11 +98,9 @@ class InvoicePart:
         if bill is None or not (bill.documents or bill.total_minor):
             return None
         issued = [(invoice, content) for invoice, content, *_ in await invoices.documents(bill) if content]
-        invoice_texts, invoice, is_outdated = (
-            await invoices.current_texts(bill),
-            bill.invoice,
-            bill.is_outdated(),
-        )
+        invoice_texts = await invoices.current_texts(bill)
+        invoice = bill.invoice
+        is_outdated = bill.is_outdated()
         part = {
             "t": texts(language, "invoices")["page"],
             "receipt": details.receipts,

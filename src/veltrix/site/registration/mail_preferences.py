@@ -185,7 +185,8 @@ class MailPreferencePages:
 
         Hashes of older normalized forms of the address come last.
         """
-        organizer, email = access.cached_event.event.organizer, await self._email_of_link(access)
+        organizer = access.cached_event.event.organizer
+        email = await self._email_of_link(access)
         return organizer, address_hashes(self._hashes, organizer, stored_email_forms(email))
 
     async def _email_of_link(self, access: RegistrationAccess) -> str:

@@ -177,7 +177,8 @@ class OrderPageBuilder:
         self._active_tickets = [ticket for ticket in self._tickets if ticket.active]
 
     def build(self, colour: str, validity: ValidityLookup) -> OrderPage:
-        request, cancellations = self._payment_request(), list(self._cancellation_options())
+        request = self._payment_request()
+        cancellations = list(self._cancellation_options())
         must_pay_first = request is not None and bool(self._view.pay_by)
         menu = list(self._menu(cancellations))
         dialogs = {item.path for item in menu if item.dialog}
@@ -222,9 +223,11 @@ class OrderPageBuilder:
         return name or str(self._text["seat"].format(number=ticket.place))
 
     def _cards(self, colour: str, validity: ValidityLookup) -> list[TicketCard]:
-        tickets, cards = [ticket for ticket in self._tickets if ticket.ticket], []
+        tickets = [ticket for ticket in self._tickets if ticket.ticket]
+        cards = []
         cover = event_cover(self._event, colour) if tickets else ""
-        spec, registration = self._event.spec, self._access.registration
+        spec = self._event.spec
+        registration = self._access.registration
         for number, ticket in enumerate(tickets, 1):
             if spec.has_own_schedules:
                 caption = scheduled_validity(spec, registration, ticket.number, self._fmt).words
@@ -262,8 +265,11 @@ class OrderPageBuilder:
         For a booking (orders for several occurrences), the request covers all occurrences, unless only this
         occurrence can be paid online or by bank transfer.
         """
-        payment, booking, text = self._view.payment, self._booking, self._text
-        link, single_date_request = self._access.link or "", None
+        payment = self._view.payment
+        booking = self._booking
+        text = self._text
+        link = self._access.link or ""
+        single_date_request = None
         at_door = payment is not None and payment.at_door
         if payment is not None and needs_mail_code(self._access.registration):
             # An order with an unconfirmed address is at first held for minutes, too short for a bank
@@ -300,10 +306,12 @@ class OrderPageBuilder:
         """Return the payment summary, without an amount due that the heading or transfer details already
         show.
         """
-        view, payment = self._view, self._view.payment
+        view = self._view
+        payment = self._view.payment
         phrases, total = ([], "") if payment is None else (payment.summary, payment.total)
         if self._active_occurrences:
-            phrases, total = self._active_occurrences.payment_summary, self._booking.total
+            phrases = self._active_occurrences.payment_summary
+            total = self._booking.total
         if request is not None:
             return phrases if request.transfer or view.pay_by else [*phrases, request.sentence]
         if view.paid_otherwise:
@@ -371,10 +379,14 @@ class OrderPageBuilder:
         return _joined(first.title, label)
 
     def _cancel_order_option(self) -> CancellationOption:
-        view, text, count = self._view, self._text, _ticket_count(self._active_tickets)
-        label, detail = text["all_tickets"], ""
+        view = self._view
+        text = self._text
+        count = _ticket_count(self._active_tickets)
+        label = text["all_tickets"]
+        detail = ""
         if len(self._active_tickets) == 1:
-            label, detail = self._display_name(self._active_tickets[0]), self._active_tickets[0].included
+            label = self._display_name(self._active_tickets[0])
+            detail = self._active_tickets[0].included
         has_tickets = view.status == "confirmed" and count > 0
         consequence = text["tickets_end"].format(count=count) if has_tickets else ""
         if self._booking and self._booking.dates:
@@ -385,7 +397,9 @@ class OrderPageBuilder:
         return CancellationOption(label, detail, view.back, consequence, button)
 
     def _cancel_booking_option(self) -> CancellationOption:
-        text, booking, refund = self._text, self._booking, None
+        text = self._text
+        booking = self._booking
+        refund = None
         fee = text["refund_fee"].format(amount=booking.cancellation_fee) if booking.cancellation_fee else ""
         if booking.cancellation_refund:
             refund = RefundPreview(
@@ -406,7 +420,9 @@ class OrderPageBuilder:
         )
 
     def _menu(self, cancellations: list[CancellationOption]) -> Iterator[MenuItem]:
-        view, text, rebooking = self._view, self._text, self._sections["other_dates"]
+        view = self._view
+        text = self._text
+        rebooking = self._sections["other_dates"]
         if view.may_change:
             yield MenuItem(text["change"], "change", "edit", dialog=False)
         if self._sections["companion_tickets"]:

@@ -46,7 +46,8 @@ _FREE_TEXT_KINDS: Final = frozenset(map(QuestionKind, ("text", "long_text", "ema
 def _fields_except(struct_type: type, names: str) -> Callable[[Any], object]:
     """Return a function that copies all but the named fields into a struct, which can encode `UNSET`."""
     kept_names = [name for name in struct_type.__annotations__ if name not in names.split()]
-    struct, read_fields = defstruct(struct_type.__name__, kept_names), attrgetter(*kept_names)
+    struct = defstruct(struct_type.__name__, kept_names)
+    read_fields = attrgetter(*kept_names)
     return lambda value: struct(*read_fields(value))
 
 
@@ -112,11 +113,13 @@ class OrderSkeletons:
         `other_inputs` must hold all data that `build_model` reads besides the view, because it becomes part
         of the cache key.
         """
-        order, shape = access.registration, self._shape(access, builder, other_inputs)
+        order = access.registration
+        shape = self._shape(access, builder, other_inputs)
         placeholders.known[access.link] = placeholders.name("link", access.link)
         for index, ticket in enumerate(order.seats):
             placeholders.known[ticket.number] = placeholders.name(f"number{index}", ticket.number)
-        cached, now_s = self._by_shape.get(shape), now_ms // SECOND_MS
+        cached = self._by_shape.get(shape)
+        now_s = now_ms // SECOND_MS
         if cached is not None and cached.is_proven and cached.built_at_s == now_s:
             placeholders.numbered.update(cached.placeholder_values)
             self._fill_placeholders(order, builder, cached.model, placeholders)
@@ -135,7 +138,8 @@ class OrderSkeletons:
         """Return the order's cache key, or None if it cannot share a skeleton, such as an order in a
         booking.
         """
-        order, person = access.registration, builder.reader
+        order = access.registration
+        person = builder.reader
         if person is None or access.seat is not None or order.booking or order.former_holders:
             return None
         shapes = _order_shape(order, self._event), self._person_shape(person), builder.personal_data.seats
@@ -168,7 +172,8 @@ class OrderSkeletons:
         """Store this order's personal values for a cached model, as `_with_placeholders` does for a new
         model.
         """
-        view, person = model.view, builder.reader
+        view = model.view
+        person = builder.reader
         assert person is not None, "the order has a shape"
         placeholders.named.update(name=person.name, email=person.email, lead=view.lead and builder.lead())
         views_by_placeholder = {str(item.number): item for item in view.seats}
@@ -195,7 +200,8 @@ def _with_placeholders(
 
     Texts are replaced before `build_model`, which combines them, and ticket numbers after it.
     """
-    payment, indexes = view.payment, {ticket.number: index for index, ticket in enumerate(order.seats)}
+    payment = view.payment
+    indexes = {ticket.number: index for index, ticket in enumerate(order.seats)}
     if payment and payment.transfer:
         payment = payment._replace(transfer=_transfer_with_placeholders(payment.transfer, placeholders))
     ticket_views = [
@@ -226,7 +232,8 @@ def _transfer_with_placeholders(transfer: BankTransferView, placeholders: Placeh
 
 def _order_shape(order: Registration, event: Event) -> object:
     """Return the order without personal fields, and with ticket numbers relative to the first."""
-    first_number, account = order.seats[0].number, order.account
+    first_number = order.seats[0].number
+    account = order.account
     return (
         _order_key(order),
         [_ticket_shape(ticket, first_number) for ticket in order.seats],

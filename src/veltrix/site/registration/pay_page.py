@@ -60,7 +60,8 @@ class PayPages:
     async def _find_open_payment(self, access: RegistrationAccess) -> Record[PaymentRecord] | None:
         """The open payment that this page's button started. It may cover only other occurrences of the
         booking."""
-        organizer, payments = access.cached_event.event.organizer, self._payments
+        organizer = access.cached_event.event.organizer
+        payments = self._payments
         if record := await payments.find_payable_checkout(organizer, access.registration):
             return record
         unpaid = await payments.purchases.registrations_to_pay(access.registration, all_dates=True)
@@ -79,7 +80,8 @@ class PayPages:
         async def submit(command: OpenPayment) -> HttpResponse:
             return await self._pages.submit_and_redirect(request, access, identity, command, command.payment)
 
-        organizer, language = access.cached_event.event.organizer, self._pages.language(request)
+        organizer = access.cached_event.event.organizer
+        language = self._pages.language(request)
         return await self._payments.begin(
             organizer, access.registration, language, submit, at_door=at_door, on_page=True
         )
@@ -103,7 +105,8 @@ class PayPages:
         If the provider does not respond, the order page shows the payment as pending, because the payer may
         have paid.
         """
-        access, now_ms = await self._registrations.resolve_for_page(request), self._clock.now_ms()
+        access = await self._registrations.resolve_for_page(request)
+        now_ms = self._clock.now_ms()
         record = await self._payments.find_open_checkout(
             access.cached_event.event.organizer, access.registration
         )
@@ -123,7 +126,8 @@ class PayPages:
         self, request: HttpRequest, access: RegistrationAccess
     ) -> Record[PaymentRecord] | None:
         """The payment in the URL, if the holder of this registration began it."""
-        payment_id, registration = lenient_query(request.scope).get("payment", ""), access.registration
+        payment_id = lenient_query(request.scope).get("payment", "")
+        registration = access.registration
         if not is_id(PAYMENT, payment_id):
             return None
         record = await self._payments.records.get(access.cached_event.event.organizer, payment_id)
@@ -140,7 +144,8 @@ class PayPages:
         if record is None or record.value.stage not in (Stage.WAITING, Stage.OPEN):
             failed_to_open = record is None or record.value.problem
             return self._pages.redirect(request, return_path, "&done=unopened" if failed_to_open else "")
-        wait_s, placeholders = self._payments.wait_s(record), Placeholders({})
+        wait_s = self._payments.wait_s(record)
+        placeholders = Placeholders({})
         return self._pages.page(
             request,
             "pay.html",

@@ -35,7 +35,9 @@ class RefundStatus:
 
     async def chargebacks(self, access: RegistrationAccess) -> Counter[str]:
         """Return the charged-back amounts that have not been offset yet, by payment id."""
-        event, account, amounts = access.cached_event.event, access.registration.account, Counter[str]()
+        event = access.cached_event.event
+        account = access.registration.account
+        amounts = Counter[str]()
         if not has_payments(event, access.registration):
             return amounts
         for line in statement_of(event, access.registration).payments:

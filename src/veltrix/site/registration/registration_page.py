@@ -133,7 +133,8 @@ class RegistrationViewLoader:
         self, access: RegistrationAccess, event: Event, language: str, now_ms: int
     ) -> RegistrationViewBuilder:
         """Create the view builder, with its waitlist, seat and payment data loaded."""
-        queries, registration = self._queries, access.registration
+        queries = self._queries
+        registration = access.registration
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         orders_ahead = None
         if registration.status is RegistrationStatus.WAITLISTED and registration.entry:
@@ -287,7 +288,8 @@ class RegistrationRenderer:
             values = await self._former_holder_values(request, access, former)
         if refund_form is not None and not refund_form.is_needed:
             refund_form = None
-        facts, spec = translated.facts, translated.event.spec
+        facts = translated.facts
+        spec = translated.event.spec
         if spec.has_own_schedules and former is None:
             schedule = party_schedule(spec, access.registration, [access.seat] if access.seat else [])
             is_cancelled = translated.event.status is EventStatus.CANCELLED
@@ -533,9 +535,12 @@ class RegistrationPages:
 
     def _confirmation_message(self, request: HttpRequest, access: RegistrationAccess) -> str:
         """The confirmation message after a redirect, if it is still true."""
-        query, text = lenient_query(request.scope), texts(self._pages.language(request), "pages")
+        query = lenient_query(request.scope)
+        text = texts(self._pages.language(request), "pages")
         registration: Registration = access.registration
-        action, number, status = query.get("done", ""), query.get("seat", ""), registration.status
+        action = query.get("done", "")
+        number = query.get("seat", "")
+        status = registration.status
         ticket = next(
             (candidate for candidate in registration.seats if str(candidate.number) == number), None
         )

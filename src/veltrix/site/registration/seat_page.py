@@ -48,12 +48,16 @@ class SeatChoicePages:
         values: dict[str, str],
         problem: Problem | None = None,
     ) -> HttpResponse:
-        order, event, pages = access.registration, access.cached_event.event, self._pages
-        hall, chosen = hall_of(event.spec), _chosen_seats(access, values)
+        order = access.registration
+        event = access.cached_event.event
+        pages = self._pages
+        hall = hall_of(event.spec)
+        chosen = _chosen_seats(access, values)
         if not (hall and chosen and event.spec.choose_spots and can_change(order, event)):
             return pages.redirect(request, f"/r/{access.link}", "&all=1")
         await pages.load_branding(request, event.organizer, event.id)
-        spec, fmt = pages.translated(request, event).spec, pages.formatter(request)
+        spec = pages.translated(request, event).spec
+        fmt = pages.formatter(request)
         taken = (await self._availability.taken(event)).difference(order.reserved_seats().values())
         tickets = [
             MapTicket(

@@ -77,12 +77,15 @@ def order_schedule(
 
     An entry time that several tickets share is listed once.
     """
-    spec, order, text = event.spec, access.registration, texts(fmt.language, "pages")
+    spec = event.spec
+    order = access.registration
+    text = texts(fmt.language, "pages")
     if not (spec.slot_rows or any(ticket_type.group for ticket_type in spec.categories)) or not can_change(
         order, event
     ):
         return []
-    by_number, may_change = {ticket.number: ticket for ticket in order.seats}, access.seat is None
+    by_number = {ticket.number: ticket for ticket in order.seats}
+    may_change = access.seat is None
 
     def line(item: Ticket, state: str = "") -> ScheduleLine:
         slot = find_slot(spec, item.slot)
@@ -96,7 +99,8 @@ def order_schedule(
             state = state or text["slots"]["overlaps"].format(other=overlaps[0].title.best(fmt.language))
         return ScheduleLine(title, " · ".join(filter(None, details)), state, dialog if is_changeable else "")
 
-    tickets, missed_items = [ticket for ticket in view.seats if ticket.active], addons_without_slot(order)
+    tickets = [ticket for ticket in view.seats if ticket.active]
+    missed_items = addons_without_slot(order)
     cancelled_slots = closed_slots(spec, order)
     ticket_by_entry_slot = {
         by_number[ticket.number].slot: by_number[ticket.number] for ticket in reversed(tickets)
@@ -130,10 +134,8 @@ def _addons_on_sale(
 ) -> list[TicketTypeView]:
     """The add-ons that are sold with this ticket now, even if they are full."""
     code = ticket_code_at(spec, ticket, fmt.now_ms)
-    applied_code, listed_states = (
-        AppliedCode(code, None) if code else None,
-        (*ON_SALE, TicketTypeAvailability.FULL),
-    )
+    applied_code = AppliedCode(code, None) if code else None
+    listed_states = (*ON_SALE, TicketTypeAvailability.FULL)
     views = TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, pools, applied=applied_code).views()
     return [addon for addon in views if addon.fits(ticket.category) and addon.offer in listed_states]
 
@@ -184,16 +186,16 @@ class SlotChoicePages:
         values: Mapping[str, str],
         problem: Problem | None = None,
     ) -> HttpResponse:
-        order, pages = access.registration, self._pages
-        view, item = await self._queries.event(order.event), _requested_item(order, values)
+        order = access.registration
+        pages = self._pages
+        view = await self._queries.event(order.event)
+        item = _requested_item(order, values)
         if view is None or item is None or not can_change(order, view.event):
             return pages.redirect(request, f"/r/{access.link}", "&all=1")
         await pages.load_branding(request, view.event.organizer, order.event)
-        spec, fmt, is_adding = (
-            pages.translated(request, view.event).spec,
-            pages.formatter(request),
-            "add" in values,
-        )
+        spec = pages.translated(request, view.event).spec
+        fmt = pages.formatter(request)
+        is_adding = "add" in values
         ticket = (active_ticket(order, item.addon.ticket) if item.addon else None) or item
         alternative_keys = [] if is_adding or item.slot else _alternative_addon_keys(spec, item)
         may_remove = item.addon and not item.price_minor and may_return(spec, order, fmt.now_ms)
@@ -247,10 +249,8 @@ def _slot_groups(
     `changed_item` is the ticket or add-on whose slot changes, or None when a slot is added. If it already has
     a place in its slot, waitlists of full slots are not offered.
     """
-    spec, has_place = (
-        view.event.spec,
-        changed_item is not None and changed_item.has_place and order.status in SEATED,
-    )
+    spec = view.event.spec
+    has_place = changed_item is not None and changed_item.has_place and order.status in SEATED
     current_slots = [changed_item.slot] if changed_item and changed_item.slot else []
     if changed_item and not current_slots:
         return []
@@ -273,11 +273,10 @@ def _build_command(access: RegistrationAccess, values: Mapping[str, str]) -> Mov
     """Build the command for the submitted dialog: `ChooseAddOn` adds a slot, and `Move` changes a slot or
     ticket type.
     """
-    order, spec = access.registration, access.cached_event.event.spec
-    ticket, slot = (
-        _requested_item(order, values),
-        find_slot(spec, values.get("slot", "").removesuffix(WAITLIST_SUFFIX)),
-    )
+    order = access.registration
+    spec = access.cached_event.event.spec
+    ticket = _requested_item(order, values)
+    slot = find_slot(spec, values.get("slot", "").removesuffix(WAITLIST_SUFFIX))
     if ticket is not None and values.get("category") in (
         ticket.category,
         *_alternative_addon_keys(spec, ticket),

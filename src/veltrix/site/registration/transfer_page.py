@@ -80,11 +80,10 @@ class TicketTransferPages:
         await self._pages.load_branding(
             request, access.cached_event.event.organizer, access.cached_event.event.id
         )
-        event, language = (
-            self._pages.translated(request, access.cached_event.event),
-            self._pages.language(request),
-        )
-        text, view = texts(language, "pages"), event_view(event, language, self._clock.now_ms())
+        event = self._pages.translated(request, access.cached_event.event)
+        language = self._pages.language(request)
+        text = texts(language, "pages")
+        view = event_view(event, language, self._clock.now_ms())
         waitlisted = access.registration.status is RegistrationStatus.WAITLISTED
         message = text["offer_message_waits" if waitlisted else "offer_message"].format(
             title=view.title, url=offer.url
@@ -214,18 +213,21 @@ class TicketTransferPages:
     async def _render_offer(
         self, request: HttpRequest, values: dict[str, str], problem: Problem | None = None
     ) -> HttpResponse:
-        pages, token = self._pages, request.params["offer"]
+        pages = self._pages
+        token = request.params["offer"]
         access, ticket = await self._offers.resolve_offer(token)
         if access.cached_event.event.status is EventStatus.CANCELLED:
             raise Problem(Refusal.EVENT_CANCELLED.value)
         await pages.load_branding(request, access.cached_event.event.organizer, access.cached_event.event.id)
-        event, language = pages.translated(request, access.cached_event.event), pages.language(request)
+        event = pages.translated(request, access.cached_event.event)
+        language = pages.language(request)
         page_view = event_view(event, language, self._clock.now_ms())
         offer = await self._offers.describe_offer(token, language)
         registration = access.registration
         type_keys = registration.ticket_types_of(ticket.number)
         question_keys = {question.key for question in ticket_questions(event.spec.form, type_keys)}
-        tickets, fmt = (ticket, *active_addons(registration, ticket.number)), pages.formatter(request)
+        tickets = (ticket, *active_addons(registration, ticket.number))
+        fmt = pages.formatter(request)
         schedule = party_schedule(event.spec, registration, [ticket.number])
         numbers = {offered.number for offered in tickets}
         due_minor = 0 if registration.payment is UNSET else unpaid_minor(event, registration, numbers)
@@ -265,7 +267,8 @@ def _build_transfer_body(
     language: str,
 ) -> TransferBody:
     """The API request body for these fields. Raises `Problem` invalid_body."""
-    form, type_keys = access.cached_event.event.spec.form, access.registration.ticket_types_of(ticket.number)
+    form = access.cached_event.event.spec.form
+    type_keys = access.registration.ticket_types_of(ticket.number)
     questions = ticket_questions(form, type_keys)
     ticket_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.SEAT, language)
     registration_answers = parse_form_answers(

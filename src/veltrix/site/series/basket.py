@@ -272,7 +272,8 @@ class Basket(Checkout):
     @property
     def offered_rows(self) -> list[DateRow]:
         """All dates, each with the ticket prices that differ from those in the form."""
-        form_prices, rows = {ticket.key: ticket.price for ticket in self.page.on_sale}, []
+        form_prices = {ticket.key: ticket.price for ticket in self.page.on_sale}
+        rows = []
         for view, page, _, is_chosen in self._offers:
             prices = [
                 f"{ticket.title} {ticket.price}" if len(form_prices) > 1 else ticket.price
@@ -299,7 +300,8 @@ class Basket(Checkout):
                 missing and self._text["several_without"].format(names=missing),
                 "" if self.page.returning else date.page.returning,
             )
-            row, spec = self._date_row(date.view, date.page, notes, is_chosen=True), date.view.event.spec
+            row = self._date_row(date.view, date.page, notes, is_chosen=True)
+            spec = date.view.event.spec
             if entry := find_slot(spec, next(iter(date.slots.fields.values()), None)):
                 row = row._replace(when=self._fmt.when(entry.starts_ms, spec.time_zone))
             rows.append(row)
@@ -345,7 +347,8 @@ def booking_body(
                 UNSET if shown_minor is None else shown_minor,
             )
         )
-    first, same_seats = bodies[0], "same_spots" in values or UNSET
+    first = bodies[0]
+    same_seats = "same_spots" in values or UNSET
     return BookingBody(first.contact, dates, first.payment or UNSET, first.invoice or UNSET, same_seats)
 
 

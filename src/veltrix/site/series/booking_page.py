@@ -114,7 +114,8 @@ class BookingPages:
     async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the selection of occurrences and tickets or, once tickets are chosen, the order form with the
         total."""
-        query, organizer = lenient_query(request.scope), request.params["organizer"]
+        query = lenient_query(request.scope)
+        organizer = request.params["organizer"]
         series = await self._series_pages.id_in_path(request)
         if not await self._series_pages.bookable_occurrences(organizer, series):
             # The series page explains why nothing can be booked.
@@ -181,7 +182,8 @@ class BookingPages:
             return Feedback(notice="fields_added")
         if basket.slots.faults or not basket.is_as_shown:
             return Feedback(409, SLOTS_NOTICE if basket.slots.faults else "several_changed")
-        series, now_ms = await self._series_pages.id_in_path(request), self._ports.clock.now_ms()
+        series = await self._series_pages.id_in_path(request)
+        now_ms = self._ports.clock.now_ms()
         last_booked_ms = self._recent_cookie.find(request.headers, series, _email_address(values), now_ms)
         if last_booked_ms is None or values.get("again"):
             return None
@@ -249,7 +251,8 @@ class BookingPages:
 
     async def _bookable_occurrences(self, request: HttpRequest) -> tuple[list[EventView], bool]:
         """The bookable occurrences, and whether they are a course. Raises `Problem`."""
-        organizer, series = request.params["organizer"], await self._series_pages.id_in_path(request)
+        organizer = request.params["organizer"]
+        series = await self._series_pages.id_in_path(request)
         bookable = await self._series_pages.bookable_occurrences(organizer, series)
         course = await self._series_pages.course_occurrences(bookable)
         if not bookable:
@@ -264,7 +267,8 @@ class BookingPages:
         """Build the basket and check the access code, which is valid if any chosen date accepts it."""
         bookable, is_course = await self._bookable_occurrences(request)
         await self._views.prepare(request, bookable[0], None)
-        fmt, offers = self._pages.formatter(request), []
+        fmt = self._pages.formatter(request)
+        offers = []
         first_spec = min((view.event.spec for view in bookable), key=EventSpec.starts_ms)
         checks = [await self._codes.check(request, view, values) for view in bookable]
         for view, check in zip(bookable, checks, strict=True):
@@ -300,7 +304,8 @@ class BookingPages:
         selection.
         """
         basket, code = await self._build_basket(request, values)
-        spec, seat_map = basket.view.event.spec, None
+        spec = basket.view.event.spec
+        seat_map = None
         proceeds = not (_stays_in_selection(values) or code.is_new or code.fault or basket.page.closed)
         obstacle = basket.obstacle if proceeds else ""
         is_details = proceeds and not obstacle

@@ -241,7 +241,8 @@ class BookingSection:
             "money_refunded": statement.refunded_minor,
             "refund_open" if statement.undecided_minor else "refund_amount": statement.refundable_minor,
         }
-        words, fmt = texts(language, "pages"), self._fmt(language)
+        words = texts(language, "pages")
+        fmt = self._fmt(language)
         return CancelledOccurrencesView(
             [self._occurrence_link(occurrence, language) for occurrence in cancelled],
             [
@@ -254,14 +255,13 @@ class BookingSection:
     async def _pay_button(self, payer: Registration, order: OrderOccurrences, language: str) -> str:
         """The button's label: the amount and number of occurrences that one online payment covers. Empty
         if nothing can be paid online."""
-        occurrences, transferred = order.held, dict[str, int]()
+        occurrences = order.held
+        transferred = dict[str, int]()
         if is_incomplete(payer):
             unpaid = await self._purchases.payable_holds(occurrences)
         else:
-            unpaid, transferred = (
-                await self._purchases.unpaid_confirmed(payer, occurrences),
-                order.transferred_due(),
-            )
+            unpaid = await self._purchases.unpaid_confirmed(payer, occurrences)
+            transferred = order.transferred_due()
         payable = [occurrence for occurrence in occurrences if occurrence.registration in unpaid]
         if not payable:
             return ""

@@ -160,14 +160,16 @@ class PassSections:
         self, request: HttpRequest, access: RegistrationAccess
     ) -> PassLinkView | None:
         """The link from a visit's page to its pass; None unless the same person holds both."""
-        registration, event = access.registration, access.cached_event.event
+        registration = access.registration
+        event = access.cached_event.event
         visit = registration.visit
         if not visit or access.seat is not None:
             return None
         visit_pass = await self._queries.registration(visit.card)
         if visit_pass is None or not await is_same_person(self._vault, visit_pass, registration):
             return None
-        words, note = texts(self._pages.language(request), "pages"), ""
+        words = texts(self._pages.language(request), "pages")
+        note = ""
         if visit_pass.status is RegistrationStatus.CONFIRMED:
             is_restored = event.status is EventStatus.CANCELLED or not consumes_visit(registration)
             if is_restored and all(use.id != visit.id for use in pass_state(visit_pass).uses):
@@ -189,10 +191,8 @@ class PassSections:
             personal_data.person is not None
             and personal_data.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
-        begins_ms, until_ms = (
-            self._passes.earliest_start_ms(access, begins_early=begin_early),
-            valid_until_ms(spec, visit_pass),
-        )
+        begins_ms = self._passes.earliest_start_ms(access, begins_early=begin_early)
+        until_ms = valid_until_ms(spec, visit_pass)
         confirmed = visit_pass.status is RegistrationStatus.CONFIRMED
         remaining = visits_left(spec, visit_pass) if confirmed else 0
         visits = await self._used_visits(event.organizer, visit_pass)
@@ -350,8 +350,11 @@ class PassPages:
         values: dict[str, str] | None = None,
         problem: Problem | None = None,
     ) -> HttpResponse:
-        visit_pass, event = access.registration, self._pages.translated(request, access.cached_event.event)
-        spec, now_ms, language = event.spec, self._clock.now_ms(), self._pages.language(request)
+        visit_pass = access.registration
+        event = self._pages.translated(request, access.cached_event.event)
+        spec = event.spec
+        now_ms = self._clock.now_ms()
+        language = self._pages.language(request)
         if not may_withdraw(spec, visit_pass, now_ms):
             return self._pages.redirect(request, f"/r/{access.link}")
         await self._pages.load_branding(request, event.organizer, event.id)
@@ -360,7 +363,8 @@ class PassPages:
         defaults = {} if person is None else {"name": person.name, "email": person.email}
         early_check_ins = await self._passes.visits.checked_in_early(event.organizer, visit_pass)
         withdrawn_pass = if_withdrawn(event, visit_pass, now_ms, early_check_ins)
-        statement, fmt = holder_statement([(event, withdrawn_pass)]), self._pages.formatter(request)
+        statement = holder_statement([(event, withdrawn_pass)])
+        fmt = self._pages.formatter(request)
         return self._pages.render_form(
             request,
             "withdraw.html",
@@ -379,7 +383,8 @@ class PassPages:
     ) -> None:
         """Mail the confirmation of a withdrawal, with its time, if the form gave an address other than the
         contact's."""
-        event, language = access.cached_event.event, self._pages.language(request)
+        event = access.cached_event.event
+        language = self._pages.language(request)
         (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
         is_contact_address = personal_data.person is not None and canonical_email(
             personal_data.person.email

@@ -70,7 +70,8 @@ class RebookingSections:
         if reason := await self._refusal_reason(request, access):
             return {"dates": [], "instead": None, "why": reason, "series": ""}
         alternatives = await self._rebookings.alternatives(access.registration, access.cached_event.event)
-        language, event = self._pages.language(request), access.cached_event.event
+        language = self._pages.language(request)
+        event = access.cached_event.event
         series = "" if event.spec.series is None else f"/e/{event.organizer}/{event.spec.series.id}"
         if alternatives is None:
             is_cancelled = event.status is EventStatus.CANCELLED and access.registration.status in ACTIVE
@@ -81,11 +82,10 @@ class RebookingSections:
             allowed_series = await self._rebookings.series_if_allowed(access.registration, event)
             reason = "" if allowed_series else texts(language, "pages")["date_not"]
             return {"dates": [], "instead": None, "why": reason, "series": series}
-        zone, fmt = event.spec.time_zone, self._pages.formatter(request)
-        entry_slots, current_slots = (
-            entry_times(event.spec, access.registration),
-            {ticket.slot for ticket in access.registration.tickets()},
-        )
+        zone = event.spec.time_zone
+        fmt = self._pages.formatter(request)
+        entry_slots = entry_times(event.spec, access.registration)
+        current_slots = {ticket.slot for ticket in access.registration.tickets()}
         format_start = partial(fmt.day, weekday=True) if current_slots != {UNSET} else fmt.when
         dates = [
             (
@@ -117,7 +117,8 @@ class RebookingSections:
 
         Text keys call test mode `practice` and a pass `card`.
         """
-        registration, words = access.registration, texts(self._pages.language(request), "pages")
+        registration = access.registration
+        words = texts(self._pages.language(request), "pages")
         is_visit = registration.visit is not UNSET
         if not (registration.is_test_mode or is_visit) or not await self._rebookings.series_if_allowed(
             registration, access.cached_event.event
@@ -153,7 +154,8 @@ class RebookingSections:
     async def claimable_refund_minor(self, access: RegistrationAccess) -> int:
         """The refund that can be claimed for a cancelled occurrence. Zero where the organizer decides: for
         tickets that were used or already cancelled, and after a chargeback."""
-        registration, event = access.registration, access.cached_event.event
+        registration = access.registration
+        event = access.cached_event.event
         if access.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
             return 0
         statement = statement_of(event, registration)
@@ -190,9 +192,11 @@ class RebookingPages:
     async def claim_refund(self, request: HttpRequest) -> HttpResponse:
         """Refund a cancelled occurrence, as if the organizer had decided to."""
         _, access = await self._pages.read_registration_form(request)
-        registration, query = access.registration, ""
+        registration = access.registration
+        query = ""
         if await self._sections.claimable_refund_minor(access):
-            command, request_name = ReturnMoney(registration.id), f"{registration.id}/{registration.version}"
+            command = ReturnMoney(registration.id)
+            request_name = f"{registration.id}/{registration.version}"
             # Schedule the check that sends online refunds before the command is submitted.
             await self._submitter.announcer.announce(
                 access.cached_event.event.organizer, registration, command

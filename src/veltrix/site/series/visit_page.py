@@ -93,9 +93,11 @@ class VisitPages:
 
         Paid add-ons are bought on the ticket's page.
         """
-        pages, event = self._pages, view.event
+        pages = self._pages
+        event = view.event
         await pages.load_branding(request, event.organizer, event.id)
-        spec, fmt = pages.translated(request, event).spec, pages.formatter(request)
+        spec = pages.translated(request, event).spec
+        fmt = pages.formatter(request)
         type_key = pass_terms_of(access.cached_event.event.spec, access.registration)[0].ticket
         (type_key,) = ticket_types_at(view, [type_key])
         hidden_fields = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": type_key}
@@ -104,7 +106,8 @@ class VisitPages:
             for addon in TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, view.pools).views()
             if addon.fits(type_key) and addon.offer in ON_SALE and not addon.full_minor
         ]
-        picker, seat_map = SlotPicker(view, fmt, may_wait=False), None
+        picker = SlotPicker(view, fmt, may_wait=False)
+        seat_map = None
         entry_times = picker.entry_groups([type_key], values.values())
         appointments = picker.addon_groups("s0.t.", type_key, free_addons, values.values())
         if spec.choose_spots and spec.hall:

@@ -105,7 +105,8 @@ class AppleWalletOperations:
     @_operation("GET", "/wallet/{language}/v1/passes/{type}/{serial}", "latest")
     async def latest(self, request: HttpRequest) -> HttpResponse:
         """The current version of a wallet pass, or 304."""
-        content, passes = await self._content(request), self._settings.current.apple_passes
+        content = await self._content(request)
+        passes = self._settings.current.apple_passes
         assert passes is not None, "checked with the token"
         record = await self._updates.passes.get(_NO_ORGANIZER, content.serial)
         changed_s = 0 if record is None else record.value.changed_ms // 1000

@@ -35,10 +35,14 @@ class EventFacts(NamedTuple):
 
 def event_facts(spec: EventSpec, fmt: Formatter, *, is_cancelled: bool = False) -> EventFacts:
     venue = event_venue(spec, fmt.language)
-    starts_ms, ends_ms, zone = spec.starts_ms(), spec.ends_ms(), spec.time_zone
+    starts_ms = spec.starts_ms()
+    ends_ms = spec.ends_ms()
+    zone = spec.time_zone
     if day := spec.current_day(fmt.now_ms):
-        starts_ms, ends_ms = day.starts_ms(zone), day.ends_ms(zone)
-    date, hours = fmt.days(starts_ms, ends_ms, zone, weekday=True), fmt.hours(starts_ms, ends_ms, zone)
+        starts_ms = day.starts_ms(zone)
+        ends_ms = day.ends_ms(zone)
+    date = fmt.days(starts_ms, ends_ms, zone, weekday=True)
+    hours = fmt.hours(starts_ms, ends_ms, zone)
     if date != fmt.day(starts_ms, zone, weekday=True):
         hours = texts(fmt.language, "pages")["first_day_from"].format(time=fmt.time(starts_ms, zone))
     if venue.is_remote:

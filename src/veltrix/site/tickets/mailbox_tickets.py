@@ -123,11 +123,16 @@ class MailboxTicketsOperations:
 
         Mailbox ownership is proven, so a contact's link includes the withheld confirmation code.
         """
-        registration, spec, signer = match.registration, match.event.spec, self.links.signer
-        url, name, needs_code = self.links.page(match.link), "", False
+        registration = match.registration
+        spec = match.event.spec
+        signer = self.links.signer
+        url = self.links.page(match.link)
+        name = ""
+        needs_code = False
         if match.link == signer.link(registration.id, registration.holder):
             (contact,) = await decrypt_payloads(self.ports.vault, registration.event, [registration.box])
-            name, needs_code = contact.name if contact else "", needs_mail_code(registration)
+            name = contact.name if contact else ""
+            needs_code = needs_mail_code(registration)
         if needs_code:
             url += f"?code={signer.mail_code(registration.id, registration.holder, registration.person)}"
         return MailboxRegistration(spec.title.best(language), spec.starts_local, name, url, needs_code)

@@ -49,7 +49,8 @@ async def queue_ticket_resend(
 
     `keys_by_person` maps each address hash to an idempotency key; repeating a key does nothing.
     """
-    event, now_ms = cached_event.event, clock.now_ms()
+    event = cached_event.event
+    now_ms = clock.now_ms()
     notice_filter = NoticeFilter(event=event.id)
     await store.add_actions(
         [
@@ -172,7 +173,8 @@ class ResendTicketsOperations:
     async def send_to(self, cached_event: CachedEvent, person: str, email: str) -> None:
         """Resend a person's tickets, at most once per period of `TICKET_RESEND_INTERVAL_S`. `person` is the
         keyed hash of the address."""
-        event, period = cached_event.event.id, self._clock.now_ms() // 1000 // limits.TICKET_RESEND_INTERVAL_S
+        event = cached_event.event.id
+        period = self._clock.now_ms() // 1000 // limits.TICKET_RESEND_INTERVAL_S
         registrations = {
             registration.id
             for query in (Filter(event, ACTIVE, person=person), Filter(event, ACTIVE, guest=person))
@@ -180,7 +182,8 @@ class ResendTicketsOperations:
                 query, after=-1, limit=limits.TICKET_RESEND_ORDERS_MAX
             )
         }
-        mail_count, request_id = len(registrations), f"{person} {period}"
+        mail_count = len(registrations)
+        request_id = f"{person} {period}"
         if not mail_count or await self._mail_limit.admit(Allowance.LINKS, email, request_id, mail_count):
             idempotency_key = f"tickets {event} {person} {period}"
             await queue_ticket_resend(
@@ -196,7 +199,8 @@ class ResendTicketsOperations:
         *,
         sent: bool = False,
     ) -> HttpResponse:
-        pages, event = self._pages, self._pages.translated(request, cached_event.event)
+        pages = self._pages
+        event = self._pages.translated(request, cached_event.event)
         language = pages.language(request)
         return pages.render_form(
             request,

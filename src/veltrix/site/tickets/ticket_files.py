@@ -76,7 +76,9 @@ class TicketDownloads:
         shared.
         """
         tickets = await self._tickets.load_valid_tickets(request)
-        spec, access, language = tickets.event.spec, tickets.access, self._pages.language(request)
+        spec = tickets.event.spec
+        access = tickets.access
+        language = self._pages.language(request)
         latest = await latest_sequence(self._queries, access.cached_event)
         uid, sequence = entry_identity(access.registration.id, access.seat, tickets.contact, latest)
         calendar = new_calendar("PUBLISH")
@@ -126,7 +128,8 @@ class TicketDownloads:
         passes = self._settings.current.google_passes
         if passes is None:
             raise Problem("not_found")
-        content, now_s = await self._wallet_pass_content(request), self._clock.now_ms() // 1000
+        content = await self._wallet_pass_content(request)
+        now_s = self._clock.now_ms() // 1000
         try:
             location = await self._updates.google_save_link(content, passes, now_s)
         except PortError as error:  # fall back to a self-contained link, which gets no updates
@@ -146,7 +149,8 @@ class TicketDownloads:
         )
         if ticket is None:
             raise Problem("not_found")
-        registration, language = tickets.access.registration, self._pages.text_language(request)
+        registration = tickets.access.registration
+        language = self._pages.text_language(request)
         return pass_content(
             self._links,
             registration,
@@ -161,7 +165,8 @@ class TicketDownloads:
     def _pdf_data(self, request: HttpRequest, tickets: ValidTickets) -> dict[str, Any]:
         language = self._pages.language(request)
         page_view = event_view(tickets.event, language, self._clock.now_ms())
-        registration, fmt = tickets.access.registration, self._pages.formatter(request)
+        registration = tickets.access.registration
+        fmt = self._pages.formatter(request)
 
         def ticket_times(number: int) -> str:
             spec = scheduled_for(registration, tickets.event.spec, [number])

@@ -90,7 +90,8 @@ class TicketFinder:
             await self._refresh_current_events()
             events = self._current_events.get(organizer, ())
             email_hashes = [(event, hashes.person(email)) for event, hashes in events for email in emails]
-            people, matches = list(dict.fromkeys([*email_hashes, *others])), list[TicketMatch]()
+            people = list(dict.fromkeys([*email_hashes, *others]))
+            matches = list[TicketMatch]()
             for start in range(0, len(people), _CONCURRENT_QUERIES):
                 lookups = [
                     self._find_for_event(*pair) for pair in people[start : start + _CONCURRENT_QUERIES]

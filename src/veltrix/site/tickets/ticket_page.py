@@ -56,11 +56,10 @@ class TicketPage:
         tickets = await self._find_tickets(request)
         if tickets is None:
             return pages.redirect(request, f"/r/{request.params['link']}", FULL_PAGE_QUERY)
-        spec, language = tickets.event.spec, pages.language(request)
-        facts, registration = (
-            event_facts(as_scheduled(spec, tickets.schedule), pages.formatter(request)),
-            tickets.access.registration,
-        )
+        spec = tickets.event.spec
+        language = pages.language(request)
+        facts = event_facts(as_scheduled(spec, tickets.schedule), pages.formatter(request))
+        registration = tickets.access.registration
         validity_by_ticket = {
             ticket.number: scheduled_validity(spec, registration, ticket.number, pages.formatter(request))
             for ticket in tickets.ticket_views

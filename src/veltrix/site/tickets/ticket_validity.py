@@ -38,7 +38,8 @@ def ticket_validity(spec: EventSpec, type_keys: Collection[str], fmt: Formatter)
     With `spec.days`, that is the current or next day. At other multi-day events, it is a single day if all
     check-in lists that admit the ticket open on that day.
     """
-    starts_ms, zone = spec.starts_ms(), spec.time_zone
+    starts_ms = spec.starts_ms()
+    zone = spec.time_zone
     if has_only_cancelled_days(spec):
         cancelled = texts(fmt.language, "formats")["days"]["cancelled"]
         return TicketValidity("", "", cancelled.format(day=fmt.when(starts_ms, zone, short=True)))

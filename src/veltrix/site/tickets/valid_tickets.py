@@ -65,7 +65,8 @@ class ValidTicketLoader:
         await pages.load_branding(request, access.cached_event.event.organizer, access.cached_event.event.id)
         event = pages.translated(request, access.cached_event.event)
         (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
-        language, now_ms = pages.language(request), self._clock.now_ms()
+        language = pages.language(request)
+        now_ms = self._clock.now_ms()
         builder = RegistrationViewBuilder(
             access.registration,
             event,

@@ -285,16 +285,16 @@ class WalletUpdates:
     async def _update(self, record: Record[WalletPassRecord]) -> None:
         """Compare a wallet pass with its ticket; after a change, upload it to Google or notify its
         iPhones."""
-        wallet_pass, now_ms = record.value, self._ports.clock.now_ms()
-        serial, links = (
-            parse_serial(record.id.removeprefix(_GOOGLE_ID_PREFIX)),
-            self._live_settings.current.google_passes,
-        )
+        wallet_pass = record.value
+        now_ms = self._ports.clock.now_ms()
+        serial = parse_serial(record.id.removeprefix(_GOOGLE_ID_PREFIX))
+        links = self._live_settings.current.google_passes
         content = None if serial is None else await self.content(serial, wallet_pass.language)
         if content is None:
             await self.passes.remove(_NO_ORGANIZER, record.id)
             return
-        content_hash, expires_ms = _content_hash(content), await self._expires_ms(content.event)
+        content_hash = _content_hash(content)
+        expires_ms = await self._expires_ms(content.event)
         if record.id.startswith(_GOOGLE_ID_PREFIX):
             if content_hash != wallet_pass.shown and links is not None:
                 await self._upload_to_google(content, links)

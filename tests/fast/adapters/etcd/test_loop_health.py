@@ -62,7 +62,8 @@ def test_endless_loop_is_hung_although_it_uses_the_cpu():
 
 def test_relapse_doubles_the_probation_and_lasting_health_resets_it():
     """A process that is slow only under load gets its partitions back less and less often."""
-    process, probations_s = SimulatedProcess(), []
+    process = SimulatedProcess()
+    probations_s = []
     for healthy_s in (0, 0, 0, 60):
         process.seconds_until(IDLE, is_slow=True, at_most_s=healthy_s)
         process.seconds_until(THROTTLED, is_slow=True)

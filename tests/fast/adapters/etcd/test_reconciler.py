@@ -45,7 +45,8 @@ class FakeEtcd:
         for operation in then if succeeded else otherwise:
             if operation.WhichOneof("request") == "request_put":
                 self.revision += 1
-                put, revision = operation.request_put, self.revision
+                put = operation.request_put
+                revision = self.revision
                 key = put.key.decode()
                 self.keys[key] = Entry(key, put.value, created.get(key, revision), revision, put.lease)
             elif operation.WhichOneof("request") == "request_range":
@@ -62,7 +63,9 @@ async def test_no_claim_is_granted_after_etcd_reset_until_keys_are_listed_again(
     Repeated writes in the meantime would raise the revision to its old value, and a term (fencing token)
     would be issued twice.
     """
-    store, loop, listing_requests = FakeEtcd(), asyncio.get_running_loop(), list[bool]()
+    store = FakeEtcd()
+    loop = asyncio.get_running_loop()
+    listing_requests = list[bool]()
     reconciler = Reconciler(
         cast("EtcdClient", store), "processing", "me", loop, lambda: listing_requests.append(True)
     )
@@ -112,7 +115,8 @@ class LeaseLosingEtcd(FakeEtcd):
 
 async def test_planned_keys_are_not_written_after_lease_expires():
     """Otherwise a process that was paused beyond its lease would leave keys that never expire."""
-    store, loop = LeaseLosingEtcd(), asyncio.get_running_loop()
+    store = LeaseLosingEtcd()
+    loop = asyncio.get_running_loop()
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     store.reconciler = reconciler
     reconciler.cache.apply_listing(Listing((), revision=1, cluster_id=1))
@@ -133,7 +137,8 @@ async def test_planned_keys_are_not_written_after_lease_expires():
 
 async def test_known_rules_version_is_the_lowest_among_all_members():
     """A member of an earlier release publishes no version and counts as version 2."""
-    store, loop = FakeEtcd(), asyncio.get_running_loop()
+    store = FakeEtcd()
+    loop = asyncio.get_running_loop()
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     members = "/veltrix/coordination/members"
     newer = Entry(f"{members}/ticker/new", b'{"wants":"","rules":%d}' % (NEWEST_RULES + 1), 2, 2, 7)
@@ -146,7 +151,8 @@ async def test_known_rules_version_is_the_lowest_among_all_members():
 
 async def test_members_exchange_clock_offsets_across_groups():
     """The result omits the member's own offset. Members of an earlier release publish none."""
-    store, loop = FakeEtcd(), asyncio.get_running_loop()
+    store = FakeEtcd()
+    loop = asyncio.get_running_loop()
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     members = "/veltrix/coordination/members"
     entries = [

@@ -8,7 +8,10 @@ async def test_unused_keys_free_their_space_without_copying_a_key(tmp_path):
 
     Each used key must occur exactly once in the file, because a stray copy would survive an erasure.
     """
-    path, used_keys, ids, sizes = tmp_path / "vault.db", {}, set(), []
+    path = tmp_path / "vault.db"
+    used_keys = {}
+    ids = set()
+    sizes = []
     for _ in range(4):
         vault = await SqliteVault.open(path)
         block = await vault.reserve(10_000)

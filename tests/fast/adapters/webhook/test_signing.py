@@ -33,7 +33,8 @@ def headers(signature: str, at_s: int) -> dict[str, str]:
 @given(st.binary(min_size=1, max_size=64), st.text(st.characters(exclude_categories=["Cs"]), max_size=500))
 def test_reference_library_verifies_symmetric_signature(key, text):
     secret = "whsec_" + base64.b64encode(key).decode()
-    at_s, body = int(time.time()), text.encode()
+    at_s = int(time.time())
+    body = text.encode()
     signed = headers(signatures([secret], ENDPOINT_ID, WEBHOOK_ID, at_s, body), at_s)
     Webhook(secret).verify(body, signed, json_parse=False)
     with pytest.raises(WebhookVerificationError):

@@ -6,7 +6,8 @@ from veltrix.config import load
 
 
 def test_system_config_is_used_unless_user_has_one(tmp_path):
-    system, home = tmp_path / "system.toml", tmp_path / "home"
+    system = tmp_path / "system.toml"
+    home = tmp_path / "home"
     system.write_text('[data]\ndirectory = "/var/lib/veltrix"\n')
     loaded = load(environ={"HOME": str(home)}, system=system)
     assert (loaded.file, str(loaded.config.data.directory)) == (system, "/var/lib/veltrix")

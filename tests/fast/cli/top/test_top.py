@@ -37,7 +37,9 @@ def failed_scrape(at_s, url="http://h:1"):
 
 
 def test_rates_and_latencies_cover_the_interval_between_scrapes():
-    first, second, view = make_metrics("processing"), make_metrics("processing"), View()
+    first = make_metrics("processing")
+    second = make_metrics("processing")
+    view = View()
     for metrics in (first, second):
         metrics.decision_latency(9.0)
         metrics.decided("register", "accepted", "")
@@ -61,7 +63,9 @@ def test_partitions_have_their_owner_and_their_lag():
     `progress` takes partition, next offset and end of the log. `line` takes partition, number of waiting
     commands and age of the oldest.
     """
-    owner, registration, view = make_metrics("processing"), make_metrics("registration"), View()
+    owner = make_metrics("processing")
+    registration = make_metrics("registration")
+    view = View()
     owner.owned(0, True)
     owner.progress(0, 10, 12)
     owner.oldest_undecided(0, 0.5)
@@ -77,7 +81,9 @@ def test_partitions_have_their_owner_and_their_lag():
 
 
 def test_outage_recovery_restart_and_unreadiness_are_incidents():
-    metrics, view, ready = make_metrics("ticker"), View(), {"campaigning": True}
+    metrics = make_metrics("ticker")
+    view = View()
+    ready = {"campaigning": True}
     metrics.readiness(lambda: ready)
     view.frame([scrape(metrics, 0.0)], "t0")
     assert view.frame([failed_scrape(1.0)], "t1").services[0]["state"] == "gone"
@@ -99,7 +105,8 @@ def test_outage_recovery_restart_and_unreadiness_are_incidents():
 
 
 def test_violations_fencing_and_quarantine_are_counted_as_incidents():
-    metrics, view = make_metrics("notification"), View()
+    metrics = make_metrics("notification")
+    view = View()
     processing = make_metrics("processing")
     view.frame([scrape(metrics, 0.0), scrape(processing, 0.0, "http://p:1")], "t0")
     metrics.checked("pools_balance", 1)
@@ -116,7 +123,9 @@ def test_violations_fencing_and_quarantine_are_counted_as_incidents():
 
 
 def test_repeated_failures_merge_into_one_incident_beside_their_cause():
-    registration, view, up = make_metrics("registration"), View({"http://p:1": "processing-1"}), {"log": True}
+    registration = make_metrics("registration")
+    view = View({"http://p:1": "processing-1"})
+    up = {"log": True}
     registration.engines_up(lambda: up)
     view.frame([scrape(registration, 0.0), failed_scrape(0.0, "http://p:1")], "t0")
     up["log"] = False
@@ -132,7 +141,9 @@ def test_repeated_failures_merge_into_one_incident_beside_their_cause():
 
 
 def test_limits_are_sorted_by_saturation_and_hot_events_are_summed():
-    first, second, view = make_metrics("processing"), make_metrics("processing"), View()
+    first = make_metrics("processing")
+    second = make_metrics("processing")
+    view = View()
     first.bound("small", lambda: 9, 10)
     first.bound("empty", lambda: 0, 10)
     second.bound("large", lambda: 50, 1000)

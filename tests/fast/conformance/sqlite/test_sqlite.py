@@ -80,7 +80,8 @@ class CommitGate:
         self.opened = threading.Event()
         self.commits = 0
         self._reached: asyncio.Event = asyncio.Event()
-        loop, run = asyncio.get_running_loop(), Writer._run
+        loop = asyncio.get_running_loop()
+        run = Writer._run
 
         def gated_run(self_: Writer, statement: str, values: Sequence[object] = ()) -> PortError | None:
             self.commits += 1
@@ -497,7 +498,8 @@ def layout_of(path: Path) -> list[tuple[Any, ...]]:
 
 @pytest.mark.parametrize("name", STORE_BY_FILE_NAME)
 async def test_files_of_first_release_are_upgraded_without_losing_rows(tmp_path: Path, name: str):
-    old, new = tmp_path / f"{name}.db", tmp_path / "new.db"
+    old = tmp_path / f"{name}.db"
+    new = tmp_path / "new.db"
     with tarfile.open(FIRST_RELEASE_ARCHIVE) as archive:
         released = archive.extractfile(old.name)
         assert released is not None
@@ -547,7 +549,8 @@ def test_waiting_and_held_addons_are_found_by_their_indexes():
 def test_cost_of_fact_page_does_not_grow_with_table_size():
 
     def count_steps(size):
-        connection, steps = sqlite3.connect(":memory:"), []
+        connection = sqlite3.connect(":memory:")
+        steps = []
         connection.executescript(layout("ledger").script)
         for seq in range(1, size):
             organizer = "other" if seq % (size // 1_000) else "acme"

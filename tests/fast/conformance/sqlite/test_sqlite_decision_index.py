@@ -96,7 +96,8 @@ async def test_commands_and_people_are_found_in_old_block(
     repeated, same_person, berta = (
         await driver.decide(command, driver.register(event, "anna"), driver.register(event, "berta"))
     ).decisions
-    assert (repeated.outcome, repeated.original is not None) == (Outcome.DUPLICATE, True)
+    assert repeated.outcome == Outcome.DUPLICATE
+    assert repeated.original is not None
     assert (same_person.outcome, berta.outcome) == (Outcome.REFUSED, Outcome.ACCEPTED)
     stored = await ledger.decision(command.id)
     assert stored is not None
@@ -113,10 +114,8 @@ async def test_an_earlier_registration_is_found_in_an_old_block(ledger: SqliteLe
     event = await driver.create(event_spec())
     first = await driver.create_registration(event, "anna")
     driver = await switch_to_new_log(ledger, driver)
-    second, other = (
-        await driver.create_registration(event, "anna"),
-        await driver.create_registration(event, "berta"),
-    )
+    second = await driver.create_registration(event, "anna")
+    other = await driver.create_registration(event, "berta")
     assert await ledger.earlier([second, other]) == {second.id: first.id}
 
 

@@ -117,7 +117,8 @@ async def test_same_site_form_input_survives_sign_out():
         await ada.open("/console/events/new")
         form = ada.hidden_fields() | {"title": "Party & <more>", "begins": "2031-06-10T20:00"}
         form |= {"time_zone": "UTC", "seats": "9"}
-        same_origin, cross_site = {"sec-fetch-site": "same-origin"}, {"sec-fetch-site": "cross-site"}
+        same_origin = {"sec-fetch-site": "same-origin"}
+        cross_site = {"sec-fetch-site": "cross-site"}
         await ada.client.post("/console/sign-out", data=form)
         refused = await ada.client.post("/console/events/new", data=form, headers=cross_site)
         assert refused.headers["location"] == "/console/sign-in"

@@ -28,11 +28,9 @@ def api_of_owner(platform, sign_ins) -> MemberApi:
 async def test_responses_are_decoded_into_their_types():
     """Query, body, Idempotency-Key and headers reach the operation."""
     async with running_console() as (platform, sign_ins, _):
-        api, event, other = (
-            api_of_owner(platform, sign_ins),
-            await platform.open_event(),
-            await platform.open_event(),
-        )
+        api = api_of_owner(platform, sign_ins)
+        event = await platform.open_event()
+        other = await platform.open_event()
         path = f"/v1/events/{event}"
         job = await api.call(JobOut, "POST", f"{path}/exports", {"format": "csv"}, key="one")
         repeated = await api.call(JobOut, "POST", f"{path}/exports", {"format": "csv"}, key="one")

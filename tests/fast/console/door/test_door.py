@@ -41,7 +41,8 @@ async def test_check_in_by_code_shows_amount_due():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"at_door": True})
         registration = (await platform.register(event)).json()["registration"]
-        scan, path = {"ticket": registration["seats"][0]["ticket"]}, f"/console/events/{event}/door"
+        scan = {"ticket": registration["seats"][0]["ticket"]}
+        path = f"/console/events/{event}/door"
         for role in (Role.DOOR, Role.OWNER):
             member = await sign_in(role)
             await member.open(path)
@@ -74,7 +75,8 @@ async def test_two_day_event_offers_a_check_in_list_per_day():
 
 async def test_check_in_list_dialog_shows_field_errors_and_adds_list():
     async with running_console() as (platform, _, sign_in):
-        event, owner = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        owner = await sign_in()
         await owner.open(f"/console/events/{event}/door?show=lists")
         page = await owner.send({"title": "Lunch", "times": "often"}, f"/console/events/{event}/doors")
         assert 'id="times-error"' in page and 'value="Lunch"' in page
@@ -252,7 +254,8 @@ async def test_check_in_device_from_previous_release_keeps_working():
     Once reopened, they end with the member's session.
     """
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in(Role.DOOR)
+        event = await platform.open_event()
+        member = await sign_in(Role.DOOR)
         access = platform.service.features.door_access
         entry = await platform.service.foundation.event_cache.find(event)
         secret = await access.create_device(entry, "The door", "", platform.clock.now_ms() + 3_600_000, [])
@@ -304,7 +307,8 @@ async def test_todays_check_in_list_is_preselected():
 
 async def test_console_hides_id_of_api_key_that_created_a_link():
     async with running_console() as (platform, _, sign_in):
-        event, owner = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        owner = await sign_in()
         link = (
             await platform.organizer.post(f"/v1/events/{event}/doors", json={"label": "Back door"})
         ).json()

@@ -75,7 +75,8 @@ async def test_organizer_undoes_cash_recorded_for_wrong_person():
             return response.json()["results"][0]["result"]
 
         assert await record_cash(1) == "paid"
-        owner, page = await sign_in(), f"/console/events/{event}/people/{registration}"
+        owner = await sign_in()
+        page = f"/console/events/{event}/people/{registration}"
         assert "Undo payment of €25" in await owner.open(page)
         text = await owner.send({"action": "take_back", "amount": "25.00"}, page)
         assert owner.confirmation.startswith("Undo the payment of €25 by Mia? 1 person gets an e-mail.")
@@ -171,7 +172,8 @@ def _decode_qr_svg(svg):
             x += float(first)
         else:
             x, y = (x, y) if command == "m" else (0.0, 0.0)
-            x, y = x + float(first), y + float(second)
+            x = x + float(first)
+            y = y + float(second)
     return zxingcpp.read_barcodes(picture.resize((side * 8, side * 8), Image.Resampling.NEAREST))[0].text
 
 

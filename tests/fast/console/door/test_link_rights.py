@@ -80,13 +80,15 @@ async def test_a_link_sells_and_refunds_only_with_that_right(may_sell, may_refun
 
 async def test_a_new_link_in_the_console_has_only_the_ticked_rights():
     async with running_console() as (platform, _, sign_in):
-        event, staff = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        staff = await sign_in()
         path = f"/console/events/{event}/door"
         for ticked in {}, {"may_sell": "1"}:
             assert "checked" not in await staff.open(f"{path}?show=link")
             await staff.send(ticked, f"/console/events/{event}/doors")
             page = await staff.open(path)
-            assert ("May sell" in page, "May refund" in page) == (bool(ticked), False)
+            assert ("May sell" in page) == bool(ticked)
+            assert "May refund" not in page
 
 
 async def test_a_workshops_link_handles_only_tickets_with_the_workshop():

@@ -110,7 +110,8 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
         )
         created = (await platform.register(event)).json()
         await platform.register(event, order_body("Bo"))
-        ada, order = await sign_in(), f"/r/{created['link']}"
+        ada = await sign_in()
+        order = f"/r/{created['link']}"
         dialog = await ada.open(f"/console/events/{event}/door?show=ticket")
         await ada.send(form_of(dialog) | {"ticket": created["registration"]["seats"][0]["ticket"]})
         assert "data-used" in (await platform.public.get(order, follow_redirects=True)).text
@@ -151,7 +152,8 @@ async def test_ticket_type_change_previews_price_without_refunded_day():
 
         await eventually(is_reduced)
         await platform.organizer.post(f"/v1/registrations/{order}/payments", json={"amount_minor": 15_750})
-        ada, path = await sign_in(), f"/console/events/{event}/people/{order}"
+        ada = await sign_in()
+        path = f"/console/events/{event}/people/{order}"
         await ada.open(path)
         for category, expected in (
             ("reduced", "from €157.50 to €105. You need to refund €52.50."),
@@ -207,7 +209,8 @@ async def test_new_multi_day_event_gets_days_but_overnight_event_does_not(ends, 
 async def test_only_what_can_be_done_to_a_day_is_offered():
     """A past day cannot be moved. A cancelled day and the last remaining day cannot be cancelled."""
     async with running_console() as (platform, _, sign_in):
-        ada, today = await sign_in(), datetime.now(UTC)
+        ada = await sign_in()
+        today = datetime.now(UTC)
         times = {"starts_at": f"{today - timedelta(2):%Y-%m-%d}T13:00"}
         times["ends_at"] = f"{today - timedelta(2):%Y-%m-%d}T15:00"
         span = times | {"ends_at": f"{today + timedelta(5):%Y-%m-%d}T15:00"}
@@ -239,7 +242,8 @@ async def test_payments_page_separates_decided_and_undecided_refunds():
 
 async def test_add_guest_page_of_full_event_warns_and_links_to_capacity():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await platform.open_event(pools=[{"key": "main", "capacity": 1}])
+        ada = await sign_in()
+        event = await platform.open_event(pools=[{"key": "main", "capacity": 1}])
         path = f"/console/events/{event}"
         assert "All seats are taken" not in await ada.open(f"{path}/add")
         await platform.register(event)
@@ -259,7 +263,8 @@ async def test_cancelling_day_or_event_warns_if_sending_limit_delays_mail(tmp_pa
     async with mail_account_harness(tmp_path) as harness:
         ada = await harness.sign_in()
         event = await create_course(harness.platform, ada)
-        path, warning = f"/console/events/{event}", "The last e-mail leaves on"
+        path = f"/console/events/{event}"
+        warning = "The last e-mail leaves on"
         for name in ("Bo", "Cy"):
             await harness.platform.register(event, order_body(name, category="ticket"))
         assert warning not in await ada.open(f"{path}/days/day-3/cancel")

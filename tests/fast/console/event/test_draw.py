@@ -45,7 +45,8 @@ async def test_a_draw_is_chosen_under_advanced_and_can_be_removed_before_the_fir
     """The closing time is in the event's time zone. Other pages do not mention draws until one is set."""
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event, ada = await platform.open_event(time_zone="Asia/Tokyo"), await sign_in()
+        event = await platform.open_event(time_zone="Asia/Tokyo")
+        ada = await sign_in()
         base = f"/console/events/{event}"
         for page in "", "/settings", "/people?open=filters", "/reports", "/copy":
             assert "draw" not in page_text(await ada.open(base + page)).lower()
@@ -68,11 +69,10 @@ async def test_a_draw_is_chosen_under_advanced_and_can_be_removed_before_the_fir
 async def test_draw_settings_lock_after_first_entry_and_survive_other_edits():
     """The closing time can still move later, after a confirmation that counts the recipients."""
     async with running_console() as (platform, _, sign_in):
-        draw, ada = await open_draw(platform), await sign_in()
-        base, before = (
-            f"/console/events/{draw.event}/settings",
-            (await event_of(platform, draw.event))["draw"],
-        )
+        draw = await open_draw(platform)
+        ada = await sign_in()
+        base = f"/console/events/{draw.event}/settings"
+        before = (await event_of(platform, draw.event))["draw"]
         await ada.open(f"{base}/draw")
         await draw.enter()
         assert "can no longer be changed" in await ada.send({"draw": "", "draw_beacon": "1"})
@@ -114,7 +114,8 @@ async def test_a_copy_has_a_draw_of_its_own():
     async with running_console() as (platform, _, sign_in):
         draw = await open_draw(platform)
         await draw.finish()
-        event, ada = await event_of(platform, draw.event), await sign_in()
+        event = await event_of(platform, draw.event)
+        ada = await sign_in()
         await ada.open(f"/console/events/{draw.event}/copy")
         fields = {"title": "Again", "begins": event["starts_at"][:16], "ends": event["ends_at"][:16]}
         assert re.search(r'<input[^>]*name="draw_closes"[^>]*aria-invalid', await ada.send(fields))
@@ -128,11 +129,10 @@ async def test_a_copy_has_a_draw_of_its_own():
 async def test_the_pages_follow_a_draw_through_its_phases():
     """Entries with an unconfirmed e-mail address are only counted separately."""
     async with running_console() as (platform, _, sign_in):
-        draw, ada = await open_draw(platform), await sign_in()
-        base, entries = (
-            f"/console/events/{draw.event}",
-            [await draw.enter(name) for name in ("Al", "Bo", "Cy")],
-        )
+        draw = await open_draw(platform)
+        ada = await sign_in()
+        base = f"/console/events/{draw.event}"
+        entries = [await draw.enter(name) for name in ("Al", "Bo", "Cy")]
         await draw.enter("Di", seats=2)
         unverified = (await draw.request("Edna"))["registration"]
         assert "Entries 4 Tickets asked for 5 E-mail not confirmed 1" in page_text(await ada.open(base))
@@ -167,7 +167,8 @@ async def test_the_pages_follow_a_draw_through_its_phases():
 async def test_giving_up_on_the_beacon_needs_a_confirmation(language):
     """The confirmation shows the number of entries. Viewers see the delay but not the link."""
     async with running_console() as (platform, _, sign_in):
-        draw, words = await open_draw(platform), texts(language, "console")
+        draw = await open_draw(platform)
+        words = texts(language, "console")
         base = f"/console/events/{draw.event}"
         for name in "Al", "Bo":
             await draw.enter(name)
@@ -189,7 +190,8 @@ async def test_giving_up_on_the_beacon_needs_a_confirmation(language):
 async def test_a_server_without_relays_says_so_before_the_draw():
     """Otherwise the organizer would learn it five minutes after closing."""
     async with running_console(replace(FAST_SETTINGS, has_beacon_relays=False)) as (platform, _, sign_in):
-        draw, ada = await open_draw(platform), await sign_in()
+        draw = await open_draw(platform)
+        ada = await sign_in()
         assert "ask its operator" in await ada.open(f"/console/events/{draw.event}")
         assert "not set up to reach the beacon" in await ada.open(
             f"/console/events/{draw.event}/settings/draw"
@@ -200,7 +202,8 @@ async def test_a_server_without_relays_says_so_before_the_draw():
 async def test_opening_warns_if_no_relay_answers(is_down):
     """The sale can still open, because the beacon is only needed at closing."""
     async with running_console() as (platform, _, sign_in):
-        event, ada = await create_draft(platform), await sign_in()
+        event = await create_draft(platform)
+        ada = await sign_in()
         platform.beacon.is_down = is_down
         assert ("beacon does not answer" in await ada.open(f"/console/events/{event}/opening")) is is_down
         await ada.send({}, f"/console/events/{event}/opening")
@@ -210,11 +213,10 @@ async def test_opening_warns_if_no_relay_answers(is_down):
 async def test_capacity_planner_suggests_a_draw_only_where_one_is_possible():
     async with running_console() as (platform, _, sign_in):
         await save_calibration(platform.documents, CALIBRATION)
-        drawn, ada = (await open_draw(platform)).event, await sign_in()
-        plain, by_approval = (
-            await platform.open_event(slug="a"),
-            await platform.open_event(slug="b", needs_approval=True),
-        )
+        drawn = (await open_draw(platform)).event
+        ada = await sign_in()
+        plain = await platform.open_event(slug="a")
+        by_approval = await platform.open_event(slug="b", needs_approval=True)
         pages = [
             await ada.open(f"/console/events/{event}/plan?people=50000")
             for event in (plain, by_approval, drawn)
@@ -242,7 +244,8 @@ async def test_a_draft_opens_only_with_time_to_enter_its_draw(reason):
         )
         if reason == "passed":
             wall_clock.advance(OPEN_FOR_MS)
-        base, ada = f"/console/events/{event}", await sign_in()
+        base = f"/console/events/{event}"
+        ada = await sign_in()
         for path in f"{base}/opening", base:
             assert "Nobody could enter" in await ada.open(base)
             await ada.send({"action": "open"}, path)
@@ -262,7 +265,8 @@ async def test_opening_checklist_requires_mail_and_shows_payment_period_of_winne
     The draw's payment period (3 days) replaces that of bank transfers (14 days).
     """
     async with running_console(replace(FAST_SETTINGS, mail_leaves=False)) as (platform, _, sign_in):
-        event, ada = await create_draft(platform), await sign_in()
+        event = await create_draft(platform)
+        ada = await sign_in()
         base = f"/console/events/{event}"
         assert "Nobody can enter the draw" in await ada.open(base)
         await ada.send({}, f"{base}/opening")
@@ -278,7 +282,8 @@ async def test_opening_checklist_requires_mail_and_shows_payment_period_of_winne
 
 async def test_the_warning_before_an_erasure_says_that_entries_are_withdrawn():
     async with running_console() as (platform, _, sign_in):
-        draw, ada = await open_draw(platform), await sign_in()
+        draw = await open_draw(platform)
+        ada = await sign_in()
         for event in draw.event, await platform.open_event(slug="plain"):
             await ada.open(f"/console/events/{event}/settings/details")
             fields = ada.hidden_fields() | {"erase": "bo@example.org"}

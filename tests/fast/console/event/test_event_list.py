@@ -68,7 +68,8 @@ async def test_event_list_shows_seats_sold_and_money_received():
 
 async def test_series_is_listed_once_with_cover_recurrence_and_next_date():
     async with running_console() as (platform, _, sign_in):
-        series, ada = await create_weekly_series(platform), await sign_in()
+        series = await create_weekly_series(platform)
+        ada = await sign_in()
         text = await ada.open("/console")
         assert text.count('class="cover"') == 1
         assert "Every Tuesday · next on" in text and "<b>0</b> of 3" in text

@@ -23,7 +23,8 @@ async def test_message_is_previewed_scheduled_drafted_and_deleted():
         event = await platform.open_event()
         await platform.register(event, order_body("Ada"))
         await platform.register(event, order_body("Bob"))
-        member, pages = await sign_in(Role.MANAGER), f"/console/events/{event}/messages"
+        member = await sign_in(Role.MANAGER)
+        pages = f"/console/events/{event}/messages"
         await member.open(f"{pages}/new?status=confirmed&q=ada")
         fields = MESSAGE_FIELDS | {"status": "confirmed", "q": "ada", "when": "before_start"}
         error_page = await member.send(fields | {"before_start.days": "two", "action": "sure"})
@@ -53,7 +54,8 @@ async def test_newsletter_consent_question_has_only_the_offered_languages():
     """Otherwise a French browser would get it in French on an English page."""
     async with running_console() as (platform, _, sign_in):
         (await platform.organizer.put("/v1/branding", json={"languages": ["en", "de"]})).raise_for_status()
-        event, ada = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        ada = await sign_in()
         await ada.open(f"/console/events/{event}/messages")
         await ada.send({}, f"/console/events/{event}/messages/news")
         form = (await platform.organizer.get(f"/v1/events/{event}")).json()["form"]
@@ -84,7 +86,8 @@ async def test_a_message_that_is_sent_now_cannot_be_changed_any_more():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         await platform.register(event, order_body("Ada"))
-        member, pages = await sign_in(Role.MANAGER), f"/console/events/{event}/messages"
+        member = await sign_in(Role.MANAGER)
+        pages = f"/console/events/{event}/messages"
         await member.open(f"{pages}/new")
         page = await member.send(MESSAGE_FIELDS | {"when": "now", "action": "sure"})
         assert ">sending<" in page
@@ -110,10 +113,8 @@ async def test_a_message_is_shown_formatted_and_can_be_sent_again():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         await platform.register(event, order_body("Ada"))
-        member, fields = (
-            await sign_in(),
-            MESSAGE_FIELDS | {"text.en": "**Bring** <u>it</u>, {{ name }}", "when": "now"},
-        )
+        member = await sign_in()
+        fields = MESSAGE_FIELDS | {"text.en": "**Bring** <u>it</u>, {{ name }}", "when": "now"}
 
         async def has_started():
             (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]

@@ -45,7 +45,8 @@ async def test_the_overview_shows_what_was_sold_and_who_has_not_paid():
 
 async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
     """The page shows the seats immediately, and refreshes until the count is complete."""
-    counted, read = asyncio.Event(), MemberApi.read
+    counted = asyncio.Event()
+    read = MemberApi.read
 
     async def slow_read(self, response_type, path, **query):
         if path.endswith("/summary"):
@@ -97,7 +98,8 @@ async def test_comparison_event_defaults_to_same_title_and_choice_is_remembered(
             times = {"starts_at": f"{year}-06-01T10:00", "ends_at": f"{year}-06-01T18:00"}
             events[title] = await platform.open_event(title=title, **times)
             await platform.register(events[title], order_body("Ada"))
-        ada, page = await sign_in(), f"/console/events/{events['Party 2031']}"
+        ada = await sign_in()
+        page = f"/console/events/{events['Party 2031']}"
         assert "Party 2030: 0 at this point" in await ada.open(page)
         assert "Gala: 0 at this point" in await ada.open(f"{page}?beside={events['Gala']}")
         assert "Gala: 0 at this point" in await ada.open(page)
@@ -179,7 +181,8 @@ async def test_cancelled_event_can_be_deleted_only_without_registrations():
 
 async def test_cancelled_event_can_be_archived_and_restored():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        ada = await sign_in()
         page = f"/console/events/{event}"
         assert 'value="archive"' not in await ada.open(page)
         await platform.organizer.post(f"/v1/events/{event}/cancel")
@@ -195,7 +198,8 @@ async def test_cancelled_event_can_be_archived_and_restored():
 async def test_stalled_jobs_are_flagged_on_their_event_with_link_to_oldest():
     async with running_console() as (platform, _, sign_in):
         event, other = await platform.open_event(**PAID_EVENT), await platform.open_event()
-        jobs, since_ms = platform.service.jobs, platform.clock.now_ms() - 600_000
+        jobs = platform.service.jobs
+        since_ms = platform.clock.now_ms() - 600_000
         await jobs.close()
         job = Job("all-dates", {}, "key_1", [])
         job_ids = [f"job_{number:032d}" for number in (1, 2)]
@@ -203,7 +207,8 @@ async def test_stalled_jobs_are_flagged_on_their_event_with_link_to_oldest():
             await jobs.records.add(jobs.records.new("acme", job_id, job, 1, event=event, due_ms=since_ms))
         ada = await sign_in()
         assert "Delayed" not in await ada.open(f"/console/events/{other}")
-        page, path = await ada.open(f"/console/events/{event}"), f"/console/events/{event}/jobs/{job_ids[0]}"
+        page = await ada.open(f"/console/events/{event}")
+        path = f"/console/events/{event}/jobs/{job_ids[0]}"
         assert "Delayed: Pay or cancel several dates (2)" in page_text(page)
         assert f'href="{path}"' in page
         page = await ada.open(path)
@@ -213,7 +218,8 @@ async def test_stalled_jobs_are_flagged_on_their_event_with_link_to_oldest():
 
 async def test_refused_payment_webhooks_are_flagged_only_to_their_organizer():
     async with running_console() as (platform, _, sign_in):
-        event, owner = await platform.open_event(payment={"online": {}}), await sign_in()
+        event = await platform.open_event(payment={"online": {}})
+        owner = await sign_in()
         now_ms = platform.clock.now_ms()
         for organizer in ("other", "acme"):
             refusal = Document(

@@ -31,7 +31,8 @@ LARGE_EVENT = {"pools": [{"key": "main", "capacity": 2_000}]}
 async def test_prediction_reflects_mail_rate_and_connection_limit(tmp_path):
     """The 36 minutes result from 1,000 mails at 30 a minute. 600 people exceed the 400 connections."""
     async with mail_account_harness(tmp_path) as harness:
-        platform, browser = harness.platform, await harness.sign_in()
+        platform = harness.platform
+        browser = await harness.sign_in()
         await save_calibration(
             platform.documents, replace(CALIBRATION, setup=replace(SETUP, connections=400))
         )
@@ -59,7 +60,8 @@ async def test_page_shows_verdict_chart_and_suggestions_for_the_operator():
     """Without a queue, the page shows neither a chart nor suggestions."""
     async with running_console() as (platform, _, sign_in):
         await save_calibration(platform.documents, replace(CALIBRATION, setup=replace(SETUP, tls=Tls.RSA)))
-        event, ada = await platform.open_event(**LARGE_EVENT), await sign_in()
+        event = await platform.open_event(**LARGE_EVENT)
+        ada = await sign_in()
         path = f"/console/events/{event}/plan"
         assert f'href="{path}"' in await ada.open(f"/console/events/{event}")
         text = await ada.open(f"{path}?people=100,000")
@@ -80,7 +82,8 @@ async def test_page_reports_overload_and_cluster_failover_time(language):
         await save_calibration(
             platform.documents, replace(CALIBRATION, setup=setup, recovery=Recovery(node_s=24.5))
         )
-        event, ada = await platform.open_event(**LARGE_EVENT), await sign_in()
+        event = await platform.open_event(**LARGE_EVENT)
+        ada = await sign_in()
         text = await ada.open(f"/console/events/{event}/plan?people=500000&lang={language}")
         words = texts(language, "console")["plan"]
         assert words["no"].partition("{")[0] in text and words["effects"]["memory"] in text
@@ -127,7 +130,8 @@ async def test_members_who_may_write_start_the_measurement():
 
 async def test_page_names_cli_command_when_it_cannot_measure():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        ada = await sign_in()
         text = await ada.open(f"/console/events/{event}/plan")
         assert "veltrix plan" in text and "Measure now" not in text
 

@@ -42,7 +42,8 @@ async def upload(browser, file):
 async def test_statement_is_imported_and_unmatched_payment_is_assigned():
     async with running_console() as (platform, _, sign_in):
         ada, bob = await create_two_unpaid_orders(platform)
-        owner, importer = await sign_in(), StatementImporter(platform)
+        owner = await sign_in()
+        importer = StatementImporter(platform)
         assert "open question" not in await owner.open(PAGE)
         await upload(owner, "")
         assert owner.page.status_code == 422
@@ -88,7 +89,8 @@ async def test_restricted_member_imports_and_sees_only_payments_of_own_events():
     """A payment that the member dismisses stays open for unrestricted members."""
     async with running_console() as (platform, _, sign_in):
         ada, bob = await create_two_unpaid_orders(platform)
-        manager, importer = await sign_in(Role.MANAGER, events=(ada["event"],)), StatementImporter(platform)
+        manager = await sign_in(Role.MANAGER, events=(ada["event"],))
+        importer = StatementImporter(platform)
         await importer.results("2026-04-19,25.00,Bob,,secret ticket", "2026-04-19,3.00,Eve,,secret gift")
         hidden = await importer.questions()
         rows = [f"2026-04-20,25.00,,,{person['payment']['reference']}" for person in (ada, bob)]
@@ -117,7 +119,8 @@ async def test_the_page_adds_up_all_events_and_lists_a_month():
         assert (
             await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=payment)
         ).is_success
-        owner, april = await sign_in(), f"{PAGE}?month=2026-04"
+        owner = await sign_in()
+        april = f"{PAGE}?month=2026-04"
         page = await owner.open(april)
         assert figures(page) == {
             "Received": "€30",
@@ -157,10 +160,8 @@ async def test_an_event_shows_the_same_open_refunds_as_finances():
     undecided amount only if it differs from the total.
     """
     async with running_console() as (platform, _, sign_in):
-        refund_client, owner = (
-            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
-            await sign_in(),
-        )
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        owner = await sign_in()
         for name, paid_minor, total, mentions_undecided in (
             ("Ada", 2500, "€25", False),
             ("Bob", 3300, "€58", True),

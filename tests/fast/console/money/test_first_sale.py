@@ -24,7 +24,8 @@ async def test_invoice_form_is_prefilled_with_name_and_address_from_branding():
 async def test_csv_has_the_delimiter_that_excel_expects(language, heading):
     """The console chooses the delimiter by the browser's language. The API ignores the language."""
     async with running_console() as (platform, _, sign_in):
-        event, owner = await platform.open_event(**TAXED_EVENT), await sign_in()
+        event = await platform.open_event(**TAXED_EVENT)
+        owner = await sign_in()
         headers = {"accept-language": language}
         file = await owner.client.get(
             f"/console/events/{event}/payments/online/file?format=csv", headers=headers

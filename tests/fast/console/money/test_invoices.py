@@ -174,7 +174,8 @@ async def test_receipt_mode_uses_receipt_wording_and_warns_about_vat():
     """Receipts can still get VAT through the API or a rate that is entered later."""
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event, owner = await platform.open_event(**TAXED_EVENT), await sign_in()
+        event = await platform.open_event(**TAXED_EVENT)
+        owner = await sign_in()
         pages = [f"/console/events/{event}/vat"]
         for receipts in (False, True):
             await platform.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": receipts})
@@ -226,7 +227,8 @@ async def test_an_invoice_with_a_lost_key_is_not_called_expired():
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        event, member = await platform.open_event(**TAXED_EVENT), await sign_in()
+        event = await platform.open_event(**TAXED_EVENT)
+        member = await sign_in()
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
         await platform.vault.destroy(

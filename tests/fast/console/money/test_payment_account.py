@@ -43,7 +43,8 @@ async def test_switching_to_test_key_during_a_sale_needs_confirmation():
     provider = SimulatedProvider()
     async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        owner, page = await sign_in(), "/console/payment-account"
+        owner = await sign_in()
+        page = "/console/payment-account"
         live = {"provider": "stripe", "secret": "rk_live_1"}
         assert not (await platform.organizer.put("/v1/payment-account", json=live)).json()["test"]
         await platform.open_event(payment={"online": {}})
@@ -60,7 +61,8 @@ async def test_switching_to_test_key_during_a_sale_needs_confirmation():
 async def test_the_page_says_whether_the_signing_secret_is_checked():
     """Only an incoming webhook verifies the secret."""
     async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
-        owner, page = await sign_in(), "/console/payment-account"
+        owner = await sign_in()
+        page = "/console/payment-account"
         account = {"provider": "stripe", "secret": "rk_test_1", "notice_secret": "whsec_1"}
         await platform.organizer.put("/v1/payment-account", json=account)
         assert "The next payment will test it." in await owner.open(page)
@@ -70,7 +72,8 @@ async def test_the_page_says_whether_the_signing_secret_is_checked():
 
 async def test_removing_account_needs_confirmation_that_shows_no_secret():
     async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
-        owner, page = await sign_in(), "/console/payment-account"
+        owner = await sign_in()
+        page = "/console/payment-account"
         for account, question in (
             (
                 {"provider": "practice"},
@@ -95,7 +98,8 @@ async def test_removing_account_needs_confirmation_that_shows_no_secret():
 
 async def test_each_dialog_of_the_account_keeps_the_other_parts():
     async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
-        owner, dialog = await sign_in(), "/console/payment-account?provider=stripe"
+        owner = await sign_in()
+        dialog = "/console/payment-account?provider=stripe"
 
         async def submit_dialog(part, fields):
             await owner.open(f"{dialog}&part={part}")
@@ -122,7 +126,8 @@ async def test_connecting_from_a_checklist_asks_for_the_webhook_and_leads_back()
     """This flow skips the account page, which would otherwise point out the missing webhook."""
     async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        owner, event = await sign_in(), f"/console/events/{await platform.open_event()}"
+        owner = await sign_in()
+        event = f"/console/events/{await platform.open_event()}"
         path = f"/console/payment-account?back={event}"
         assert f'action="{path}"' in await owner.open(f"{path}&provider=stripe")
         assert 'name="notice_secret"' in await owner.send({"secret": "rk_test_1"}, path)

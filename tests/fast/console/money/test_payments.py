@@ -67,7 +67,8 @@ async def test_unmatched_payments_are_accepted_split_or_dismissed():
             await order_by_transfer(platform, payments.event, name) for name in ("Ada", "Bo", "Cleo")
         ]
         await payments.import_statement(f"{ada['payment']['reference']};24,00", "Donation;13,00")
-        owner, path = await sign_in(), f"/console/events/{payments.event}/payments"
+        owner = await sign_in()
+        path = f"/console/events/{payments.event}/payments"
         text = await owner.open(path)
         assert "Ask for €1" in text
         assert "Donation" in text
@@ -100,7 +101,8 @@ async def test_manual_payment_records_date_and_method_and_can_be_undone():
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"transfer": BANK})
         order = (await platform.register(event, order_body("Ada"))).json()
-        ada, path = await sign_in(), f"/console/events/{event}/people/{order['registration']['id']}"
+        ada = await sign_in()
+        path = f"/console/events/{event}/people/{order['registration']['id']}"
         await ada.open(path)
         today = local_today()
         paid = {"action": "paid", "amount": "25.00", "source": "transfer"}
@@ -155,7 +157,8 @@ async def test_statement_preview_shows_sums_and_records_nothing():
     async with running_console() as (platform, _, sign_in):
         payments = EventPaymentsClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
         ada = await order_by_transfer(platform, payments.event, "Ada")
-        owner, path = await sign_in(), f"/console/events/{payments.event}/payments/files"
+        owner = await sign_in()
+        path = f"/console/events/{payments.event}/payments/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await owner.open(path)))
         bank = f"Date,Amount,Purpose\n2031-01-02,25.00,{ada['payment']['reference']}\n".encode()
         for action, expected in (
@@ -191,7 +194,8 @@ async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer(
         )
         event = await platform.open_event(payment={"online": {}})
         order = (await platform.register(event, order_body("Ada"))).json()
-        registration, link = order["registration"]["id"], order["link"]
+        registration = order["registration"]["id"]
+        link = order["link"]
         response = await platform.public.post(
             f"/v1/registrations/{link}/online-payments",
             json={},
@@ -277,11 +281,9 @@ async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
         body = {"payment": payment, "amount_minor": 500}
         path = f"/v1/registrations/{order['registration']['id']}/refunds"
         refund = (await platform.organizer.post(path, json=body)).json()["refunds"][0]["id"]
-        owner, overview, payments_path = (
-            await sign_in(),
-            f"/console/events/{event}",
-            f"/console/events/{event}/payments",
-        )
+        owner = await sign_in()
+        overview = f"/console/events/{event}"
+        payments_path = f"/console/events/{event}/payments"
         assert "disputed" not in await owner.open(overview)
         page = provider.page_of(payment)
         page.disputed, page.fee_minor = True, 55
@@ -309,7 +311,8 @@ async def test_charged_back_payment_is_not_refunded_until_dispute_is_won():
         )
         event = await platform.open_event(payment={"online": {}}, **HALF_REFUND_TERMS)
         registration, link, payment = await buy_online(platform, provider, event)
-        page, path = provider.page_of(payment), f"/v1/registrations/{registration}"
+        page = provider.page_of(payment)
+        path = f"/v1/registrations/{registration}"
 
         async def set_chargeback(minor):
             page.disputed, page.withdrawn_minor = True, minor
@@ -357,7 +360,8 @@ async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         event = await platform.open_event(payment={"online": {}}, pools=[{"key": "main", "capacity": 9}])
-        path, owner = f"/v1/events/{event}", await sign_in()
+        path = f"/v1/events/{event}"
+        owner = await sign_in()
         (_, _, ada_payment), (_, _, bo_payment), (cy, _, cy_payment) = [
             await buy_online(platform, provider, event, name) for name in ("Ada", "Bo", "Cy")
         ]
@@ -424,7 +428,8 @@ async def test_payment_after_cancellation_is_undecided_until_refund_is_granted()
         ada = await order_by_transfer(platform, event, "Ada")
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/cancel")
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
-        owner, pages = await sign_in(), (f"people/{ada['id']}", "people?payment=refund_owed")
+        owner = await sign_in()
+        pages = (f"people/{ada['id']}", "people?payment=refund_owed")
         for is_decided in (False, True):
             text = await owner.open(f"/console/events/{event}/payments")
             assert ("€25 to refund" in text, "€25 undecided" in text) == (is_decided, not is_decided)
@@ -461,11 +466,10 @@ async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rul
         assert "Order cancelled" in holder_page
         assert "your card" not in holder_page
         assert amounts_by_kind(holder_page) == {}
-        owner, payments_path = await sign_in(), f"/console/events/{event}/payments"
-        page, payer_note = (
-            f"/console/events/{event}/people/{registration}",
-            "belongs to Ada (ada@example.org)",
-        )
+        owner = await sign_in()
+        payments_path = f"/console/events/{event}/payments"
+        page = f"/console/events/{event}/people/{registration}"
+        payer_note = "belongs to Ada (ada@example.org)"
         text = await owner.open(page)
         assert payer_note in text
         assert "Refund: \N{MINUS SIGN}€25" in text and "Refund failed: €25" in text
@@ -495,7 +499,8 @@ async def test_amount_due_after_partial_refund_can_be_waived():
         )
         event = await platform.open_event(payment={"online": {}})
         order = (await platform.register(event, order_body("Ada"))).json()
-        registration, link = order["registration"]["id"], order["link"]
+        registration = order["registration"]["id"]
+        link = order["link"]
         response = await platform.public.post(
             f"/v1/registrations/{link}/online-payments",
             json={},
@@ -503,7 +508,8 @@ async def test_amount_due_after_partial_refund_can_be_waived():
         )
         provider.pay(response.json()["id"])
         await platform.public.get(f"/r/{link}/paid")
-        ada, page = await sign_in(), f"/console/events/{event}/people/{registration}"
+        ada = await sign_in()
+        page = f"/console/events/{event}/people/{registration}"
         assert 'value="enough"' not in await ada.open(page)
         refund = {"payment": response.json()["id"], "amount_minor": 500}
         path = f"/v1/registrations/{registration}"
@@ -518,12 +524,11 @@ async def test_amount_due_after_partial_refund_can_be_waived():
 async def test_refunds_are_paid_with_bank_transfer_file():
     async with running_console() as (platform, _, sign_in):
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
-        ada, bo = (
-            await refund_client.create_paid_order("Ada", IBAN),
-            await refund_client.create_paid_order("Bo"),
-        )
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        bo = await refund_client.create_paid_order("Bo")
         await refund_client.refund(ada, bo)
-        owner, page = await sign_in(), f"/console/events/{refund_client.event}/payments/refunds"
+        owner = await sign_in()
+        page = f"/console/events/{refund_client.event}/payments/refunds"
         assert page in await owner.open(f"/console/events/{refund_client.event}/payments")
         assert "no account yet" in await owner.open(page)
         await owner.send({"action": "ask"}, page)
@@ -584,7 +589,8 @@ async def test_refund_due_is_shown_once_for_several_payments():
 
 async def test_cash_refund_does_not_link_to_bank_transfer_file():
     async with running_console() as (platform, _, sign_in):
-        event, owner = await platform.open_event(payment={"at_door": True}), await sign_in()
+        event = await platform.open_event(payment={"at_door": True})
+        owner = await sign_in()
         assert "No payments to show." in await owner.open(f"/console/events/{event}/payments")
         ada = (await platform.register(event, order_body())).json()["registration"]
         path = f"/v1/registrations/{ada['id']}"
@@ -639,7 +645,8 @@ async def test_provider_refusal_is_shown_to_buyer_and_organizer(monkeypatch):
             f"/r/{link}/pay", data={"key": new_idempotency_key()}, follow_redirects=True
         )
         assert "The payment page couldn’t be opened." in paid.text
-        owner, page = await sign_in(), f"/console/events/{event}"
+        owner = await sign_in()
+        page = f"/console/events/{event}"
         text = await owner.open(page)
         assert "Your payment provider refused the last online payment." in text
         assert "nobody pays real money, but the tickets are valid" in text
@@ -669,7 +676,8 @@ async def test_invalid_refund_amount_is_refused_before_confirmation():
         await owner.open(f"/console/events/{event}/people/{buyer}")
         for amount in ("100.00", "some", "0", "-3"):
             text = await owner.send({"action": "give_back", "payment": payment, "amount": amount})
-            assert (owner.confirmation, 'id="amount-error"' in text) == ("", True), amount
+            assert owner.confirmation == "", amount
+            assert 'id="amount-error"' in text, amount
         await owner.send({"action": "give_back", "payment": payment, "amount": "3"})
         assert owner.confirmation.startswith("Refund €3 to Ada?")
 
@@ -696,7 +704,8 @@ async def test_partial_refund_for_cancelled_event_warns_that_rest_is_kept():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**TRANSFER_PAYMENT)
         ada = (await platform.register(event, order_body("Ada") | {"payment": "transfer"})).json()
-        registration, owner = ada["registration"]["id"], await sign_in()
+        registration = ada["registration"]["id"]
+        owner = await sign_in()
         person_path = f"/console/events/{event}/people/{registration}"
         await platform.organizer.post(
             f"/v1/registrations/{registration}/payments", json={"amount_minor": 1000}
@@ -716,7 +725,8 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"at_door": True})
         ada = (await platform.register(event, order_body("Ada") | {"payment": "at_door"})).json()
-        event_path, owner = f"/console/events/{event}", await sign_in()
+        event_path = f"/console/events/{event}"
+        owner = await sign_in()
         person_path = f"{event_path}/people/{ada['registration']['id']}"
 
         async def debt_indicators():
@@ -734,14 +744,14 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
             )
 
         shows_debt, row = await debt_indicators()
-        assert (shows_debt, row["Status"], row["Still owed"]) == ([True] * 5, "Confirmed, not paid", 25)
+        assert shows_debt == [True] * 5
+        assert row["Status"] == "Confirmed, not paid"
+        assert row["Still owed"] == 25
         await platform.organizer.post(f"/v1/events/{event}/cancel")
         shows_debt, row = await debt_indicators()
-        assert (shows_debt, row["Status"], row["Still owed"]) == (
-            [False] * 5,
-            "Cancelled by the organizer",
-            0,
-        )
+        assert shows_debt == [False] * 5
+        assert row["Status"] == "Cancelled by the organizer"
+        assert row["Still owed"] == 0
         await platform.organizer.post(
             f"/v1/registrations/{ada['registration']['id']}/payments", json={"amount_minor": 1000}
         )
@@ -755,7 +765,8 @@ async def test_ending_test_mode_lists_events_with_only_online_payment():
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(title="Ball", payment={"online": {}})
         await platform.open_event(title="Fair", payment={"online": {}, "at_door": True})
-        owner, page = await sign_in(), "/console/payment-account"
+        owner = await sign_in()
+        page = "/console/payment-account"
         await owner.open(page)
         await owner.send({"action": "remove"}, page)
         assert "only online payments: Ball. Their sales stop until" in owner.confirmation

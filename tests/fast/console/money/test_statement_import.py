@@ -44,7 +44,8 @@ async def test_unknown_columns_are_mapped_then_previewed_and_recorded():
 
 async def test_ambiguous_amount_asks_for_decimal_separator():
     async with running_console() as (platform, _, sign_in):
-        event, eve = await platform.open_event(**TRANSFER_PAYMENT), await sign_in()
+        event = await platform.open_event(**TRANSFER_PAYMENT)
+        eve = await sign_in()
         await upload_statement(eve, event, "x.csv", "Datum;Zweck;Betrag\n04.05.2026;x;1.250\n", "check")
         text = await eve.send(
             {"column.A": "day", "column.B": "text", "column.C": "amount", "action": "check"}

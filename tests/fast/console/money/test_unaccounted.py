@@ -42,11 +42,9 @@ async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled()
             items = (await platform.organizer.get("/v1/unaccounted-payments")).json()["items"]
             return {item["provider_id"]: item["id"] for item in items} if len(items) == 3 else None
 
-        payments, owner, path = (
-            await eventually(unaccounted_ids),
-            await sign_in(),
-            "/console/finances/unaccounted",
-        )
+        payments = await eventually(unaccounted_ids)
+        owner = await sign_in()
+        path = "/console/finances/unaccounted"
         assert "3 online payments or refunds are" in await owner.open(f"/console/events/{event}")
         assert "3 online payments or refunds are unaccounted for" in await owner.open("/console/finances")
         assert "cleo@example.org" in await owner.open(path)

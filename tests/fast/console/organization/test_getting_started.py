@@ -18,11 +18,9 @@ from veltrix.ports.members import Role
 async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
     """The mail warning disappears afterwards, and no page shows the password."""
     async with mail_account_harness(tmp_path) as harness:
-        platform, owner, manager = (
-            harness.platform,
-            await harness.sign_in(),
-            await harness.sign_in(Role.MANAGER),
-        )
+        platform = harness.platform
+        owner = await harness.sign_in()
+        manager = await harness.sign_in(Role.MANAGER)
         await platform.register(await platform.open_event(), order_body())
         await until(harness.files)
         assert "Mail doesn’t work." in await owner.open("/console/team")
@@ -48,7 +46,8 @@ async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
 async def test_seller_details_and_legal_texts_are_saved_in_one_dialog():
     """Texts can be typed or linked, invalid input is preserved, and saving returns to the event."""
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), f"/console/events/{await platform.open_event()}"
+        ada = await sign_in()
+        event = f"/console/events/{await platform.open_event()}"
         path = f"/console/legal?back={event}"
         assert 'value="owner@example.org"' in await ada.open(path)
         fields = {"name": "Pottery", "address": "Quay 1, Hamburg", "contact": "a@example.org"}

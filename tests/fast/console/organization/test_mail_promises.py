@@ -14,7 +14,8 @@ from tests.support.platform import fast_settings, order_body
 
 async def test_no_dialog_promises_a_mail_while_mail_is_not_set_up():
     async with running_console(fast_settings(mail_leaves=False)) as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        member = await sign_in()
         base = f"/console/events/{event}"
         pages = [await member.open(f"{base}/add")]
         added = await member.send({"name": "Ada", "email": "ada@example.org", "category": "std"})
@@ -34,7 +35,8 @@ async def test_no_dialog_promises_a_mail_while_mail_is_not_set_up():
 async def test_sending_missed_tickets_needs_confirmation_and_skips_silent_imports(tmp_path):
     """A person who was imported without mail is not waiting for a ticket, even after missing a message."""
     async with mail_account_harness(tmp_path) as harness:
-        platform, event = harness.platform, await harness.platform.open_event()
+        platform = harness.platform
+        event = await harness.platform.open_event()
         await platform.register(event, order_body("Ada"))
         await until(harness.files)
         # Import Ina from a CSV file without mailing her a ticket.
@@ -64,7 +66,8 @@ async def test_sending_missed_tickets_needs_confirmation_and_skips_silent_import
 @pytest.mark.parametrize("mail_leaves", [True, False])
 async def test_venue_change_confirmation_describes_mail_only_if_mail_works(mail_leaves):
     async with running_console(fast_settings(mail_leaves=mail_leaves)) as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        member = await sign_in()
         await platform.register(event, order_body("Ada"))
         await member.open(f"/console/events/{event}/settings/venue")
         await member.send({"venue": "Old Boathouse"})

@@ -17,7 +17,8 @@ from veltrix.domain import limits
 async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
     """Unchanged fields are kept, and invalid input is shown with an error at its field."""
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        ada = await sign_in()
 
         async def submit_branding(path, files=None, **fields):
             await ada.open(path if "events" in path else f"{path}/look")
@@ -32,18 +33,18 @@ async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
         )
         assert ada.page.url.query == b"done=saved"
         saved = (await platform.organizer.get("/v1/branding")).json()
-        assert (saved["name"], saved["colour"], bool(saved["logo_url"])) == ("Acme", "#0a7d5a", True)
+        assert saved["name"] == "Acme"
+        assert saved["colour"] == "#0a7d5a"
+        assert bool(saved["logo_url"])
         text = await submit_branding("/console/branding", name="Acme", colour="red")
         assert re.search(r'id="colour"[^>]*aria-invalid="true"[^>]*value="red"', text)
         text = await submit_branding("/console/branding", {"logo": ("a.svg", b"<svg/>")}, name="Acme")
         assert re.search(r'id="logo"[^>]*aria-invalid="true"', text)
         await submit_branding(f"/console/events/{event}/branding", colour="#0a7d5a", name="Party people")
         event_branding = (await platform.organizer.get(f"/v1/events/{event}/branding")).json()
-        assert (event_branding["name"], event_branding["colour"], event_branding["logo"]) == (
-            "Party people",
-            "",
-            "",
-        ), "the rest is inherited"
+        assert event_branding["name"] == "Party people", "the rest is inherited"
+        assert event_branding["colour"] == "", "the rest is inherited"
+        assert event_branding["logo"] == "", "the rest is inherited"
         await submit_branding("/console/branding", name="Acme", remove="1")
         assert (await platform.organizer.get("/v1/branding")).json()["logo_url"] is None
 
@@ -134,7 +135,9 @@ async def test_webhook_is_created_pinged_rotated_disabled_and_deleted():
         await ada.open(f"{path}/settings")
         await ada.send(fields | {"description": "Sales", "enabled": "", "action": "save"}, path)
         (changed,) = (await platform.organizer.get("/v1/endpoints")).json()["items"]
-        assert (changed["description"], changed["enabled"], len(changed["secrets"])) == ("Sales", False, 2)
+        assert changed["description"] == "Sales"
+        assert changed["enabled"] is False
+        assert len(changed["secrets"]) == 2
         await ada.send({"action": "delete"}, path)
         assert (await platform.organizer.get("/v1/endpoints")).json()["items"] == []
 
@@ -159,7 +162,8 @@ async def test_a_new_event_is_continued_on_another_device():
 async def test_a_file_that_is_too_large_is_refused_at_its_field(monkeypatch):
     monkeypatch.setattr(limits, "IMAGE_MAX_BYTES", 2**20)
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        ada = await sign_in()
         for path in ("/console/branding", f"/console/events/{event}/picture"):
             page = await ada.client.post(path, files={"file": ("photo.jpg", bytes(2**21))})
             assert re.search(r'type="file"[^>]*aria-invalid="true"', page.text)

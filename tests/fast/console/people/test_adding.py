@@ -38,7 +38,8 @@ async def add_person(platform, member, event, fields):
 async def test_added_person_is_confirmed_without_payment_deadline(fields, due_minor, expected):
     """The default is to pay later. Orders that are free or paid elsewhere show no zero amounts."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**PAID_EVENT), await sign_in()
+        event = await platform.open_event(**PAID_EVENT)
+        member = await sign_in()
         assert 'value="pay_later" checked' in await member.open(f"/console/events/{event}/add")
         registration = await add_person(platform, member, event, fields)
         assert (registration["status"], registration["payment"]["due_minor"]) == ("confirmed", due_minor)
@@ -50,7 +51,8 @@ async def test_added_person_is_confirmed_without_payment_deadline(fields, due_mi
 async def test_cancelling_mentions_money_paid_elsewhere(arrangement):
     """Veltrix cannot refund such money."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**PAID_EVENT), await sign_in()
+        event = await platform.open_event(**PAID_EVENT)
+        member = await sign_in()
         await member.open(f"/console/events/{event}/add")
         await add_person(platform, member, event, {"arrangement": arrangement})
         confirmation = await member.client.post(
@@ -66,7 +68,8 @@ async def test_an_order_with_an_amount_due_is_not_called_free():
         {"key": "vip", "price": {"amount_minor": 7000, "currency": "EUR"}},
     ]
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**PAID_EVENT | {"categories": categories}), await sign_in()
+        event = await platform.open_event(**PAID_EVENT | {"categories": categories})
+        member = await sign_in()
         await member.open(f"/console/events/{event}/add")
         registration = await add_person(platform, member, event, {"arrangement": "free"})
         body = {"seat": registration["seats"][0]["number"], "category": "vip"}
@@ -88,7 +91,8 @@ async def test_only_organizers_make_an_arrangement():
 async def test_arrangements_are_unavailable_under_rules_version_10():
     """Version 10 of the business rules predates arrangements, so the order is held until it is paid."""
     async with running_console(rules_version=10) as (platform, _, sign_in):
-        event, member = await platform.open_event(**PAID_EVENT), await sign_in()
+        event = await platform.open_event(**PAID_EVENT)
+        member = await sign_in()
         path = f"/v1/events/{event}/registrations"
         refused = await platform.organizer.post(path, json=order_body(arrangement="free"))
         assert "until the upgrade" in refused.json()["errors"][0]["fault"]
@@ -123,10 +127,8 @@ async def test_a_guest_who_pays_later_online_gets_a_link_to_pay():
     async with message_harness(**PAID_EVENT | {"payment": {"online": {}}}) as harness:
         await harness.platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         order, (mail,) = await mails_after_adding(harness, arrangement="pay_later")
-        assert (order["registration"]["status"], order["registration"]["hold_deadline"]) == (
-            "confirmed",
-            None,
-        )
+        assert order["registration"]["status"] == "confirmed"
+        assert order["registration"]["hold_deadline"] is None
         assert f"Pay now:\r\nhttp://house/r/{order['link']}" in mail.text
 
 
@@ -157,7 +159,8 @@ async def test_paid_flag_requires_an_organizer_and_a_free_seat():
 async def test_a_guest_who_has_paid_another_price_owes_nothing():
     """The entered amount becomes the ticket's price, but only with the arrangement "paid"."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**PAID_EVENT), await sign_in()
+        event = await platform.open_event(**PAID_EVENT)
+        member = await sign_in()
         for arrangement, total_and_paid in ("paid", (3750, 3750)), ("pay_later", (5000, 0)):
             assert 'name="price"' in await member.open(f"/console/events/{event}/add")
             fields = {"arrangement": arrangement, "price": "37.50", "email": f"{arrangement}@example.org"}
@@ -178,10 +181,8 @@ async def create_course_with_first_day_cancelled(platform, categories):
 async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_has_fallen():
     """Another day is cancelled while the dialog is open."""
     async with running_console() as (platform, _, sign_in):
-        event, member = (
-            await create_course_with_first_day_cancelled(platform, PAID_EVENT["categories"]),
-            await sign_in(),
-        )
+        event = await create_course_with_first_day_cancelled(platform, PAID_EVENT["categories"])
+        member = await sign_in()
         page = await member.open(f"/console/events/{event}/add")
         assert "Records €37.50 as received" in page
         assert 'name="shown_minor" value="3750"' in page
@@ -194,7 +195,8 @@ async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_
 async def test_the_dialogs_show_todays_price_and_no_ticket_for_a_cancelled_day():
     async with running_console() as (platform, _, sign_in):
         categories = [*PAID_EVENT["categories"], {"key": "opening", "days": ["day-1"]}]
-        event, member = await create_course_with_first_day_cancelled(platform, categories), await sign_in()
+        event = await create_course_with_first_day_cancelled(platform, categories)
+        member = await sign_in()
         assert 'value="opening"' not in await member.open(f"/console/events/{event}/add")
         order = await add_person(platform, member, event, {})
         dialog = await member.open(f"/console/events/{event}/people/{order['id']}?open=seats")

@@ -78,7 +78,8 @@ async def test_a_full_event_with_a_waitlist_still_takes_applications():
 async def test_the_organizer_reads_answers_and_approves():
     """The `approve` field holds the application's id and version, so an outdated version is not approved."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**APPROVAL_EVENT), await sign_in()
+        event = await platform.open_event(**APPROVAL_EVENT)
+        member = await sign_in()
         (ada,) = await submit_applications(platform, event, "Ada")
         assert "1 application to answer" in await member.open(f"/console/events/{event}")
         assert "Ada likes boats" in await member.open(f"/console/events/{event}/guests")
@@ -98,7 +99,8 @@ async def test_the_organizer_reads_answers_and_approves():
 async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, expected):
     """Without a waitlist, the page offers no approval."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**APPROVAL_EVENT, waitlist=waitlist), await sign_in()
+        event = await platform.open_event(**APPROVAL_EVENT, waitlist=waitlist)
+        member = await sign_in()
         await submit_applications(platform, event, "Ada")
         await platform.organizer.post(f"/v1/events/{event}/registrations", json=order_body("Eve", seats=3))
         page = await member.open(f"/console/events/{event}/guests")
@@ -108,7 +110,8 @@ async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, expected)
 
 async def test_decline_note_is_shown_to_applicant_exported_and_erased():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**APPROVAL_EVENT), await sign_in()
+        event = await platform.open_event(**APPROVAL_EVENT)
+        member = await sign_in()
         (ada,) = await submit_applications(platform, event, "Ada")
         registration_id = ada["registration"]["id"]
         assert "needs your answer" in await member.open(f"/console/events/{event}/people/{registration_id}")
@@ -129,7 +132,8 @@ async def test_decline_note_is_shown_to_applicant_exported_and_erased():
 async def test_approving_all_fills_seats_and_waitlist_in_order():
     """Applications that do not fit stay open, and are then declined with a shared note."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(needs_approval=True, **MOTIVATION_FORM), await sign_in()
+        event = await platform.open_event(needs_approval=True, **MOTIVATION_FORM)
+        member = await sign_in()
         *_, last = await submit_applications(platform, event, *"ABCDEF")
         await member.open(f"/console/events/{event}/guests")
         preview = await member.send({"action": "approve"})
@@ -164,7 +168,8 @@ async def test_applicants_do_not_count_towards_ticket_or_payment_totals():
 
 async def test_approval_can_be_enabled_per_event_and_per_ticket_type():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**TRANSFER_PAYMENT), await sign_in()
+        event = await platform.open_event(**TRANSFER_PAYMENT)
+        member = await sign_in()
         await member.open(f"/console/events/{event}/tickets?edit=t-vip")
         await member.send({"t1.approval": "1"})
         await member.open(f"/console/events/{event}/settings/approval")
@@ -195,10 +200,12 @@ async def test_an_event_with_approval_cannot_be_repeated():
 async def test_approved_applicant_cannot_change_names_or_address():
     """Answers can still be changed, and the organizer can correct the rest."""
     async with running_console() as (platform, _, _):
-        event, body = await platform.open_event(**APPROVAL_EVENT), order_body("Ada", seats=2)
+        event = await platform.open_event(**APPROVAL_EVENT)
+        body = order_body("Ada", seats=2)
         body["seats"][1]["attendee"] = {"name": "Bob"}
         ada = (await platform.register(event, body)).json()
-        link_path, registration_id = f"/v1/registrations/{ada['link']}", ada["registration"]["id"]
+        link_path = f"/v1/registrations/{ada['link']}"
+        registration_id = ada["registration"]["id"]
         assert (
             await platform.public.patch(link_path, json={"contact": {"name": "Ada King"}})
         ).status_code == 200
@@ -222,7 +229,8 @@ async def test_approved_applicant_cannot_change_names_or_address():
 
 async def test_pages_show_approved_withdrawn_and_unanswered_applications():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**APPROVAL_EVENT), await sign_in()
+        event = await platform.open_event(**APPROVAL_EVENT)
+        member = await sign_in()
         ada, bob, _ = await submit_applications(platform, event, "Ada", "Bob", "Cy")
         await platform.organizer.post(f"/v1/registrations/{ada['registration']['id']}/approve", json={})
         await platform.public.post(f"/v1/registrations/{bob['link']}/cancel")
@@ -250,7 +258,8 @@ async def test_an_application_form_offers_an_invoice_without_a_payment_heading()
 async def test_the_tickets_of_a_series_offer_no_approval():
     """The API refuses approval in a series."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        member = await sign_in()
         path = f"/console/events/{event}/tickets?edit=t-std"
         assert "People apply for it" in await member.open(path)
         await create_weekly_series(platform, event=event)

@@ -15,7 +15,8 @@ from tests.support.site.ticket_form import registrations
 async def test_removing_an_entry_warns_of_the_public_proof(rules, action):
     async with running_console(rules_version=rules) as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
-        event, browser = await open_draw(platform), await sign_in()
+        event = await open_draw(platform)
+        browser = await sign_in()
         await create_confirmed_entry(platform, event, "Ada")
         (entry,) = await registrations(platform, event)
         path = f"/console/events/{event}/people/{entry['id']}"

@@ -18,10 +18,8 @@ async def test_person_is_erased_from_all_dates_of_a_course():
         async def people(event):
             return (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
 
-        owner, path = (
-            await sign_in(),
-            f"/console/events/{event_ids[0]}/people/{(await people(event_ids[0]))[0]['id']}",
-        )
+        owner = await sign_in()
+        path = f"/console/events/{event_ids[0]}/people/{(await people(event_ids[0]))[0]['id']}"
         # The page that lists the person's stored data has this section.
         assert "Other e-mails" in await owner.open(f"{path}/data")
         await owner.open(path)

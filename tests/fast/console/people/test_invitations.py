@@ -20,7 +20,8 @@ async def invitations(platform, event):
 async def test_inviting_shows_who_gets_a_mail_first():
     """Going back keeps the form, and sending the confirmation twice invites once."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        member = await sign_in()
         path = f"/console/events/{event}/invite"
         assert f'href="{path}"' in await member.open(f"/console/events/{event}/people")
         await member.open(path)
@@ -51,7 +52,8 @@ async def test_inviting_shows_who_gets_a_mail_first():
 async def test_invitation_list_filters_by_answer_and_lets_staff_remind_and_revoke():
     """Reminding and revoking need a confirmation. A viewer can do neither, and sees no personal link."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        member = await sign_in()
         path = f"/console/events/{event}/invitations"
         await platform.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
         # The default registrant is Ada, so only Grace has not answered.
@@ -78,7 +80,8 @@ async def test_invitation_list_filters_by_answer_and_lets_staff_remind_and_revok
 
 async def test_copy_of_invitation_only_event_keeps_setting_but_no_invitations():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        member = await sign_in()
         await platform.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
         await member.open(f"/console/events/{event}/settings/invited")
         assert "Invited people only" in await member.send({"invited_only": "1"})
@@ -90,7 +93,8 @@ async def test_copy_of_invitation_only_event_keeps_setting_but_no_invitations():
 
 async def test_invited_person_without_order_is_erased_after_confirmation():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        member = await sign_in()
         await platform.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
         assert "Erase personal data" in await member.open(f"/console/events/{event}/invitations")
         await member.send({"erase": "grace@example.org", "revoke": "", "who": "Grace Hopper"})
@@ -100,7 +104,8 @@ async def test_invited_person_without_order_is_erased_after_confirmation():
 
 async def test_invite_form_is_replaced_by_notice_while_sale_is_closed():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        member = await sign_in()
         await platform.organizer.post(f"/v1/events/{event}/close")
         page = await member.open(f"/console/events/{event}/invite")
         assert "Open the sale first" in page

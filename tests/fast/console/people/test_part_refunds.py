@@ -111,7 +111,8 @@ async def test_an_online_refund_lowers_the_chosen_ticket_whichever_payment_it_ta
         )
         event = await platform.open_event(payment={"online": {}})
         order = (await platform.register(event, order_body(seats=2))).json()
-        api_path, link = f"/v1/registrations/{order['registration']['id']}", order["link"]
+        api_path = f"/v1/registrations/{order['registration']['id']}"
+        link = order["link"]
         await platform.organizer.post(f"{api_path}/payments", json={"amount_minor": 2500})
         payment_response = await platform.public.post(
             f"/v1/registrations/{link}/online-payments",

@@ -93,7 +93,8 @@ async def test_suggested_amount_is_recorded_in_every_currency_and_language(curre
 
 async def test_a_registration_is_only_shown_in_its_event():
     async with running_console() as (platform, _, sign_in):
-        first, second = await create_paid_event(platform), await platform.open_event(slug="second")
+        first = await create_paid_event(platform)
+        second = await platform.open_event(slug="second")
         registration_id = (await platform.register(first)).json()["registration"]["id"]
         owner = await sign_in()
         await owner.open(f"/console/events/{second}/people/{registration_id}")
@@ -344,7 +345,8 @@ async def test_the_preview_of_an_import_says_how_long_tickets_are_reserved(payme
     async with running_console() as (platform, _, sign_in):
         tickets = [{"key": "std", "title": "Standard", "price": {"amount_minor": 900, "currency": "EUR"}}]
         await platform.wait_for_rules_adoption()
-        event, owner = await platform.open_event(payment=payment, categories=tickets), await sign_in()
+        event = await platform.open_event(payment=payment, categories=tickets)
+        owner = await sign_in()
         content, headers = b"Name,E-Mail\nAda,a@example.org\n", {"content-type": "text/csv"}
         upload = await platform.organizer.post(
             f"/v1/events/{event}/uploads", content=content, headers=headers
@@ -364,7 +366,8 @@ async def test_an_export_of_another_product_is_previewed():
     async with running_console() as (platform, _, sign_in):
         tickets = [{"key": "std", "title": "Standard", "price": {"amount_minor": 900, "currency": "EUR"}}]
         await platform.wait_for_rules_adoption()
-        event, owner = await platform.open_event(payment={"online": {}}, categories=tickets), await sign_in()
+        event = await platform.open_event(payment={"online": {}}, categories=tickets)
+        owner = await sign_in()
         content = (
             b"name,email,approval_status,ticket_name,amount\nIna Berg,ina@example.org,approved,Early,$7.00\n"
             b"Tom Wolf,tom@example.org,declined,Early,\n"
@@ -401,7 +404,8 @@ async def test_add_form_includes_required_questions():
     ]
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form={"questions": questions})
-        owner, path = await sign_in(), f"/console/events/{event}/add"
+        owner = await sign_in()
+        path = f"/console/events/{event}/add"
         await owner.open(path)
         fields = {"name": "Bo", "email": "bo@example.org", "category": "std", "1.answer.land": "DE"}
         page = await owner.send(fields, path)
@@ -416,7 +420,8 @@ async def test_added_person_gets_the_selected_extras():
     async with running_console() as (platform, _, sign_in):
         categories = [{"key": "std"}, {"key": "dinner", "addon_to": []}, {"key": "tour", "addon_to": []}]
         event = await platform.open_event(categories=categories, pools=[{"key": "main", "capacity": 9}])
-        owner, path = await sign_in(), f"/console/events/{event}/add"
+        owner = await sign_in()
+        path = f"/console/events/{event}/add"
         await owner.open(path)
         await owner.send(
             {"name": "Bo", "email": "bo@example.org", "category": "std", "addon.dinner": "1"}, path
@@ -467,7 +472,8 @@ async def test_quick_filters_show_counts_and_search_includes_cancelled():
             ids[name] = response.json()["registration"]["id"]
         await platform.organizer.post(f"/v1/registrations/{ids['Cleo']}/cancel")
         await platform.organizer.post(f"/v1/registrations/{ids['Ada']}/payments", json={"amount_minor": 5000})
-        owner, path = await sign_in(), f"/console/events/{event}/people"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people"
 
         def listed_names():
             return [name for name in ids if f">{name}</b>" in owner.page.text]
@@ -491,7 +497,8 @@ async def test_bulk_actions_apply_to_selected_people_or_else_to_all():
             (await platform.register(event, order_body(name))).json()["registration"]["id"]
             for name in ("Ada", "Bo")
         ]
-        owner, path = await sign_in(), f"/console/events/{event}/people"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people"
         for ticked, expected_count in (({}, 2), ({f"chosen.{ids[0]}": "1"}, 1)):
             await owner.open(path)
             await owner.send(ticked | {"action": "write"}, path)
@@ -500,7 +507,9 @@ async def test_bulk_actions_apply_to_selected_people_or_else_to_all():
             await owner.send(ticked | {"action": "paid"}, path)
             assert "/jobs/" in owner.page.url.path, "the job's preview must open directly"
             job = (await platform.organizer.get(f"/v1/jobs/{owner.page.url.path.rpartition('/')[2]}")).json()
-            assert (job["order"]["action"], job["total"], job["begun"]) == ("confirm", expected_count, False)
+            assert job["order"]["action"] == "confirm"
+            assert job["total"] == expected_count
+            assert job["begun"] is False
             await owner.open(path)
             await owner.send(ticked | {"action": "download"}, path)
             assert owner.page.content.startswith(b"PK"), "an Excel workbook is a ZIP file"
@@ -511,7 +520,8 @@ async def test_person_page_flags_missing_money_refunds_and_duplicates_with_actio
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"transfer": transfer})
         registration_id = (await platform.register(event)).json()["registration"]["id"]
-        owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people/{registration_id}"
         text = await owner.open(path)
         assert "€25 has not arrived yet." in text
         assert f'href="{path}?open=paid"' in text
@@ -546,7 +556,8 @@ async def test_reminder_for_unpaid_door_payment_is_offered_only_after_event(monk
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event)).json()["registration"]["id"]
-        owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people/{registration_id}"
         assert "Send a reminder" not in await owner.open(path)
         ends_ms = (await platform.service.foundation.event_cache.latest(event)).event.spec.ends_ms()
         wall_clock.freeze(ends_ms)
@@ -561,7 +572,8 @@ async def test_refund_lowers_price_only_when_that_option_is_ticked():
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event, order_body("Ada"))).json()["registration"]["id"]
-        owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people/{registration_id}"
         refund = {"action": "paid", "amount": "20", "refund": "1"}
 
         async def total_and_due():
@@ -590,7 +602,8 @@ async def test_remainder_after_partial_refund_can_be_kept_as_fee():
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event, order_body("Ada"))).json()["registration"]["id"]
-        owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people/{registration_id}"
         await owner.open(path)
         await owner.send({"action": "paid", "amount": "50"}, path)
         await owner.send({"action": "cancel"}, path)
@@ -608,7 +621,8 @@ async def test_personal_data_is_exported_as_page_and_json_then_erased():
         registration = (await platform.register(event, order_body("Ada", answers={"diet": "vegan"}))).json()[
             "registration"
         ]
-        owner, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people/{registration['id']}"
         text = await owner.open(f"{path}/data")
         for part in ("ada@example.org", "<dt>Diet</dt>", "vegan", "Standard"):
             assert part in text, part
@@ -631,7 +645,8 @@ async def test_erasure_warns_of_money_owed_and_lists_retained_invoices():
         ]
         # €219 for a €119 ticket is an overpayment of €100.
         await post_payment(platform, registration["id"], 21900)
-        owner, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people/{registration['id']}"
         await owner.open(path)
         text = await owner.send({"action": "erase"}, path)
         assert owner.confirmation.startswith("Erase the data of Ada, who is owed €100?")
@@ -644,7 +659,8 @@ async def test_cancel_confirmation_shows_amount_paid():
         event = await platform.open_event(**TAXED_EVENT)
         registration = (await platform.register(event, order_body("Ada"))).json()["registration"]
         await post_payment(platform, registration["id"], 11900)
-        owner, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people/{registration['id']}"
         await owner.open(path)
         await owner.send({"action": "cancel"}, path)
         assert "€119 was paid. Your refund policy applies" in owner.confirmation
@@ -654,7 +670,8 @@ async def test_correcting_email_invalidates_old_link_without_a_transfer():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(one_per_email=True)
         order = (await platform.register(event, order_body("Hildegard"))).json()
-        owner, path = await sign_in(), f"/console/events/{event}/people/{order['registration']['id']}"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people/{order['registration']['id']}"
         await owner.open(path)
         text = await owner.send({"action": "edit", "name": "Hildegard", "email": "hilde@"}, path)
         assert 'value="hilde@"' in text
@@ -676,7 +693,8 @@ async def test_ticket_is_added_to_order_unless_sold_out():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 2}])
         registration_id = (await platform.register(event)).json()["registration"]["id"]
-        owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
+        owner = await sign_in()
+        path = f"/console/events/{event}/people/{registration_id}"
         await owner.open(path)
         text = await owner.send({"action": "seats", "category": "vip"}, path)
         assert "€124.00" in text
@@ -714,7 +732,8 @@ async def test_cancelling_a_ticket_type_previews_affected_orders_and_refunds():
 async def test_retention_period_of_answers_can_be_set_and_removed():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        owner, path = await sign_in(), f"/console/events/{event}/privacy"
+        owner = await sign_in()
+        path = f"/console/events/{event}/privacy"
         assert "until you delete them" in await owner.open(f"/console/events/{event}/settings/advanced")
         await owner.open(path)
         text = await owner.send({"delete": "1", "days": "soon"})
@@ -750,7 +769,8 @@ async def test_extras_are_listed_below_their_ticket():
 
 async def test_mail_combined_for_several_dates_is_not_shown_as_undeliverable():
     async with running_console() as (platform, _, sign_in):
-        event, owner = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        owner = await sign_in()
         registration_id = (await platform.register(event)).json()["registration"]["id"]
         await record_mail_notices(platform)
         # Act as the mail worker: claim the queued mails, and mark each as covered by a combined mail.
@@ -769,7 +789,8 @@ async def test_each_attendee_of_an_order_has_a_row():
         event = await create_paid_event(platform)
         seats = [{"category": "std"}, {"category": "vip", "attendee": {"name": "Grace Hopper"}}]
         await platform.register(event, order_body("Ada") | {"seats": seats})
-        member, path = await sign_in(), f"/console/events/{event}/people"
+        member = await sign_in()
+        path = f"/console/events/{event}/people"
 
         async def names(query):
             return re.findall(r'class="row-link"[^>]*><b[^>]*>([^<]+)', await member.open(path + query))
@@ -800,7 +821,8 @@ async def test_every_person_dialog_opens_in_each_language_but_not_for_viewers():
 async def test_person_added_under_rules_10_sees_a_payment_deadline_until_confirmed():
     """Unlike the current business rules, version 10 gives people added by staff a payment deadline."""
     async with running_console(rules_version=10) as (platform, _, sign_in):
-        event, member = await platform.open_event(payment={"online": {}}), await sign_in()
+        event = await platform.open_event(payment={"online": {}})
+        member = await sign_in()
         await member.open(f"/console/events/{event}/add")
         text = await member.send({"name": "Bo", "email": "bo@example.org", "category": "std"})
         assert re.search(r"€25 has not arrived yet.</b> Reserved for \d+ more minutes", text)

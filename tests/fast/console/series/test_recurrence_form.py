@@ -67,7 +67,8 @@ def test_each_repeat_option_gives_expected_dates_by_count_or_end_date(first, fie
 def test_form_round_trips_through_recurrence_rule(seed):
     rng = random.Random(seed)
     for _ in range(80):
-        recurrence, count = Recurrence(random_start(rng)), rng.randint(1, 6)
+        recurrence = Recurrence(random_start(rng))
+        count = rng.randint(1, 6)
         checkboxes = rng.sample([*(f"day.{day}" for day in WEEKDAY_CODES), *position_labels("en")], 4)
         fields = dict.fromkeys(checkboxes, "1") | {
             "end": "count",
@@ -120,7 +121,8 @@ async def test_an_unticked_first_date_is_not_sold():
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         event = await platform.open_event(starts_at=FIRST_START, ends_at="2031-03-18T21:00")
-        path, form = f"/console/events/{event}/repeat", {"repeat": "day", "end": "count", "count": "2"}
+        path = f"/console/events/{event}/repeat"
+        form = {"repeat": "day", "end": "count", "count": "2"}
         await ada.open(path)
         await ada.send(form)
         assert "Tick at least one date." in await ada.send(form | {"step": "save"})

@@ -67,7 +67,8 @@ async def test_public_url_and_check_in_link_still_work_after_the_first_date():
         link = (await platform.organizer.post(doors, json={"all_dates": True})).json()
         advance_clock_to(platform, "2031-03-25T18:00")
         assert (await platform.public.get("/e/acme/tempest")).headers["location"].startswith("/series/acme/")
-        phone, path = Browser(platform.client()), link["url"][link["url"].index("/door/") :]
+        phone = Browser(platform.client())
+        path = link["url"][link["url"].index("/door/") :]
         assert (await phone.client.get(path.replace(events[0], other))).status_code == 410
         assert f'value="{events[1]}"' in await phone.open(path)
         assert "Change date" in await phone.send({"name": "Tom", "date": events[1]})
@@ -98,10 +99,8 @@ async def test_url_of_the_first_date_and_the_poster_lead_to_the_series_page():
             )
         for path in ("/e/acme/tempest?n.std=2", "/e/acme/tempest-2031-03-25", f"/e/{events[0]}"):
             assert (await platform.public.get(path)).status_code == 200
-        share_path, qr_code_path = (
-            f"/console/series/{series}/share",
-            f"/console/events/{events[0]}/qr-code?dates=all",
-        )
+        share_path = f"/console/series/{series}/share"
+        qr_code_path = f"/console/events/{events[0]}/qr-code?dates=all"
         assert share_path in await browser.open(f"/console/events/{events[1]}/share")
         assert qr_code_path in await browser.open(share_path)
         poster = text_of(pages_of(await browser.client.get(f"{qr_code_path}&format=pdf"))[0])
@@ -129,10 +128,8 @@ async def test_the_box_office_prints_and_releases_a_moved_reservation(paid_by):
     """A sale that was paid for the original date cannot be undone on the new one."""
     async with running_console() as (platform, _, _):
         _, new_path = await create_moved_sale(platform, paid_by)
-        box_office, path = (
-            platform.client(await platform.new_key("door")),
-            "/v1" + new_path.replace("people", "door-sales"),
-        )
+        box_office = platform.client(await platform.new_key("door"))
+        path = "/v1" + new_path.replace("people", "door-sales")
         assert len((await box_office.get(path)).json()["codes"]) == 1
         await box_office.post(f"{path}/undo", json={"scan_id": "undo"})
         assert (await box_office.get(path)).json()["status"] == ("confirmed" if paid_by else "cancelled")

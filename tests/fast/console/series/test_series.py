@@ -106,7 +106,8 @@ def form_defaults(browser):
 
 async def test_default_form_creates_requested_number_of_open_dates():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await open_pottery_event(platform)
+        ada = await sign_in()
+        event = await open_pottery_event(platform)
         await ada.open(f"/console/events/{event}/repeat")
         assert ">6 dates</h2>" in await ada.send(form_defaults(ada) | {"count": "6"})
         assert "Create 6 dates" in ada.page.text
@@ -164,7 +165,8 @@ async def test_series_with_date_changes_warns_of_test_mode_limits():
 
 async def test_end_of_unsupported_rule_can_be_changed_without_losing_its_pattern():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await open_pottery_event(platform)
+        ada = await sign_in()
+        event = await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=4"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
@@ -176,7 +178,8 @@ async def test_end_of_unsupported_rule_can_be_changed_without_losing_its_pattern
 
 async def test_series_page_lists_all_dates_and_event_list_shows_one_entry():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await open_pottery_event(platform)
+        ada = await sign_in()
+        event = await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
@@ -203,7 +206,8 @@ async def test_series_page_lists_all_dates_and_event_list_shows_one_entry():
 
 async def test_cancelling_one_date_is_labelled_as_such_and_keeps_the_others():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await open_pottery_event(platform)
+        ada = await sign_in()
+        event = await open_pottery_event(platform)
         assert "Cancel event" in await ada.open(f"/console/events/{event}")
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
@@ -232,7 +236,8 @@ async def test_cancelling_one_date_is_labelled_as_such_and_keeps_the_others():
 
 async def test_calendar_form_excludes_date_and_keeps_unsupported_rule():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await open_pottery_event(platform)
+        ada = await sign_in()
+        event = await open_pottery_event(platform)
         body = {
             "event": event,
             "rule": "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=4",
@@ -277,7 +282,8 @@ async def test_moved_dates_are_shown_and_added_with_actual_start_times():
 
 async def test_adding_dates_to_booked_course_warns_that_buyers_do_not_get_them():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await open_pottery_event(platform)
+        ada = await sign_in()
+        event = await open_pottery_event(platform)
         series = await create_weekly_series(
             platform, event=event, rule="FREQ=WEEKLY;COUNT=2", only_together=True
         )
@@ -296,7 +302,8 @@ async def test_adding_dates_to_booked_course_warns_that_buyers_do_not_get_them()
 async def test_later_dates_change_after_a_preview():
     """The preview lists the changes, and skips dates that were edited individually."""
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await open_pottery_event(platform)
+        ada = await sign_in()
+        event = await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=4"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
@@ -335,7 +342,8 @@ async def test_later_dates_change_after_a_preview():
 
 async def test_change_preview_shows_old_and_new_value_of_each_field():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await open_pottery_event(platform)
+        ada = await sign_in()
+        event = await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
@@ -474,7 +482,8 @@ async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
 async def test_member_restricted_to_series_reaches_only_its_dates_including_new_ones():
     async with running_console() as (platform, _, sign_in):
         await sign_in()
-        other, event = await platform.open_event(), await open_pottery_event(platform)
+        other = await platform.open_event()
+        event = await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
@@ -506,7 +515,8 @@ async def test_member_restricted_to_one_date_sees_no_series_links():
 async def test_saving_a_member_gives_them_no_other_events():
     """Dates of a series and deleted events must stay ticked, because an empty selection means all events."""
     async with running_console() as (platform, sign_ins, sign_in):
-        ada, date = await sign_in(), await open_pottery_event(platform)
+        ada = await sign_in()
+        date = await open_pottery_event(platform)
         await create_weekly_series(platform, event=date)
         deleted = await platform.open_event()
         await platform.organizer.post(f"/v1/events/{deleted}/cancel")
@@ -527,7 +537,8 @@ async def test_saving_a_member_gives_them_no_other_events():
 
 async def test_restricted_member_keeps_dates_of_dissolved_series():
     async with running_console() as (platform, _, sign_in):
-        other, event = await platform.open_event(), await open_pottery_event(platform)
+        other = await platform.open_event()
+        event = await open_pottery_event(platform)
         series = await create_weekly_series(platform, event=event)
         last = (await fetch_dates(platform, series))[-1]["event"]
         restricted_member = await sign_in(Role.MANAGER, events=(series,))
@@ -545,7 +556,8 @@ async def test_restricted_member_keeps_dates_of_dissolved_series():
 async def test_member_over_event_limit_can_be_saved_but_gets_no_more_events():
     """Dissolving a long series can leave a member with more events than the limit."""
     async with running_console() as (platform, sign_ins, sign_in):
-        ada, other = await sign_in(), await platform.open_event()
+        ada = await sign_in()
+        other = await platform.open_event()
         events = [f"evt_{number:0{len(other) - 4}x}" for number in range(limits.EVENTS_PER_MEMBER_MAX + 1)]
         await sign_in(Role.VIEWER, events=tuple(events))
         (member,) = [
@@ -562,7 +574,8 @@ async def test_member_over_event_limit_can_be_saved_but_gets_no_more_events():
 
 async def test_moved_date_is_listed_and_filtered_by_its_new_day():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await open_pottery_event(platform)
+        ada = await sign_in()
+        event = await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
@@ -676,7 +689,8 @@ async def test_change_confirmation_can_include_all_later_dates():
         assert "1 of 3" in preview.text
         page = await ada.send(fields)
         assert "Tickets booked for these dates: 1." in ada.confirmation
-        assert ("mail" in ada.confirmation, ada.page.url.path) == (True, f"/console/series/{series}"), page
+        assert "mail" in ada.confirmation, page
+        assert ada.page.url.path == f"/console/series/{series}", page
         await wait_for_series(platform, series)
         venues = [
             (await platform.organizer.get(f"/v1/events/{occurrence['event']}")).json()["venue"]["values"][
@@ -690,10 +704,8 @@ async def test_change_confirmation_can_include_all_later_dates():
 
 async def test_dates_are_distinct_in_comparison_menu_but_named_once_in_warning():
     async with running_console() as (platform, _, sign_in):
-        ada, event = (
-            await sign_in(),
-            await open_pottery_event(platform, **(PRICED | {"payment": {"online": {}}})),
-        )
+        ada = await sign_in()
+        event = await open_pottery_event(platform, **(PRICED | {"payment": {"online": {}}}))
         assert (await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
         series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=3")
         last = (await fetch_dates(platform, series))[-1]["event"]
@@ -711,7 +723,8 @@ async def test_dates_are_distinct_in_comparison_menu_but_named_once_in_warning()
 
 async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await open_pottery_event(platform, **PRICED)
+        ada = await sign_in()
+        event = await open_pottery_event(platform, **PRICED)
         await platform.organizer.put("/v1/invoice-details", json=INVOICE_DETAILS)
         series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=2")
         events = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]

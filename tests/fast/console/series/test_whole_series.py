@@ -146,7 +146,8 @@ async def test_price_applies_to_all_dates_and_capacity_must_cover_fullest_date()
 
 def block_method(monkeypatch, owner, method):
     """Make a method wait until the returned event is set."""
-    released, original = asyncio.Event(), getattr(owner, method)
+    released = asyncio.Event()
+    original = getattr(owner, method)
 
     async def waiting(*args, **kwargs):
         await released.wait()
@@ -167,10 +168,8 @@ async def test_pages_show_what_was_saved_while_dates_are_updated(monkeypatch, st
         ada = await sign_in()
         series, _ = await create_pottery_series(platform, categories=[ticket], payment={"at_door": True})
         await platform.organizer.patch(f"/v1/series/{series}", json={"only_together": True})
-        released, tickets = (
-            block_method(monkeypatch, SeriesUpdates, step),
-            f"/console/events/{series}/tickets",
-        )
+        released = block_method(monkeypatch, SeriesUpdates, step)
+        tickets = f"/console/events/{series}/tickets"
         await ada.open(f"{tickets}?edit=t-std")
         pages = [await ada.send({"t0.price": "30"}), await ada.open(f"/console/series/{series}")]
         calendar = await ada.open(f"/console/series/{series}/calendar")

@@ -244,7 +244,8 @@ async def test_a_camp_order_is_edited_with_the_childs_name():
 async def test_people_and_messages_are_selected_by_slot_or_by_row():
     """Sending to a slot is refused during an upgrade (rules version 12), as older processes cannot do it."""
     async with running_console(rules_version=12) as (platform, _, sign_in):
-        member, event = await sign_in(), await platform.open_event(**MUSEUM)
+        member = await sign_in()
+        event = await platform.open_event(**MUSEUM)
         for name, slot in (("Ada", "tour/1"), ("Bo", "tour/2"), ("Cy", "roof/1")):
             await platform.register(event, slot_order_body(name, "entry/1", slot))
         for slot, names in (("tour", ["Bo", "Ada"]), ("tour/2", ["Bo"]), ("tou", [])):
@@ -260,7 +261,8 @@ async def test_people_and_messages_are_selected_by_slot_or_by_row():
 async def test_guests_without_email_are_added_as_distinct_people():
     """Public registration still requires an e-mail address."""
     async with running_console() as (platform, _, sign_in):
-        member, event = await sign_in(), await platform.open_event(one_per_email=True)
+        member = await sign_in()
+        event = await platform.open_event(one_per_email=True)
         for name in ("Ada", "Bo"):
             await member.send(form_of(await member.open(f"/console/events/{event}/add")) | {"name": name})
             assert member.page.url.query == b"done=added"

@@ -7,7 +7,8 @@ from veltrix.domain import limits
 async def test_longest_non_ascii_description_fits_the_form_size_limit():
     """URL encoding triples each non-ASCII byte."""
     async with running_console() as (platform, _, sign_in):
-        member, event = await sign_in(), await platform.open_event()
+        member = await sign_in()
+        event = await platform.open_event()
         await member.open(f"/console/events/{event}/settings/details")
         await member.send({"description": "語" * limits.DESCRIPTION_MAX_CHARS})
         assert (await platform.organizer.get(f"/v1/events/{event}")).text.count(

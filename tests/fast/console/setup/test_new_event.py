@@ -57,7 +57,8 @@ async def test_event_is_created_as_draft_and_opened_in_console():
 async def test_every_kind_of_event_can_be_opened(kind, language):
     """Each kind is tested with and without a price. Generated texts use the language of the page."""
     async with running_console() as (platform, _, sign_in):
-        ada, page = await sign_in(), f"/console/events/new?lang={language}"
+        ada = await sign_in()
+        page = f"/console/events/new?lang={language}"
         for price in ("", "120"):
             await ada.open(page)
             await ada.send(NEW_EVENT_FORM | {"kind": kind, "seats": "", "price": price}, page)
@@ -124,7 +125,8 @@ async def test_second_event_with_same_title_gets_numbered_slug():
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
 async def test_mistakes_are_shown_at_their_fields(language):
     """The input is preserved, and the message is in the language of the page."""
-    words, page = texts(language, "console")["new_event"], f"/console/events/new?lang={language}"
+    words = texts(language, "console")["new_event"]
+    page = f"/console/events/new?lang={language}"
     async with running_console() as (_, _sign_ins, sign_in):
         ada = await sign_in()
         await ada.open(page)
@@ -185,7 +187,8 @@ async def test_live_preview_shows_input_and_ignores_invalid_values():
             preview_card = (await ada.send(form_input | changes | {"look": "1"})).partition("data-previewed")[
                 2
             ]
-            assert ("Soirée &lt;b&gt;" in preview_card, "€12" in preview_card) == (True, priced)
+            assert "Soirée &lt;b&gt;" in preview_card
+            assert ("€12" in preview_card) == priced
         assert (await platform.organizer.get("/v1/events")).json()["items"] == []
 
 

@@ -22,7 +22,8 @@ TALK = {
 async def test_programme_table_is_saved_sorted_with_translations_and_without_empty_rows():
     """Release 0.7 submitted the whole programme as one table. Times after midnight sort last."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(programme=[TALK]), await sign_in()
+        event = await platform.open_event(programme=[TALK])
+        member = await sign_in()
         await member.open(f"/console/events/{event}/settings/item")
         form_input = {
             "r0.was": "0", "r0.title": "Welcome", "r0.time": "09:30", "r0.details": "",
@@ -43,7 +44,8 @@ async def test_programme_table_is_saved_sorted_with_translations_and_without_emp
 
 async def test_item_dialog_keeps_invalid_input_and_can_add_another_item():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        member = await sign_in()
         await member.open(f"/console/events/{event}/settings/item")
         text = await member.send({"r0.title": "Talk 1", "r0.time": "noon"})
         assert re.findall(r'name="([^"]+)"[^>]+aria-invalid="true"', text) == ["r0.time"]

@@ -26,7 +26,8 @@ async def submit_without_confirming(browser, path, **fields):
 async def test_confirmation_lists_everything_that_moves_with_the_event():
     """Nothing changes until it is confirmed. Invalid times are refused before the confirmation."""
     async with running_console() as (platform, _, sign_in):
-        event_client, browser = await open_event_client(platform, EVENT_WITH_SLOTS), await sign_in()
+        event_client = await open_event_client(platform, EVENT_WITH_SLOTS)
+        browser = await sign_in()
         await event_client.order(seats=[{"category": "std", "slot": "visit/2"}])
         await event_client.call("POST", "/doors")
         path = f"{event_client.console}/settings/time"
@@ -45,7 +46,8 @@ async def test_confirmation_lists_everything_that_moves_with_the_event():
 async def test_an_unchanged_end_follows_a_start_that_passes_it():
     """Postponing to another day needs only the new start. A later start on the same evening keeps the end."""
     async with running_console() as (platform, _, sign_in):
-        event_client, browser = await open_event_client(platform), await sign_in()
+        event_client = await open_event_client(platform)
+        browser = await sign_in()
         await event_client.buy()
         for start, end in ("2031-10-04T20:00", "2031-10-04T22:00"), ("2031-10-05T20:00", "2031-10-05T22:00"):
             await browser.open(f"{event_client.console}/settings/time")
@@ -57,7 +59,8 @@ async def test_an_unchanged_end_follows_a_start_that_passes_it():
 async def test_all_days_move_with_the_start():
     """The dialog of an event with days asks for no end."""
     async with running_console() as (platform, _, sign_in):
-        event_client, browser = await open_event_client(platform, DAY_TICKETS), await sign_in()
+        event_client = await open_event_client(platform, DAY_TICKETS)
+        browser = await sign_in()
         await browser.open(f"{event_client.console}/settings/time")
         await browser.send({"begins": "2031-04-11T11:00"})
         assert [day["ends_at"] for day in (await event_client.call("GET"))["days"]] == [
@@ -69,7 +72,8 @@ async def test_all_days_move_with_the_start():
 async def test_time_can_still_be_changed_under_rules_version_12():
     """Under these older business rules, the dialog falls back to a plain change of the event."""
     async with running_console(rules_version=12) as (platform, _, sign_in):
-        event_client, browser = await open_event_client(platform), await sign_in()
+        event_client = await open_event_client(platform)
+        browser = await sign_in()
         await event_client.buy()
         await browser.open(f"{event_client.console}/settings/time")
         await browser.send(ONE_HOUR_LATER)
@@ -79,7 +83,8 @@ async def test_time_can_still_be_changed_under_rules_version_12():
 async def test_slots_follow_on_all_dates_of_a_series():
     """A later start moves the slots. Adding earlier slots afterwards does not move the existing ones."""
     async with running_console() as (platform, _, sign_in):
-        event_client, browser = await open_event_client(platform, EVENT_WITH_SLOTS), await sign_in()
+        event_client = await open_event_client(platform, EVENT_WITH_SLOTS)
+        browser = await sign_in()
         body = {"event": event_client.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         row = {"title": "Visit", "time": "19:00", "until": "23:30", "minutes": "30", "capacity": "4"}
@@ -90,7 +95,9 @@ async def test_slots_follow_on_all_dates_of_a_series():
             await settle()
             for date in (await platform.organizer.get(f"/v1/series/{series}/dates")).json()["items"]:
                 starts = await EventClient(platform, date["event"]).slot_starts()
-                assert (starts["visit/2"][11:], len(starts), date["by_hand"]) == ("20:30", count, False)
+                assert starts["visit/2"][11:] == "20:30"
+                assert len(starts) == count
+                assert date["by_hand"] is False
 
 
 @pytest.mark.parametrize(("choice", "refund_minor"), [("unused", 2000), ("1", 4000)])
@@ -118,7 +125,8 @@ async def test_event_that_ended_long_ago_cannot_be_moved_or_cancelled():
         await event_client.buy()
         wall_clock.move_to("2031-10-19T10:00")
         await settle()
-        browser, times = await sign_in(), {"begins": "2031-11-01T19:00", "ends": "2031-11-01T22:00"}
+        browser = await sign_in()
+        times = {"begins": "2031-11-01T19:00", "ends": "2031-11-01T22:00"}
         assert "Reschedule" not in await browser.open(event_client.console)
         for path, fields in ("", {"action": "cancel"}), ("/settings/time", times):
             page = await submit_without_confirming(browser, event_client.console + path, **fields)
@@ -138,7 +146,8 @@ async def test_event_that_ended_long_ago_cannot_be_moved_or_cancelled():
 async def test_shifts_are_created_at_the_times_that_the_dialog_shows(times, day, first, last, count):
     """The night when clocks go back has an extra shift, and the event is extended to cover the last shift."""
     async with running_console() as (platform, _, sign_in):
-        event_client, browser = await open_event_client(platform, EVENING | times), await sign_in()
+        event_client = await open_event_client(platform, EVENING | times)
+        browser = await sign_in()
         fields = {"kind": "extra", "titles": "Bar", "capacity": "3", "minutes": "60"}
         fields |= {"day": day, "time": first[11:], "until": last[11:]}
         preview = await submit_without_confirming(
@@ -147,14 +156,17 @@ async def test_shifts_are_created_at_the_times_that_the_dialog_shows(times, day,
         assert f"{last[11:]} · {count} " in preview and not await event_client.slot_starts()
         await browser.send(fields)
         slots = (await event_client.call("GET", "/slots"))["items"]
-        assert (slots[0]["start_time"][:16], slots[-1]["end_time"][:16], len(slots)) == (first, last, count)
+        assert slots[0]["start_time"][:16] == first
+        assert slots[-1]["end_time"][:16] == last
+        assert len(slots) == count
         assert (await event_client.call("GET"))["ends_at"] >= last
         assert f"{last[11:]} · {count} " in await browser.open(f"{event_client.console}/slots/rows/bar/edit")
 
 
 async def test_moving_slots_needs_confirmation_but_adding_earlier_ones_does_not():
     async with running_console() as (platform, _, sign_in):
-        event_client, browser = await open_event_client(platform, EVENT_WITH_SLOTS), await sign_in()
+        event_client = await open_event_client(platform, EVENT_WITH_SLOTS)
+        browser = await sign_in()
         await event_client.order(seats=[{"category": "std", "slot": "visit/2"}])
         for time, until, booked in ("18:00", "22:00", "19:30"), ("17:00", "21:00", "18:30"):
             await browser.open(f"{event_client.console}/slots/rows/visit/edit")

@@ -64,7 +64,8 @@ async def read_event(platform, event):
 async def legacy_form_fields(platform, event):
     """Return the initial fields of the single settings form of release 0.7."""
     stored_event = await read_event(platform, event)
-    fields, version = fields_of(stored_event), str(stored_event["version"])
+    fields = fields_of(stored_event)
+    version = str(stored_event["version"])
     return fields | {"version": version, "seen": field_hashes(fields, version)}
 
 
@@ -122,10 +123,8 @@ async def test_legacy_form_saves_all_its_settings_at_once():
         assert ada.page.url.query == b"done=saved"
         saved = await read_event(platform, event)
         assert saved["title"]["values"] == {"de": "Großes Fest", "en": "Party"}
-        assert (saved["categories"], saved["access_codes"]) == (
-            current["categories"],
-            current["access_codes"],
-        )
+        assert saved["categories"] == current["categories"]
+        assert saved["access_codes"] == current["access_codes"]
         first, second = saved["form"]["questions"]
         assert list(first["choices"]) == ["s", "l", "huge"]
         assert first["choices"]["l"]["values"]["de"] == "Groß"
@@ -171,7 +170,8 @@ async def test_buyers_and_organizer_are_warned_when_only_payment_method_has_ende
     """The event starts in ten days, so a bank transfer cutoff of 20 days before the start has passed."""
     async with running_console() as (platform, _, sign_in):
         day = datetime.fromtimestamp(platform.clock.now_ms() / 1000, UTC).date() + timedelta(days=10)
-        times, ada = {"starts_at": f"{day}T10:00", "ends_at": f"{day}T18:00"}, await sign_in()
+        times = {"starts_at": f"{day}T10:00", "ends_at": f"{day}T18:00"}
+        ada = await sign_in()
         for days, at_door, ended in ((20, False, True), (5, False, False), (20, True, False)):
             payment = {
                 "transfer": FULL_EVENT["payment"]["transfer"] | {"ends_days": days},
@@ -187,7 +187,8 @@ async def test_questions_are_added_moved_and_removed():
     """Removing a question needs a confirmation, because people may have answered it."""
     questions = [{"key": key, "label": key.title()} for key in ("one", "two", "three")]
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(form={"questions": questions}), await sign_in()
+        event = await platform.open_event(form={"questions": questions})
+        ada = await sign_in()
         await ada.open(f"/console/events/{event}/settings/questions")
         for row, action in (
             ("three", "up"),
@@ -209,11 +210,9 @@ async def test_questions_are_added_moved_and_removed():
 async def test_settings_page_shows_summaries_instead_of_inputs():
     """Payment settings appear only for paid events. Viewers get no edit links."""
     async with running_console() as (platform, _, sign_in):
-        paid, ada, viewer = (
-            await platform.open_event(**FULL_EVENT),
-            await sign_in(),
-            await sign_in(Role.VIEWER),
-        )
+        paid = await platform.open_event(**FULL_EVENT)
+        ada = await sign_in()
+        viewer = await sign_in(Role.VIEWER)
         page = await ada.open(f"/console/events/{paid}/settings")
         for sentence in ("Up to 7 people can wait", "Bank transfer within 14 days", "Sent 1 day before"):
             assert sentence in page
@@ -231,7 +230,8 @@ async def test_settings_page_shows_summaries_instead_of_inputs():
 async def test_refund_steps_appear_one_by_one():
     """Adding a step previews the text for buyers without saving."""
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(**FULL_EVENT), await sign_in()
+        event = await platform.open_event(**FULL_EVENT)
+        ada = await sign_in()
         assert "back.1." not in await ada.open(f"/console/events/{event}/settings/refunds")
         page = await save_dialog(
             ada, event, "refunds", {"terms": "", "back.0.percent": "100", "back.0.hours": "336", "more": "1"}
@@ -357,7 +357,8 @@ async def test_answer_is_kept_when_its_choice_is_renamed_or_removed():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form=form)
         order = (await platform.register(event, order_body("Ada", answers={"diet": "a"}))).json()
-        ada, own_page = await sign_in(), f"/r/{order['link']}/change"
+        ada = await sign_in()
+        own_page = f"/r/{order['link']}/change"
         for text, choices in (("Vegetarian", ["a", "b"]), ("", ["b"])):
             await save_dialog(ada, event, "question?row=diet", {"q0.choice.a": text})
             assert list((await read_event(platform, event))["form"]["questions"][0]["choices"]) == choices
@@ -401,7 +402,8 @@ async def test_only_new_time_venue_or_closing_the_sale_needs_confirmation():
 
 async def test_event_languages_limit_its_pages_and_messages():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        member = await sign_in()
         assert 'hreflang="fr"' in (await platform.public.get(f"/e/{event}")).text
         await save_dialog(member, event, "languages", {"language.fr": ""})
         assert (await read_event(platform, event))["languages"] == ["en", "de"]

@@ -49,7 +49,8 @@ async def translate(member, event, translations, concurrent_change=None):
 async def test_translations_reach_visitors_and_can_be_removed():
     """Translating the venue does not relocate the event, so it triggers no mail and no refund offer."""
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(**DINNER_EVENT), await sign_in()
+        event = await platform.open_event(**DINNER_EVENT)
+        member = await sign_in()
         assert (await platform.register(event, order_body())).is_success
         notices = await notices_of(platform)
         for is_translated in True, False:

@@ -42,7 +42,8 @@ async def test_a_ticket_for_a_cancelled_day_shows_no_other_day():
     lists = [{"key": key, "title": "Gate", "categories": ["std"]} for key in ("day-1", "day-3")]
     festival = FESTIVAL | {"categories": [{"key": "std"}, {"key": "second"}], "check_in_lists": lists}
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await platform.open_event(**festival)
+        ada = await sign_in()
+        event = await platform.open_event(**festival)
         path = await order_day_ticket(platform, event, {})
         assert (await page_text(platform, path)).count("Sunday 5 October") == 1
         await ada.send(form_of(await ada.open(f"/console/events/{event}/days/day-2/cancel")))
@@ -57,7 +58,8 @@ async def test_a_ticket_for_a_cancelled_day_shows_no_other_day():
 
 async def test_transfer_offer_shows_the_day_and_slots_of_its_ticket():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await platform.open_event(**FESTIVAL)
+        ada = await sign_in()
+        event = await platform.open_event(**FESTIVAL)
         workshop = {"titles": "Knots, Tent", "day": "day-2", "until": "20:00", "capacity": "5"}
         await ada.send(form_of(await ada.open(f"/console/events/{event}/slots/new")) | workshop)
         # Find the checkout field that chooses a time slot for the first ticket.
@@ -73,7 +75,8 @@ async def test_transfer_offer_shows_the_day_and_slots_of_its_ticket():
 
 async def test_check_in_on_the_wrong_day_names_the_valid_day():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await platform.open_event(**FESTIVAL)
+        ada = await sign_in()
+        event = await platform.open_event(**FESTIVAL)
         order = (await platform.register(event, order_body("Bo", category="second"))).json()["registration"]
         form = form_of(await ada.open(f"/console/events/{event}/door?show=ticket"))
         page = await ada.send(form | {"ticket": order["seats"][0]["ticket"], "list": "day-1"})
@@ -82,7 +85,8 @@ async def test_check_in_on_the_wrong_day_names_the_valid_day():
 
 async def test_overview_lists_workshops_grouped_by_price():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await platform.open_event(**FESTIVAL)
+        ada = await sign_in()
+        event = await platform.open_event(**FESTIVAL)
         for titles, price in ("Knots\nRadar", "20"), ("Sails", "30"):
             workshop = {"titles": titles, "price": price, "day": "day-2", "until": "20:00", "capacity": "5"}
             await ada.send(form_of(await ada.open(f"/console/events/{event}/slots/new")) | workshop)

@@ -13,7 +13,8 @@ from tests.support.tasks.organization import member
 async def test_a_discount_is_set_up_shown_charged_and_removed():
     """An order keeps its discount terms after the organizer removes the discount."""
     async with restorable_shop() as shop:
-        owner, public = await member(shop), shop.platform.public
+        owner = await member(shop)
+        public = shop.platform.public
         dialog = f"/console/events/{shop.event}/tickets?edit=discounts"
         await owner.open(dialog)
         # `d0` is the first discount in the form.

@@ -163,7 +163,8 @@ async def test_seat_assigned_by_staff_appears_in_lists_and_exports(monkeypatch):
     # Do not cache which seats are taken.
     monkeypatch.setattr(limits, "SPOTS_FRESH_S", 0)
     async with running_theatre() as theatre:
-        platform, guest = theatre.platform, {"name": "Bo", "email": "bo@example.org"}
+        platform = theatre.platform
+        guest = {"name": "Bo", "email": "bo@example.org"}
         assert "Row B, seat 2" in await theatre.submit("add", guest | {"spot": "/B/2"})
         assert 'id="spot-error"' in await theatre.submit("add", guest | {"spot": "/B/2"})
         listed = await platform.organizer.get(f"/v1/events/{theatre.id}/registrations")
@@ -210,10 +211,8 @@ async def test_area_titles_keep_their_spelling_and_wheelchair_spaces_adjoin_an_a
 async def test_staff_can_find_and_move_the_guests_of_a_row_and_then_remove_it():
     async with running_theatre() as theatre:
         await theatre.submit("seating/rows", ROWS_FORM | {"section": "Gallery"})
-        platform, guest = (
-            theatre.platform,
-            order_body("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]},
-        )
+        platform = theatre.platform
+        guest = order_body("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]}
         order = f"people/{(await platform.register(theatre.id, guest)).json()['registration']['id']}"
         for text, count in (("b/", 1), ("B/2", 1), ("B/3", 0), ("2/", 0), ("Gallery/B/", 0)):
             response = await platform.organizer.get(f"/v1/events/{theatre.id}/registrations?q={text}")

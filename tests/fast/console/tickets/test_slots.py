@@ -54,7 +54,8 @@ async def swap_slot(platform, order_response, query, fields):
 async def test_appointments_can_be_booked_swapped_moved_and_cancelled():
     """The scenario is a parents' evening with two teachers, whose slots must not overlap in an order."""
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await platform.open_event(**EVENING)
+        ada = await sign_in()
+        event = await platform.open_event(**EVENING)
         base = f"/console/events/{event}/slots"
         page = await submit(ada, f"{base}/new", APPOINTMENTS_FORM)
         assert "Room 12" in page and "0 of 18" in page
@@ -90,7 +91,8 @@ async def test_appointments_can_be_booked_swapped_moved_and_cancelled():
 async def test_people_booked_with_a_cancelled_host_can_still_be_messaged():
     """If only some of a host's slots are cancelled, the host's list has only the remaining bookings."""
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await platform.open_event(**EVENING)
+        ada = await sign_in()
+        event = await platform.open_event(**EVENING)
         base = f"/console/events/{event}"
         await submit(ada, f"{base}/slots/new", APPOINTMENTS_FORM)
         for name, row, number in ("Bo", "art", 1), ("Cy", "maths", 1), ("Di", "maths", 2):
@@ -121,7 +123,8 @@ async def test_a_typed_ticket_code_is_compared_with_its_entry_time(time, heading
         page = await platform.public.get(f"/r/{order_response['link']}")
         code = re.findall(r"\bT1[A-Z0-9]{23}\b", page.text)[0]
         wall_clock.freeze(f"2031-10-04T{time}")
-        ada, path = await sign_in(), f"/console/events/{event}/door"
+        ada = await sign_in()
+        path = f"/console/events/{event}/door"
         result = await submit(ada, f"{path}?show=ticket", {"ticket": code})
         assert f"<h2>{heading}" in result
         assert "Entry (19:30 to 20:00)" in result
@@ -129,7 +132,8 @@ async def test_a_typed_ticket_code_is_compared_with_its_entry_time(time, heading
 
 async def test_added_ticket_type_also_requires_an_appointment():
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await platform.open_event(**EXAM)
+        ada = await sign_in()
+        event = await platform.open_event(**EXAM)
         await submit(ada, f"/console/events/{event}/tickets?add=t", {"t1.title": "Reduced", "t1.price": "60"})
         assert "Please choose a time" in (await place_order(platform, event, "n.reduced=1", "Bo", {})).text
 
@@ -167,7 +171,8 @@ async def test_day_tickets_share_the_seats_of_each_day():
     async with running_console() as (platform, _, sign_in):
         days = [{"starts_at": f"2031-10-0{day}T19:00", "ends_at": f"2031-10-0{day}T22:00"} for day in (4, 5)]
         body = EVENING | {"slug": "fest", "title": "Fest", "ends_at": "2031-10-05T22:00", "days": days}
-        ada, event = await sign_in(), (await platform.organizer.post("/v1/events", json=body)).json()["id"]
+        ada = await sign_in()
+        event = (await platform.organizer.post("/v1/events", json=body)).json()["id"]
         path = f"/console/events/{event}/tickets"
         await ada.open(f"{path}?add=t")
         await ada.send({"do": "days"})
@@ -187,9 +192,9 @@ async def test_entry_times_are_sold_on_all_occurrences_of_a_series():
     """Rebooking and multi-date booking ask for a time, and sales continue after the day has begun."""
     async with running_console() as (platform, _, sign_in):
         first = await platform.open_event(**EVENING)
-        ada, series = (
-            await sign_in(),
-            await create_weekly_series(platform, event=first, rule="FREQ=DAILY;COUNT=3", changeable_until=1),
+        ada = await sign_in()
+        series = await create_weekly_series(
+            platform, event=first, rule="FREQ=DAILY;COUNT=3", changeable_until=1
         )
         entry = {"kind": "entry", "titles": "Entry", "minutes": "20", "capacity": "30"}
         await submit(ada, f"/console/events/{series}/slots/new", entry)
@@ -222,7 +227,8 @@ async def test_entry_times_are_sold_on_all_occurrences_of_a_series():
 async def test_an_organizer_books_and_moves_slots_for_a_caller():
     """Other changes of the tickets and the programme keep the slots."""
     async with running_console() as (platform, _, sign_in):
-        ada, event = await sign_in(), await platform.open_event(**MUSEUM)
+        ada = await sign_in()
+        event = await platform.open_event(**MUSEUM)
         base = f"/console/events/{event}"
         await submit(ada, f"{base}/tickets?add=t", {"t1.title": "Child"})
         await submit(ada, f"{base}/settings/item", {"r3.time": "19:05", "r3.title": "Welcome"})

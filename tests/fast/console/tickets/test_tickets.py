@@ -98,7 +98,8 @@ def text_fields(page: str) -> dict[str, str]:
 async def test_saving_an_unchanged_page_changes_nothing():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**CONFERENCE)
-        before, ada = await get_event(platform, event), await sign_in()
+        before = await get_event(platform, event)
+        ada = await sign_in()
         await submit_form(platform, ada, event)
         assert ada.page.url.query == b"done=saved", ada.page.text
         after = await get_event(platform, event)
@@ -121,7 +122,8 @@ async def create_draft(platform: Any, **changes: Any) -> str:
 
 async def test_form_creates_early_bird_price_speaker_codes_and_alternative_workshops():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await create_draft(platform), await sign_in()
+        event = await create_draft(platform)
+        ada = await sign_in()
         await submit_form(
             platform, ada, event, p0__seats="400", t0__title="Regular", t0__price="199", t0__tax="19",
             t0__s0__until="2027-03-01", t0__s0__sold="100", t0__s0__price="149", t0__s0__title="Early bird",
@@ -134,18 +136,16 @@ async def test_form_creates_early_bird_price_speaker_codes_and_alternative_works
         early, regular, speaker, rust, go = saved["categories"]
         assert [early["title"]["values"], early["price"]["amount_minor"]] == [{"en": "Early bird"}, 14900]
         assert (early["closes_at"], early["tax_percent"]) == ("2027-03-01T23:00:00.000Z", 19)
-        assert (regular["key"], regular["after"], regular["price"]["amount_minor"]) == (
-            "seat",
-            early["key"],
-            19900,
-        )
-        assert (speaker["hidden"], speaker["needs_code"], speaker["price"]["amount_minor"]) == (True, True, 0)
-        assert (rust["group"], go["group"], rust["addon_to"], rust["pools"]) == (
-            "morning",
-            "morning",
-            [],
-            [rust["key"]],
-        )
+        assert regular["key"] == "seat"
+        assert regular["after"] == early["key"]
+        assert regular["price"]["amount_minor"] == 19900
+        assert speaker["hidden"] is True
+        assert speaker["needs_code"] is True
+        assert speaker["price"]["amount_minor"] == 0
+        assert rust["group"] == "morning"
+        assert go["group"] == "morning"
+        assert rust["addon_to"] == []
+        assert rust["pools"] == [rust["key"]]
         pools = {pool["key"]: pool["capacity"] for pool in saved["pools"]}
         assert [pools[key] for key in early["pools"]] == [400, 100]
         assert saved["payment"]["at_door"]
@@ -160,12 +160,14 @@ async def test_the_first_price_of_an_open_event_leads_to_payment_and_vat(place, 
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success
-        event, ada = await create_draft(platform, **place, payment=payment), await sign_in()
+        event = await create_draft(platform, **place, payment=payment)
+        ada = await sign_in()
         await platform.organizer.post(f"/v1/events/{event}/open")
         base = f"/console/events/{event}"
         await submit_form(platform, ada, event, t0__price="20")
         assert ada.page.url.path == f"{base}/settings/methods"
-        methods, is_online = (await get_event(platform, event))["payment"], "join_url" in place
+        methods = (await get_event(platform, event))["payment"]
+        is_online = "join_url" in place
         assert (methods["at_door"], methods["online"] is not None) == (not is_online, is_online)
         await ada.send(form_of(ada.page.text))
         assert ada.page.url.path == f"{base}/vat"
@@ -203,7 +205,8 @@ INVALID_INPUTS = (
 
 async def test_invalid_input_is_marked_at_its_field_and_other_input_is_kept():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
+        event = await platform.open_event(**CONFERENCE)
+        ada = await sign_in()
         for name, text, error in INVALID_INPUTS:
             page = await submit_form(
                 platform, ada, event, t0__summary="Two days", **{name.replace(".", "__"): text}
@@ -222,7 +225,8 @@ async def test_invalid_input_is_marked_at_its_field_and_other_input_is_kept():
 
 async def test_amounts_and_percentages_are_parsed_in_the_users_locale():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await create_draft(platform), await sign_in()
+        event = await create_draft(platform)
+        ada = await sign_in()
         path = f"/console/events/{event}/tickets?lang=de"
         await ada.open(f"{path}&edit=t-seat")
         fields = {
@@ -241,7 +245,8 @@ async def test_amounts_and_percentages_are_parsed_in_the_users_locale():
 
 async def test_revealing_optional_fields_keeps_input_and_saves_nothing():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await create_draft(platform), await sign_in()
+        event = await create_draft(platform)
+        ada = await sign_in()
         path = f"/console/events/{event}/tickets"
         assert not text_fields(await ada.open(path))
         page = await ada.open(f"{path}?add=t")
@@ -267,7 +272,8 @@ async def test_revealing_optional_fields_keeps_input_and_saves_nothing():
 @pytest.mark.parametrize(("letter", "field"), [("t", "t1.title"), ("c", "c0.code"), ("b", "b0.count")])
 async def test_empty_new_row_marks_its_required_field(letter, field):
     async with running_console() as (platform, _, sign_in):
-        event, ada = await create_draft(platform), await sign_in()
+        event = await create_draft(platform)
+        ada = await sign_in()
         page = await ada.send(text_fields(await ada.open(f"/console/events/{event}/tickets?add={letter}")))
         assert re.findall(r'<input id="([\w.]+)"[^>]*aria-invalid', page) == [field]
 
@@ -275,7 +281,8 @@ async def test_empty_new_row_marks_its_required_field(letter, field):
 async def test_the_menu_of_a_row_moves_and_deletes_it():
     """Deleting needs confirmation, and is refused for a ticket type that a code depends on."""
     async with running_console() as (platform, _, sign_in):
-        event, ada = await create_draft(platform, **CONFERENCE), await sign_in()
+        event = await create_draft(platform, **CONFERENCE)
+        ada = await sign_in()
 
         async def press(action: str, row: str) -> str:
             await ada.open(f"/console/events/{event}/tickets")
@@ -296,7 +303,8 @@ async def test_the_menu_of_a_row_moves_and_deletes_it():
 
 async def test_a_code_is_shown_with_a_link_that_applies_it():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
+        event = await platform.open_event(**CONFERENCE)
+        ada = await sign_in()
         path = f"/console/events/{event}/tickets"
         await ada.open(f"{path}?add=c")
         await ada.send({"c1.code": "Talk & Tea", "c1.for.speaker": "1"})
@@ -314,14 +322,16 @@ async def test_a_code_is_shown_with_a_link_that_applies_it():
 async def test_an_old_code_is_shown_by_its_label():
     """Version 10 of the business rules does not store the text of a code."""
     async with running_console(rules_version=10) as (platform, _, sign_in):
-        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
+        event = await platform.open_event(**CONFERENCE)
+        ada = await sign_in()
         page = await ada.open(f"/console/events/{event}/tickets")
         assert ">Friends<" in page and "?code=" not in page
 
 
 async def test_code_added_to_a_series_applies_to_its_occurrences():
     async with running_console() as (platform, _, sign_in):
-        series, ada = await create_weekly_series(platform), await sign_in()
+        series = await create_weekly_series(platform)
+        ada = await sign_in()
         assert 'name="c0.code"' in await ada.open(f"/console/events/{series}/tickets?add=c")
         await ada.send({"c0.code": "FRIENDS", "c0.kind": "free"})
         await wait_for_series(platform, series)
@@ -335,7 +345,8 @@ async def test_code_added_to_a_series_applies_to_its_occurrences():
 
 async def test_event_vat_rate_applies_to_all_ticket_types_without_their_own_rate():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await create_draft(platform, **CONFERENCE), await sign_in()
+        event = await create_draft(platform, **CONFERENCE)
+        ada = await sign_in()
 
         async def rates() -> list[float]:
             return [
@@ -361,7 +372,9 @@ async def test_event_vat_rate_applies_to_all_ticket_types_without_their_own_rate
 
 async def test_concurrent_edits_are_merged_unless_they_conflict():
     async with running_console() as (platform, _, sign_in):
-        event, ada, bo = await platform.open_event(**CONFERENCE), await sign_in(), await sign_in()
+        event = await platform.open_event(**CONFERENCE)
+        ada = await sign_in()
+        bo = await sign_in()
         path = f"/console/events/{event}/tickets"
         await ada.open(f"{path}?edit=t-regular")
         await bo.open(f"{path}?edit=t-speaker")
@@ -372,10 +385,8 @@ async def test_concurrent_edits_are_merged_unless_they_conflict():
             ticket_type["key"]: ticket_type
             for ticket_type in (await get_event(platform, event))["categories"]
         }
-        assert (saved["regular"]["price"]["amount_minor"], saved["speaker"]["title"]["values"]["en"]) == (
-            21000,
-            "Speakers",
-        )
+        assert saved["regular"]["price"]["amount_minor"] == 21000
+        assert saved["speaker"]["title"]["values"]["en"] == "Speakers"
         await ada.open(f"{path}?edit=t-regular")
         await bo.open(f"{path}?edit=t-regular")
         await ada.send({"t0.price": "220"}, path)
@@ -387,7 +398,8 @@ async def test_concurrent_edits_are_merged_unless_they_conflict():
 
 async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
+        event = await platform.open_event(**CONFERENCE)
+        ada = await sign_in()
         await platform.register(event, order_body(category="regular"))
         page = await submit_form(platform, ada, event, t0__gone="1")
         assert "has been sold once" in page
@@ -409,15 +421,14 @@ async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
         assert "is still needed by “speakers”" in page
         await submit_form(platform, ada, draft, t1__gone="1", b0__gone="1")
         saved = await get_event(platform, draft)
-        assert ([ticket_type["key"] for ticket_type in saved["categories"]], saved["code_batches"]) == (
-            ["early", "regular", "rust"],
-            [],
-        )
+        assert [ticket_type["key"] for ticket_type in saved["categories"]] == ["early", "regular", "rust"]
+        assert saved["code_batches"] == []
 
 
 async def test_one_ticket_type_of_a_code_locked_event_can_be_made_public():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(access_codes=[{"code": "members"}]), await sign_in()
+        event = await platform.open_event(access_codes=[{"code": "members"}])
+        ada = await sign_in()
         assert (await platform.register(event, order_body())).json()["refusal"] == "access_code_required"
         await submit_form(platform, ada, event, t0__who="")
         assert (await platform.register(event, order_body())).status_code == 201
@@ -431,7 +442,8 @@ async def test_one_ticket_type_of_a_code_locked_event_can_be_made_public():
 
 async def test_new_price_step_inherits_pools_check_in_lists_and_add_ons():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
+        event = await platform.open_event(**CONFERENCE)
+        ada = await sign_in()
         await submit_form(platform, ada, event, t0__s1__until="2031-04-01", t0__s1__price="179")
         saved = await get_event(platform, event)
         (step,) = (
@@ -439,11 +451,9 @@ async def test_new_price_step_inherits_pools_check_in_lists_and_add_ons():
             for ticket_type in saved["categories"]
             if ticket_type["price"]["amount_minor"] == 17900
         )
-        assert (step["after"], step["pools"], step["title"]["values"]) == (
-            "early",
-            ["hall"],
-            {"en": "Regular"},
-        )
+        assert step["after"] == "early"
+        assert step["pools"] == ["hall"]
+        assert step["title"]["values"] == {"en": "Regular"}
         assert step["key"] in saved["check_in_lists"][0]["categories"]
         assert step["key"] in next(
             ticket_type["addon_to"] for ticket_type in saved["categories"] if ticket_type["key"] == "rust"
@@ -452,7 +462,8 @@ async def test_new_price_step_inherits_pools_check_in_lists_and_add_ons():
 
 async def test_batch_codes_are_available_as_a_printable_page_and_as_csv():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
+        event = await platform.open_event(**CONFERENCE)
+        ada = await sign_in()
         batch = (await platform.organizer.get(f"/v1/events/{event}/code-batches/speakers")).json()
         first = batch["codes"][0]["code"]
         await platform.register(event, order_body(category="speaker", access_code=first))
@@ -469,7 +480,8 @@ async def test_batch_codes_are_available_as_a_printable_page_and_as_csv():
 
 async def test_page_is_read_only_for_viewers():
     async with running_console() as (platform, _, sign_in):
-        event, viewer = await platform.open_event(**CONFERENCE), await sign_in(Role.VIEWER)
+        event = await platform.open_event(**CONFERENCE)
+        viewer = await sign_in(Role.VIEWER)
         page = await viewer.open(f"/console/events/{event}/tickets?edit=t-regular")
         assert '<fieldset class="stack" disabled>' in page
         assert not re.search(r'<button(?![^>]*type="button")', page.partition("<main")[2])
@@ -477,7 +489,8 @@ async def test_page_is_read_only_for_viewers():
 
 async def test_limit_covers_all_price_steps_and_deleting_all_ticket_types_is_refused():
     async with running_console() as (platform, _, sign_in):
-        event, ada = await create_draft(platform, **CONFERENCE), await sign_in()
+        event = await create_draft(platform, **CONFERENCE)
+        ada = await sign_in()
         await submit_form(platform, ada, event, t0__seats="180")
         early, regular = (await get_event(platform, event))["categories"][:2]
         assert set(regular["pools"]) < set(early["pools"])
@@ -508,7 +521,8 @@ async def test_unlimited_ticket_type_grows_with_the_event_capacity(row):
 async def test_waitlisted_people_do_not_count_as_sold():
     """The default event has three seats, so two of the five people are waitlisted."""
     async with running_console() as (platform, _, sign_in):
-        event, ada = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        ada = await sign_in()
         for name in ("Ann", "Bo", "Cy", "Di", "Ed"):
             await platform.register(event, order_body(name))
         page = await submit_form(platform, ada, event, p0__seats="2")
@@ -520,7 +534,8 @@ async def test_waitlisted_people_do_not_count_as_sold():
 async def test_part_of_a_price_can_have_its_own_tax_rate():
     """The part, here the food at a dinner, is scaled down for a cheaper price step."""
     async with running_console() as (platform, _, sign_in):
-        event, ada = await create_draft(platform), await sign_in()
+        event = await create_draft(platform)
+        ada = await sign_in()
         dinner = {
             "t0__title": "Dinner",
             "t0__price": "45",
@@ -555,10 +570,8 @@ async def test_part_of_a_price_can_have_its_own_tax_rate():
 
 async def test_access_codes_are_hidden_from_viewers():
     async with running_console() as (platform, _, sign_in):
-        event, viewer = (
-            await platform.open_event(access_codes=[{"code": "SESAME"}]),
-            await sign_in(Role.VIEWER),
-        )
+        event = await platform.open_event(access_codes=[{"code": "SESAME"}])
+        viewer = await sign_in(Role.VIEWER)
         (code,) = (await platform.organizer.get(f"/v1/events/{event}")).json()["access_codes"]
         for query in ("", f"?edit=c-{code['id']}"):
             path = f"/console/events/{event}/tickets{query}"

@@ -41,7 +41,8 @@ async def submit(member, event, page, fields):
 )
 async def test_the_console_refuses_a_pair_and_names_the_alternative(body, page, fields):
     async with running_console() as (platform, _, sign_in):
-        member, event = await sign_in(), await platform.open_event(**body)
+        member = await sign_in()
+        event = await platform.open_event(**body)
         before = (await platform.organizer.get(f"/v1/events/{event}")).json()
         assert "warnings" not in before
         assert "a series with one date for each" in await submit(member, event, page, fields)
@@ -52,7 +53,8 @@ async def test_the_console_refuses_a_pair_and_names_the_alternative(body, page, 
 async def test_the_api_accepts_a_pair_with_a_warning_and_the_console_can_still_edit_it(body):
     """Only the organizer sees the warning."""
     async with running_console() as (platform, _, sign_in):
-        member, event = await sign_in(), await platform.open_event(**body)
+        member = await sign_in()
+        event = await platform.open_event(**body)
         path = f"/v1/events/{event}"
         (warning,) = (await platform.organizer.patch(path, json=HALL)).json()["warnings"]
         assert "use a series" in warning["remedy"]

@@ -36,7 +36,9 @@ class RandomWalk:
     """Random payments, changes and refunds at two occurrences. `cash` is the organizer's net income."""
 
     def __init__(self, seed, rules):
-        self.random, self.partition, self.journal = Random(seed), partition_with_rules(rules), JournalSums()
+        self.random = Random(seed)
+        self.partition = partition_with_rules(rules)
+        self.journal = JournalSums()
         terms = PaymentTerms(at_door=True, transfer=TRANSFER, online=OnlinePayment())
         steps = self.random.choice([REFUND_STEPS, ()])
         self.events = [
@@ -47,7 +49,9 @@ class RandomWalk:
         ]
         # Start 33 days before the event, shortly before the full refund period ends at 30 days.
         self.partition.now_ms = self.partition.event(self.events[0]).spec.starts_ms() - 33 * 86_400_000
-        self.registration_ids, self.cash, self.payers = [], 0, {}
+        self.registration_ids = []
+        self.cash = 0
+        self.payers = {}
         self.legacy_payments = set()  # rules version 10 did not record a transferred ticket's payer
 
     @property
@@ -94,7 +98,8 @@ class RandomWalk:
         )
 
     def pay(self, registration):
-        due_minor, source = self.sums(registration).due_minor, self.random.choice(list(MoneySource))
+        due_minor = self.sums(registration).due_minor
+        source = self.random.choice(list(MoneySource))
         amount_minor = self.random.choice([due_minor, due_minor, due_minor // 3, 1_500]) or 700
         # `asked` counts the commands so far, and serves as a unique number.
         reference = payment_id(str(self.partition.envelope_count)) if source is MoneySource.PROVIDER else ""
@@ -105,11 +110,10 @@ class RandomWalk:
             self.cash += amount_minor
 
     def change(self, registration):
-        random, registration_id = self.random, registration.id
-        ticket_number, person = (
-            random.choice(registration.seats).number,
-            f"person-{self.partition.envelope_count}",
-        )
+        random = self.random
+        registration_id = registration.id
+        ticket_number = random.choice(registration.seats).number
+        person = f"person-{self.partition.envelope_count}"
         transfer = commands.Transfer(
             registration_id, person, dummy_payload("cmd_1"), random.choice([ticket_number, None])
         )
@@ -161,7 +165,8 @@ class RandomWalk:
         lines = [line for line in self.sums(registration).payments if line.automatic_minor]
         if not lines:
             return
-        payment, amount_minor = lines[0].payment.id, lines[0].automatic_minor
+        payment = lines[0].payment.id
+        amount_minor = lines[0].automatic_minor
         common_args = registration.id, registration.person, f"refund-{self.partition.envelope_count}"
         money = amount_minor, MoneySource.PROVIDER, payment
         assert self.send(registration, commands.BeginRefund(*common_args, *money, (payment,))), (
@@ -183,10 +188,8 @@ class RandomWalk:
         addons = [item for item in old.active_tickets() if item.addon]
         if not tickets or old.status not in ("held", "confirmed"):
             return
-        before, position_by_number = (
-            self.totals(),
-            {ticket.number: position for position, ticket in enumerate(tickets)},
-        )
+        before = self.totals()
+        position_by_number = {ticket.number: position for position, ticket in enumerate(tickets)}
         type_keys = tuple(ticket.category for ticket in tickets)
         chosen_addons = tuple(
             commands.ChosenAddOn(position_by_number[item.addon.ticket], item.category) for item in addons
@@ -251,7 +254,8 @@ def test_money_is_neither_lost_nor_counted_twice(seed, pinned_steps):
 @pytest.mark.parametrize("seed", range(6))
 def test_payment_marked_as_test_is_removed_from_all_journal_accounts(seed):
     """Online payments are marked at random times, before or after transfers, rebookings and refunds."""
-    walk, marked = RandomWalk(seed, NEWEST_RULES), set()
+    walk = RandomWalk(seed, NEWEST_RULES)
+    marked = set()
     for _ in range(150):
         walk.step()
         accounts = walk.journal.accounts

@@ -72,7 +72,8 @@ def run_steps(tickets, steps, job_after):
     The order is paid in full before each step, unless a day was just cancelled. Pending refund jobs run after
     the steps whose indexes are in `job_after`, and after the last step.
     """
-    partition, pending_refund_days = partition_with_rules(), []
+    partition = partition_with_rules()
+    pending_refund_days = []
     event = partition.create(SPEC)
     order = partition.registration(partition.registered(event, *tickets))
     for number, step in enumerate(steps):
@@ -138,10 +139,8 @@ def test_command_before_the_job_applies_pending_day_refunds_first():
     for day in "day-4", "day-2":
         partition.advance_time(1)
         partition.submit(CancelDay(day, refund=True), event)
-    cancelled, refused = (
-        partition.submit(Cancel(order), event),
-        partition.submit(Cancel(other, seat=99), event),
-    )
+    cancelled = partition.submit(Cancel(order), event)
+    refused = partition.submit(Cancel(other, seat=99), event)
     assert [fact.reason for fact in cancelled.facts] == [DAY_REFUND, DAY_REFUND, None]
     # `own_seq` identifies the fact of the command itself, as opposed to the pending refunds.
     cancellation_fact = cancelled.facts[cancelled.decision.own_seq - cancelled.decision.first_seq]

@@ -334,10 +334,8 @@ def test_retained_late_payment_is_invoiced_and_pays_for_a_reinstated_ticket(part
     other = partition.registered(event, "std")
     record_payment(partition, registration, 14_900)
     late = partition.registration(registration.id)
-    assert (late.status, statement_of(partition.event(event), late).undecided_minor) == (
-        RegistrationStatus.EXPIRED,
-        14_900,
-    )
+    assert late.status == RegistrationStatus.EXPIRED
+    assert statement_of(partition.event(event), late).undecided_minor == 14_900
     partition.submit(commands.ReturnMoney(registration.id, keep=True), event)
     assert documents(partition, registration)[2:] == [("HC27-0003", 14_900)]
     partition.submit(commands.ReleaseHold(other), event)
@@ -376,7 +374,8 @@ def test_each_order_of_a_registration_has_its_own_documents(partition: Partition
     registration = partition.registration(partition.registered(event, "std"))
     record_payment(partition, registration, 14_900)
     issue_invoice(partition, registration)
-    buyer_order, holder_payload = order_of(registration), dummy_payload("cmd_" + "9" * 32)
+    buyer_order = order_of(registration)
+    holder_payload = dummy_payload("cmd_" + "9" * 32)
     partition.submit(commands.Transfer(registration.id, "b" * 32, dummy_payload("cmd_" + "8" * 32)), event)
     holder_order = order_of(partition.registration(registration.id))
 
@@ -469,7 +468,8 @@ def test_corrections_stop_at_the_document_limit(
 @pytest.mark.parametrize("seed", range(25))
 def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int):
     random = Random(seed)
-    partition, generator = partition_with_rules(), None
+    partition = partition_with_rules()
+    generator = None
     events = [partition.create(any_spec(random, slug, NEWEST_RULES)) for slug in ("first", "second")]
     generator = CommandGenerator(partition, events)
     # Make ticket numbers cross 1000, which rules version 8 mishandled.
@@ -550,7 +550,9 @@ def test_invoice_requested_at_checkout_is_issued_with_the_registration(
     """Both are in the same fact, so that the confirmation mail can attach the invoice."""
     registration = register_with_invoice(partition, event, "std", method=method)
     [invoice] = registration.invoices or ()
-    assert (invoice.name, invoice.version, registration.version) == ("HC27-0001", 1, 1)
+    assert invoice.name == "HC27-0001"
+    assert invoice.version == 1
+    assert registration.version == 1
     assert (invoice.due is not UNSET) == (method is PaymentMethod.TRANSFER)
     assert registration.invoice_wish is UNSET
 

@@ -30,7 +30,8 @@ class Purchase:
     """Ada's unpaid registration for the first of two occurrences."""
 
     def __init__(self, *categories, invoice=False, method=PaymentMethod.TRANSFER):
-        self.partition, self.categories = partition_with_rules(), categories
+        self.partition = partition_with_rules()
+        self.categories = categories
         terms = {
             "categories": (
                 make_ticket_type("std", price_minor=4_000),
@@ -45,7 +46,8 @@ class Purchase:
             "ada", ENCRYPTED_PAYLOAD, categories, form_version=1, payment=method, invoice=invoice_request
         )
         registration = registration_after(self.partition.submit(command, self.event))
-        self.id, self.order = registration.id, order_of(registration)
+        self.id = registration.id
+        self.order = order_of(registration)
 
     def get(self, registration_id=None):
         return self.partition.registration(registration_id or self.id)

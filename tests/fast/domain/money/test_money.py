@@ -207,7 +207,9 @@ def test_accepting_an_underpayment_lowers_the_price_to_the_amount_paid(partition
 def test_unpaid_transferred_ticket_is_held_for_its_new_holder(partition: Partition, event: str):
     anna = with_workshop(partition, event)
     cleo = transfer_ticket(partition, anna, "cleo")
-    assert (cleo.status, cleo.person, cleo.total_minor()) == (HELD, "cleo", 35_000)
+    assert cleo.status == HELD
+    assert cleo.person == "cleo"
+    assert cleo.total_minor() == 35_000
     assert cleo.hold_deadline_ms == anna.hold_deadline_ms
     assert partition.registration(anna.id).status is RegistrationStatus.CANCELLED
     assert (
@@ -229,7 +231,9 @@ def test_buyers_payment_of_the_original_total_also_covers_a_transferred_ticket(
         after = partition.registration(registration.id)
         assert after.payment
         assert held_money(partition, after) == [(MoneySource.TRANSFER, minor, "bank 1")]
-        assert (after.status, after.total_minor(), after.payment.paid_minor) == (CONFIRMED, minor, minor)
+        assert after.status == CONFIRMED
+        assert after.total_minor() == minor
+        assert after.payment.paid_minor == minor
 
 
 def test_buyers_payment_reaches_a_ticket_that_was_transferred_twice(partition: Partition, event: str):

@@ -167,7 +167,8 @@ def test_each_payer_gets_the_promised_part_of_what_they_paid(partition, order):
     event = paid_conference(partition)
     registration = buy_addon(partition, buy_and_transfer(partition, event))
     set_days_before_event(partition, event, 8)
-    registration, owed = cancel_as_holder(partition, registration), [15_000, 2_000]
+    registration = cancel_as_holder(partition, registration)
+    owed = [15_000, 2_000]
     for index in order:
         assert automatic_refunds(partition, registration) == owed
         registration, owed[index] = (
@@ -291,7 +292,8 @@ def test_refund_owed_to_the_buyer_does_not_pay_for_the_new_holders_addon():
         )
     )
     both = [(partition.event(event), received)]
-    holder, buyer = holder_statement(both), order_statement(order_of(registration), both)
+    holder = holder_statement(both)
+    buyer = order_statement(order_of(registration), both)
     assert (holder.due_minor, holder.owed_minor) == (4_000, 0)
     assert (buyer.total_minor, buyer.due_minor, buyer.owed_minor) == (30_000, 0, 30_000)
 

@@ -119,7 +119,8 @@ def random_spec(rng):
 
 @pytest.mark.parametrize("seed", range(60))
 def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
-    rng, partition = random.Random(seed), partition_with_rules()
+    rng = random.Random(seed)
+    partition = partition_with_rules()
     spec = random_spec(rng)
     event, (code,) = partition.create(spec), spec.access_codes
     for _ in range(8):

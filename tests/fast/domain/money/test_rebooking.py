@@ -45,7 +45,8 @@ class RebookingScenario:
     """Two occurrences, and a registration for two tickets at the first."""
 
     def __init__(self, rules=NEWEST_RULES, **terms):
-        self.rules, self.partition = rules, partition_with_rules(rules)
+        self.rules = rules
+        self.partition = partition_with_rules(rules)
         self.first, self.second = (
             self.partition.create(replace(EVENING, slug=slug, **terms)) for slug in "ab"
         )
@@ -98,11 +99,13 @@ class RebookingScenario:
 
     def join(self, *, confirm=True):
         """Join the second occurrence, and assert that the journal has no money left in transit."""
-        handover, new = self.get(self.old).account.rebooked, self.get(self.new)
+        handover = self.get(self.old).account.rebooked
+        new = self.get(self.new)
         judgement = self.submit(
             commands.JoinOccurrence(new.id, new.person, self.ticket_numbers(new.id), handover, confirm)
         )
-        replayed, sums = partition_with_rules(self.rules), JournalSums()
+        replayed = partition_with_rules(self.rules)
+        sums = JournalSums()
         for offset, (envelope, at_ms) in enumerate(self.partition.log):
             for fact in judge(replayed.state, envelope, offset, at_ms).facts:
                 if fact.registration is not None:
@@ -166,10 +169,8 @@ def test_payment_for_a_cancelled_occurrence_is_carried_over_unless_refunded(stat
     scenario.leave()
     (fact,) = scenario.join(confirm=False).facts
     assert sum(funds.amount_minor for funds in preview.funds) == moved_minor
-    assert (scenario.statement(scenario.old).owed_minor, scenario.statement(scenario.new).due_minor) == (
-        0,
-        8_000 - moved_minor,
-    )
+    assert scenario.statement(scenario.old).owed_minor == 0
+    assert scenario.statement(scenario.new).due_minor == 8_000 - moved_minor
     assert [notice.kind for notice in addressees(fact)] == [
         NoticeKind.CONFIRMED if moved_minor else NoticeKind.HELD
     ]
@@ -209,10 +210,8 @@ def test_price_reduction_is_carried_over():
     scenario.submit(commands.ReturnMoney(scenario.old, percent=25))
     scenario.leave()
     scenario.join()
-    assert (scenario.statement(scenario.old).owed_minor, scenario.statement(scenario.new).total_minor) == (
-        2_000,
-        6_000,
-    )
+    assert scenario.statement(scenario.old).owed_minor == 2_000
+    assert scenario.statement(scenario.new).total_minor == 6_000
 
 
 @pytest.mark.parametrize("end", ["expiry", "cancelled event"])

@@ -123,10 +123,8 @@ def test_organizer_can_keep_undecided_money_but_not_a_promised_refund(partition:
     assert partition.submit(keep, event).facts == [], "the ticket is still active"
     partition.submit(commands.Cancel(registration.id), event)
     after = record_online_payment(partition, registration, -20_000)
-    assert (after.payment_state(), statement(partition, after).undecided_minor) == (
-        PaymentState.REFUND_OWED,
-        10_000,
-    )
+    assert after.payment_state() == PaymentState.REFUND_OWED
+    assert statement(partition, after).undecided_minor == 10_000
     kept = partition.submit(keep, event)
     after = registration_after(kept)
     assert (after.payment_state(), after.kept_minor()) == (PaymentState.PAID, 10_000)
@@ -135,10 +133,8 @@ def test_organizer_can_keep_undecided_money_but_not_a_promised_refund(partition:
     event_with_terms = paid_conference(partition, slug="promised")
     registration = buy_online(partition, event_with_terms)
     after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
-    assert (after.payment_state(), statement(partition, after).undecided_minor) == (
-        PaymentState.REFUND_OWED,
-        0,
-    )
+    assert after.payment_state() == PaymentState.REFUND_OWED
+    assert statement(partition, after).undecided_minor == 0
     assert partition.submit(commands.ReturnMoney(registration.id, keep=True), event_with_terms).facts == []
 
 
@@ -332,7 +328,9 @@ def test_partial_refund_for_a_cancelled_event_leaves_nothing_else_owed(days, fee
     partition = partition_with_rules()
     after = record_online_payment(partition, buy_then_cancel_event(partition, days), -10_000)
     balance = statement(partition, after)
-    assert (balance.owed_minor, balance.due_minor, after.kept_minor()) == (0, 0, fee_minor)
+    assert balance.owed_minor == 0
+    assert balance.due_minor == 0
+    assert after.kept_minor() == fee_minor
     partition.submit(commands.ReturnMoney(after.id), after.event)
     assert statement(partition, after).owed_minor == 20_000 - fee_minor
 
@@ -343,7 +341,8 @@ def test_partial_refund_for_a_cancelled_event_leaves_nothing_else_owed(days, fee
 def test_a_percentage_for_a_cancelled_event_is_refunded_as_previewed(days, fees_minor):
     """The remainder becomes a fee once the promised amount is reached."""
     partition = partition_with_rules()
-    registration, owed_minor = buy_then_cancel_event(partition, days), 0
+    registration = buy_then_cancel_event(partition, days)
+    owed_minor = 0
     event = partition.event(registration.event)
     for part_minor, fee_minor in zip((12_000, 12_000, 6_000), fees_minor, strict=True):
         assert granted_refund_minor(event, registration, 40) == part_minor
@@ -429,10 +428,8 @@ def test_organizer_cancellation_refunds_the_promised_part_and_leaves_the_rest_un
     )
     assert automatic_refunds(partition, after) == [expected_minor, 0]
     after = record_online_payment(partition, after, -expected_minor)
-    assert (statement(partition, after).owed_minor, statement(partition, after).undecided_minor) == (
-        0,
-        left_minor,
-    )
+    assert statement(partition, after).owed_minor == 0
+    assert statement(partition, after).undecided_minor == left_minor
     assert statement(partition, after).promised_minor == 0
 
 
@@ -556,7 +553,8 @@ def test_refund_in_progress_blocks_another_until_it_is_cancelled(partition: Part
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
     submit_as_buyer(partition, registration, commands.Cancel(registration.id, registration.seats[0].number))
-    ids, money = (registration.id, registration.person), (30_000, MoneySource.TRANSFER, "")
+    ids = (registration.id, registration.person)
+    money = (30_000, MoneySource.TRANSFER, "")
     assert (
         partition.submit(
             commands.BeginRefund(*ids, "first", *money, (FIRST_PAYMENT_ID,)), event
@@ -579,10 +577,8 @@ def test_failed_refund_is_reduced_by_a_new_addon_and_not_retried(partition: Part
     registration = buy_online(partition, event, "std", "std")
     first, second = (ticket.number for ticket in registration.seats)
     submit_as_buyer(partition, registration, commands.Cancel(registration.id, second))
-    ids, money = (
-        (registration.id, registration.person, "r1"),
-        (30_000, MoneySource.PROVIDER, FIRST_PAYMENT_ID),
-    )
+    ids = (registration.id, registration.person, "r1")
+    money = (30_000, MoneySource.PROVIDER, FIRST_PAYMENT_ID)
     partition.submit(commands.BeginRefund(*ids, *money, (FIRST_PAYMENT_ID,)), event)
     for status in (RefundStatus.SENT, RefundStatus.FAILED):
         partition.submit(commands.EndRefund(*ids, status, *money), event)

@@ -87,7 +87,9 @@ def apply_random_change(rng, partition, event, origin):
 
 @pytest.mark.parametrize("seed", range(20))
 def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
-    rng, partition, refusals = random.Random(seed), partition_with_rules(), 0
+    rng = random.Random(seed)
+    partition = partition_with_rules()
+    refusals = 0
     event = partition.create(SPEC)
     for _ in range(200):
         origin = Origin(f"network {rng.randrange(3)}", f"mailbox {rng.randrange(8)}")
@@ -95,8 +97,10 @@ def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
             apply_random_change(rng, partition, event, origin)
         else:
             tickets = rng.choices(["std", "free"], [4, 1], k=rng.randint(1, 4))
-            method, before = rng.choice(list(PaymentMethod)), count_unpaid(partition, event)
-            has_mail, priced_count = rng.random() < 0.8, tickets.count("std")
+            method = rng.choice(list(PaymentMethod))
+            before = count_unpaid(partition, event)
+            has_mail = rng.random() < 0.8
+            priced_count = tickets.count("std")
             network_limit = (
                 NETWORK_PROVISIONAL_LIMIT if has_mail or method is PaymentMethod.ONLINE else NETWORK_LIMIT
             )
@@ -119,7 +123,8 @@ def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
                 assert bool(order.origin.provisional) == exceeds_network_limit
                 if exceeds_network_limit and order.status is not RegistrationStatus.WAITLISTED:
                     assert order.hold_deadline_ms <= partition.now_ms + limits.PROVISIONAL_HOLD_S * 1000
-        counts, state = count_unpaid(partition, event), partition.state_of(event)
+        counts = count_unpaid(partition, event)
+        state = partition.state_of(event)
         assert dict(state.unpaid) == counts
         assert state.counters.unpaid_tickets == sum(
             count for key, count in counts.items() if "mailbox" in key
@@ -142,7 +147,8 @@ def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
 )
 def test_a_network_gets_one_full_order_or_its_share_of_a_small_event(capacity, orders, results):
     """`orders` lists ticket counts from one network. An order may have up to ten tickets."""
-    partition, actual = partition_with_rules(), []
+    partition = partition_with_rules()
+    actual = []
     event = partition.create(replace(SPEC, pools=(PoolSpec("main", capacity),), seats_per_registration=10))
     for number, ticket_count in enumerate(orders):
         origin = Origin("network", f"mailbox {number}")

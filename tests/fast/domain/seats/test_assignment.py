@@ -67,7 +67,8 @@ class Sale:
         )
 
     def random_step(self, random):
-        orders, roll = list(self.partition.state_of(self.event).registrations.values()), random.random()
+        orders = list(self.partition.state_of(self.event).registrations.values())
+        roll = random.random()
         keys = [random.choice(TICKET_TYPES).key for _ in range(random.randint(1, 4))]
         seats = tuple(random.choices(list(parse_hall(HALL).seats), k=4))
         if roll < 0.2 or not orders:
@@ -96,7 +97,9 @@ def test_random_sales_keep_the_seat_invariants():
     """The pools and the plan also agree on what is free."""
     seen = set()
     for seed in range(30):
-        sale, invariants, random = Sale(), ReservedSeatChecker(SPEC), Random(seed)
+        sale = Sale()
+        invariants = ReservedSeatChecker(SPEC)
+        random = Random(seed)
         for _ in range(150):
             judgement = sale.random_step(random)
             command = None if judgement.decision.refusal else sale.partition.log[-1][0].body
@@ -122,7 +125,9 @@ def test_late_payment_regains_its_old_seat_or_the_nearest_one(meanwhile, spot, w
         sale.change_hall(None)
     (fact,) = sale.submit(commands.RecordPayment(order.id, order.person, amount_minor=1000)).facts
     (ticket,) = fact.registration.seats
-    assert (fact.reason, ticket.spot or None, ticket.wished_spot or None) == (LATE_PAYMENT, spot, wished)
+    assert fact.reason == LATE_PAYMENT
+    assert (ticket.spot or None) == spot
+    assert (ticket.wished_spot or None) == wished
 
 
 def test_ticket_type_change_that_confirms_a_hold_assigns_one_seat():

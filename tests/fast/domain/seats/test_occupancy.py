@@ -55,7 +55,9 @@ def test_the_choice_equals_an_exhaustive_search(seed):
     hall = parse_hall("\n".join([f"best {best_row}", *rows]))
     occupancy = Occupancy(hall)
     while free := occupancy.free_in("seats"):
-        size, requested_seats, target = random.randint(1, min(6, free)), [], (best_row, 0)
+        size = random.randint(1, min(6, free))
+        requested_seats = []
+        target = (best_row, 0)
         if occupancy.taken and random.random() < 0.5:
             requested_seats = [random.choice(sorted(occupancy.taken))]
             row, position = hall.positions[requested_seats[0]]

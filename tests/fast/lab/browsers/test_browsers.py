@@ -56,7 +56,9 @@ async def test_report_matches_the_ledger_and_counts_every_request(payment, resul
     async with served_shop() as shop:
         report = await shop.browse(9, payment=payment, waitlist=2, reloads=0.5)
     assert failed_checks(report) == {}
-    assert (report.results[result], report.results[Result.WAITLIST], sold_out_count(report)) == (3, 2, 4)
+    assert report.results[result] == 3
+    assert report.results[Result.WAITLIST] == 2
+    assert sold_out_count(report) == 4
     assert sum(tally.requests for tally in report.traffic.values()) == len(shop.requests)
     assert (Step.DETAILS in report.traffic) is (payment is not Payment.FREE)
     console = Console(file=io.StringIO(), width=80)
@@ -72,7 +74,8 @@ async def test_report_matches_the_ledger_and_counts_every_request(payment, resul
 
 async def test_times_count_from_the_arrival_until_the_page_appears(monkeypatch):
     """The order's page appears before its script is loaded."""
-    load_files, requested_ns = Browser.load_assets, {}
+    load_files = Browser.load_assets
+    requested_ns = {}
 
     async def record(browser, step, addresses):
         requested_ns.setdefault(step, time.monotonic_ns())
@@ -104,7 +107,8 @@ async def test_visitors_spread_over_events_ticket_types_and_time():
 
 
 async def test_required_questions_are_answered():
-    few_choices, many_choices = {"l": "Left", "r": "Right"}, {key: key.upper() for key in "abcdefgh"}
+    few_choices = {"l": "Left", "r": "Right"}
+    many_choices = {key: key.upper() for key in "abcdefgh"}
     questions = [
         {"key": "diet", "kind": "text", "label": "Diet", "required": True},
         {"key": "size", "kind": "choice", "label": "Size", "required": True, "choices": many_choices},
@@ -195,11 +199,9 @@ async def test_busy_page_is_reloaded_until_it_succeeds():
         busy = iter([(503, b"Busy", (b"refresh", b"0"))] * 2)
         shop.intercept = lambda request: next(busy, None)
         report = await shop.browse(1)
-    assert (failed_checks(report), report.results, report.traffic[Step.BUSY].requests) == (
-        {},
-        {Result.TICKET: 1},
-        2,
-    )
+    assert failed_checks(report) == {}
+    assert report.results == {Result.TICKET: 1}
+    assert report.traffic[Step.BUSY].requests == 2
 
 
 async def test_order_is_retried_with_the_same_idempotency_key_after_502(no_pauses):

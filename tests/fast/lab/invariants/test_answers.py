@@ -242,10 +242,8 @@ def test_timed_out_cancellation_may_have_succeeded_despite_a_later_refusal():
 
 
 def test_request_sent_after_a_response_must_have_a_later_offset():
-    early, overlapping = (
-        Arrival(offset=4, client="ada", sent_ns=0, answered_ns=10),
-        Arrival(offset=3, client="bob", sent_ns=9, answered_ns=30),
-    )
+    early = Arrival(offset=4, client="ada", sent_ns=0, answered_ns=10)
+    overlapping = Arrival(offset=3, client="bob", sent_ns=9, answered_ns=30)
     assert list(out_of_order([early, overlapping])) == []
     late = Arrival(offset=2, client="cyd", sent_ns=11, answered_ns=20)
     [violation] = out_of_order([early, overlapping, late])

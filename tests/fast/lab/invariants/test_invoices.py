@@ -74,7 +74,8 @@ def test_invoice_line_for_an_unbooked_date_is_reported(recorder: FactRecorder):
 
 def test_new_invoice_for_a_cancelled_ticket_is_reported(recorder: FactRecorder):
     first, cancellation, second = recorder.facts[-1].fact.registration.invoices
-    registration, cancelled_ticket = recorder.facts[-1].fact.registration, cancellation.lines[0].seats[0]
+    registration = recorder.facts[-1].fact.registration
+    cancelled_ticket = cancellation.lines[0].seats[0]
     recorder.decide(
         commands.ChangeAnswers(registration.id, registration.person, registration.box, form_version=1)
     )
@@ -103,7 +104,8 @@ def test_invoice_that_differs_from_the_orders_charges_is_reported():
 
 
 def test_requested_invoice_is_reported_missing_only_once_paid():
-    recorder, invoice_request = FactRecorder(NEWEST_RULES), InvoiceWish("A-", "en", dummy_payload("cmd_wish"))
+    recorder = FactRecorder(NEWEST_RULES)
+    invoice_request = InvoiceWish("A-", "en", dummy_payload("cmd_wish"))
     held = recorder.register("std")
     recorder.pay(held, 100)
     paid = recorder.facts[-1].fact.registration

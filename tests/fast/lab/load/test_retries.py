@@ -163,7 +163,8 @@ async def test_mails_of_all_spools_are_counted_once(tmp_path, monkeypatch):
 
     A spool is a directory of sent mails.
     """
-    first, second = tmp_path / "one", tmp_path / "two"
+    first = tmp_path / "one"
+    second = tmp_path / "two"
     first.mkdir()
     second.mkdir()
     original_check = answers.check

@@ -47,7 +47,8 @@ def test_lost_request_and_lost_response_both_raise_outcome_unknown():
     cluster = empty_cluster()
 
     async def main() -> list[int]:
-        log, behaviour = SimLog(cluster.engines), cluster.network.behaviour
+        log = SimLog(cluster.engines)
+        behaviour = cluster.network.behaviour
         ends: list[int] = []
         for name in ("lost", "answer_lost"):
             setattr(behaviour, name, 1.0)
@@ -93,7 +94,8 @@ def test_acknowledging_before_sync_loses_acknowledged_records():
     cluster = empty_cluster(seed=3)
 
     async def main() -> tuple[int, int]:
-        log, engine = SimLog(cluster.engines), cluster.engines.log
+        log = SimLog(cluster.engines)
+        engine = cluster.engines.log
         engine.behaviour.weak = True  # acknowledge before syncing
         acknowledged = [(await log.append(0, Record(b"%d" % n))).offset for n in range(20)]
         engine.change_leader()
@@ -155,7 +157,9 @@ def test_timed_out_commit_arriving_after_a_takeover_is_fenced():
     refused: list[Exception] = []
 
     async def main() -> None:
-        engine, ledger, other = cluster.engines.ledger, SimLedger(cluster.engines), SimLedger(cluster.engines)
+        engine = cluster.engines.ledger
+        ledger = SimLedger(cluster.engines)
+        other = SimLedger(cluster.engines)
         await ledger.take_over(0, Term(epoch=1, revision=1), "me", LOG_IDENTITY)
         original_commit = engine.commit
 
@@ -186,8 +190,10 @@ def test_failover_loses_only_unreplicated_commits():
     cluster = empty_cluster()
 
     async def main() -> list[int]:
-        engine, ledger = cluster.engines.ledger, SimLedger(cluster.engines)
-        server, revisions = cluster.engines.servers["ledger"], []
+        engine = cluster.engines.ledger
+        ledger = SimLedger(cluster.engines)
+        server = cluster.engines.servers["ledger"]
+        revisions = []
         await ledger.take_over(0, Term(epoch=1, revision=1), "me", LOG_IDENTITY)
         for revision, lost in ((2, True), (3, False)):
             mark, server.replicated = engine.mark(), False
@@ -320,7 +326,8 @@ def test_network_duplicates_feed_messages_but_not_requests():
     cluster = empty_cluster()
 
     async def main() -> tuple[int, int]:
-        feed, log = SimFeed(cluster.topic), SimLog(cluster.engines)
+        feed = SimFeed(cluster.topic)
+        log = SimLog(cluster.engines)
         batches = feed.subscribe()
         cluster.network.behaviour.duplicated = 1.0
         await feed.publish(0, [], 7)

@@ -75,7 +75,8 @@ def test_hooks_do_nothing_outside_a_simulation():
 
 def run_sites(seed: int) -> tuple[dict[str, float], list[bool]]:
     """Return the sites that the seed enables, and the results of their `buggify()` calls."""
-    loop, sites = SimulatedLoop(Random(1)), Buggify(Random(seed))
+    loop = SimulatedLoop(Random(1))
+    sites = Buggify(Random(seed))
     loop.environment.append(sites.installed)
     sites.is_disabled = False
 
@@ -98,7 +99,8 @@ def test_seed_enables_a_reproducible_subset_of_sites():
 
 def test_no_fault_is_injected_outside_hosts_or_in_the_calm_phase():
     """The calm phase is the end of a run, in which faults stop so that the cluster can recover."""
-    loop, sites = SimulatedLoop(Random(1)), Buggify(Random(2))
+    loop = SimulatedLoop(Random(1))
+    sites = Buggify(Random(2))
     loop.environment.append(sites.installed)
     sites.is_disabled = False
     assert not any(sites.takes_rare_path(site) for site in SITES for _ in range(100))

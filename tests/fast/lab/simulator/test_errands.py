@@ -76,7 +76,9 @@ def test_operations_without_an_errand_are_covered_by_other_clients(feature, monk
 
     Each must succeed at least once in 30 seeds.
     """
-    missing, router, meters = set(SIMULATED_OPERATIONS[feature].split()), api_router(), NoMeters()
+    missing = set(SIMULATED_OPERATIONS[feature].split())
+    router = api_router()
+    meters = NoMeters()
 
     def record_response(route, method, status, _seconds):
         if status in (200, 201, 204):

@@ -22,7 +22,8 @@ def import_rows(*names: str) -> list[dict[str, Any]]:
 
 def import_exchange(status: int | None, *rows: dict[str, Any]) -> Exchange:
     """Return an import of three people with these result rows. A status of None means no response."""
-    body, path = import_rows("ada", "grace", "joan"), "/v1/events/evt_1/imports"
+    body = import_rows("ada", "grace", "joan")
+    path = "/v1/events/evt_1/imports"
     exchange = Exchange(
         number=7,
         client="client 1",

@@ -44,7 +44,9 @@ async def start_hosts(cluster: Cluster, per_kind: int = 2) -> None:
 
 def is_healthy(cluster: Cluster) -> bool:
     """Return whether no fault remains in effect, ignoring clocks and releases."""
-    log, ledger, elections = cluster.engines.log, cluster.engines.ledger, cluster.elections
+    log = cluster.engines.log
+    ledger = cluster.engines.ledger
+    elections = cluster.elections
     return (
         not cluster.network.cuts
         and not cluster.network.clogs

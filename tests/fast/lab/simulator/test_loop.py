@@ -30,7 +30,8 @@ def loop():
 
 def interleaving(seed: int) -> str:
     """Return the order in which the loop schedules three hosts that do the same work."""
-    loop, trace = SimulatedLoop(Random(seed)), []
+    loop = SimulatedLoop(Random(seed))
+    trace = []
 
     async def work(name: str) -> None:
         for _ in range(5):
@@ -79,7 +80,8 @@ def test_timers_fire_by_deadline_then_creation_order_unless_cancelled(loop: Simu
     def schedule_timers(count: int) -> None:
         for _ in range(count):
             delay_s = random.choice([0.0, 0.0625, 0.125, 1.0, random.random(), 50 * random.random()])
-            when_s, number = loop.time() + delay_s, len(expected)
+            when_s = loop.time() + delay_s
+            number = len(expected)
             timer = loop.call_later(delay_s, on_timer, number)
             cancelled = random.random() < 0.3
             expected.append((when_s, number, cancelled))
@@ -101,7 +103,8 @@ def test_asyncio_primitives_behave_as_on_a_real_loop(loop: SimulatedLoop):
 
     async def main() -> list[object]:
         queue: asyncio.Queue[int] = asyncio.Queue(1)
-        lock, event = asyncio.Lock(), asyncio.Event()
+        lock = asyncio.Lock()
+        event = asyncio.Event()
 
         async def produce() -> None:
             async with lock:
@@ -279,7 +282,8 @@ def test_async_generator_is_closed_unless_its_process_crashed(loop: SimulatedLoo
 
 
 def test_failed_future_can_be_collected_after_its_loop():
-    loop, unraisable = SimulatedLoop(Random(1)), list[object]()
+    loop = SimulatedLoop(Random(1))
+    unraisable = list[object]()
     future = loop.create_future()
     future.set_exception(ValueError("too late"))
     loop.dispose()

@@ -44,7 +44,8 @@ async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
     order = partition.registration(partition.registered(paid_conference(partition), **invoice_request))
     if is_paid:
         order = record_online_payment(partition, order, order.total_minor())
-    documents, check_id = MemoryDocuments(), f"{order.id}/{order_of(order)}"
+    documents = MemoryDocuments()
+    check_id = f"{order.id}/{order_of(order)}"
     await documents.add(
         [Document("acme", "invoice_check", check_id, b"", NOW_MS, due_ms=NOW_MS + due_s * 1000)]
     )

@@ -24,7 +24,8 @@ SIMULATED_S = 10.0
 def test_seed_sweep_finds_no_violations(record_property, full: bool):
     base = int(time.time()) * 1_000 if full else BASE_SEED
     print("from seed", base)  # noqa: T201 - shown when this fails in any way
-    sweep, deadline_s = Sweep(), time.monotonic() + (BUDGET_S if full else 0)
+    sweep = Sweep()
+    deadline_s = time.monotonic() + (BUDGET_S if full else 0)
     for result in explore(count(base), SIMULATED_S):
         sweep.add(result)
         if sweep.failed or (sweep.runs >= SEEDS_MIN and time.monotonic() > deadline_s):

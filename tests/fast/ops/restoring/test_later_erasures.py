@@ -41,7 +41,8 @@ async def test_only_damage_among_the_later_records_stops_the_restore(tmp_path):
 
     The 99 filler records put the old record and the erasure on different pages.
     """
-    restored, latest = tmp_path / "log.db", tmp_path / "latest.db"
+    restored = tmp_path / "log.db"
+    latest = tmp_path / "latest.db"
     await (await SqliteLog.open(restored, partitions=1)).close()
     append(restored, 0, [b"old record", *[bytes(1_000)] * 99])
     shutil.copy(restored, latest)

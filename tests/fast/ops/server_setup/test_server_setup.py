@@ -31,15 +31,11 @@ def test_planning_settings_is_idempotent_and_keeps_existing_lines(tmp_path):
 
     config = load(file, environ={}).config
     assert set(own_lines) < set(change.text.splitlines())
-    assert (change.ignored_keys, config.http.trusted_proxies) == (
-        ["http.public_url"],
-        ("127.0.0.1/32", "::1/128"),
-    )
-    assert (config.smtp.port, config.smtp.password.reveal(), config.alerts.mail_to) == (
-        2525,
-        "secret",
-        DOMAIN_AND_EMAIL[1],
-    )
+    assert change.ignored_keys == ["http.public_url"]
+    assert config.http.trusted_proxies == ("127.0.0.1/32", "::1/128")
+    assert config.smtp.port == 2525
+    assert config.smtp.password.reveal() == "secret"
+    assert config.alerts.mail_to == DOMAIN_AND_EMAIL[1]
     assert plan_settings(file, *DOMAIN_AND_EMAIL, SMTP_SETTINGS).text == change.text
 
 
@@ -56,10 +52,8 @@ def test_settings_that_cannot_work_are_refused_before_anything_is_written(tmp_pa
 
 
 def test_litestream_is_installed_only_with_the_pinned_checksum(tmp_path, monkeypatch):
-    archive, target = (
-        tmp_path / f"litestream-{litestream.RELEASE}-linux-x86_64.tar.gz",
-        tmp_path / "installed",
-    )
+    archive = tmp_path / f"litestream-{litestream.RELEASE}-linux-x86_64.tar.gz"
+    target = tmp_path / "installed"
     (tmp_path / "program").write_text("program")
     with tarfile.open(archive, "w:gz") as file:
         file.add(tmp_path / "program", "litestream")

@@ -32,7 +32,9 @@ async def test_action_skips_registrations_added_or_changed_since_the_preview():
         event = await platform.open_event(**PAID)
         ids = await register_people(platform, event, "Ada", "Bob", "Cleo")
         job = await preview_action(platform, event, "cancel", status="confirmed")
-        assert (job["total"], job["done"], job["order"]["action"]) == (3, 0, "cancel")
+        assert job["total"] == 3
+        assert job["done"] == 0
+        assert job["order"]["action"] == "cancel"
         preview_rows = (await platform.organizer.get(f"/v1/jobs/{job['id']}/report")).json()["items"]
         assert [(row["name"], row["result"]) for row in preview_rows] == [
             (n, "meant") for n in ("Ada", "Bob", "Cleo")
@@ -123,7 +125,8 @@ async def test_payments_are_recorded_once_after_a_crash_mid_chunk(monkeypatch):
         event = await platform.open_event(**PAID)
         ids = await register_people(platform, event, "Ada", "Bob", "Cleo")
         job = await preview_action(platform, event, "confirm")
-        jobs, pending_crashes = platform.service.jobs, [True, True]
+        jobs = platform.service.jobs
+        pending_crashes = [True, True]
         kind = jobs.kinds["action"]
 
         async def crashing_step(context):
@@ -136,7 +139,9 @@ async def test_payments_are_recorded_once_after_a_crash_mid_chunk(monkeypatch):
         jobs.register(replace(kind, step=crashing_step))
         finished_job, report = await run_bulk_job(platform, job)
         assert not pending_crashes
-        assert (finished_job["done"], finished_job["counts"], len(report)) == (3, {"done": 3}, 3)
+        assert finished_job["done"] == 3
+        assert finished_job["counts"] == {"done": 3}
+        assert len(report) == 3
         for registration_id in ids.values():
             view = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
                 "registration"

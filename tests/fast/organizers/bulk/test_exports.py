@@ -60,10 +60,8 @@ async def test_files_are_deleted_when_somebody_is_erased(monkeypatch):
         assert (gone.status_code, gone.json()["type"]) == (404, "urn:veltrix:problem:unknown_file")
         monkeypatch.setattr(job_files.limits, "RETRY_MIN_S", 0.0)
         monkeypatch.setattr(job_files.limits, "JOB_POLL_S", 0.01)
-        files, erasure_count = (
-            platform.service.features.jobs.files,
-            platform.service.features.jobs.files._erasure_count,
-        )
+        files = platform.service.features.jobs.files
+        erasure_count = platform.service.features.jobs.files._erasure_count
         calls = []
 
         async def erased_meanwhile(organizer, event_id):

@@ -44,7 +44,9 @@ async def test_retention_deletes_answers_but_keeps_names_and_consents():
         (job,) = await wait_for_event_jobs(platform, event)
         assert (job["status"], job["kind"]) == ("done", "answers")
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert (row["contact"]["name"], row["answers"], row["metadata"]) == ("Ada", {"news": True}, {})
+        assert row["contact"]["name"] == "Ada"
+        assert row["answers"] == {"news": True}
+        assert row["metadata"] == {}
         assert [seat["answers"] for seat in row["seats"]] == [{}, {}]
         assert row["seats"][1]["attendee"] == guest
         assert row["note"] == ""
@@ -67,11 +69,14 @@ async def test_notes_and_tags_are_deleted_from_a_registration_without_answers():
         ada = (await platform.register(event, order_body("Ada"))).json()["registration"]["id"]
         note = {"text": "wheelchair", "tags": ["press"]}
         assert (await platform.organizer.patch(f"/v1/registrations/{ada}/note", json=note)).is_success
-        path, search = f"/v1/events/{event}/registrations", {"q": "wheelchair"}
+        path = f"/v1/events/{event}/registrations"
+        search = {"q": "wheelchair"}
         assert (await platform.organizer.get(path, params=search)).json()["items"]
         await delete_answers(platform, event)
         (row,) = (await platform.organizer.get(path)).json()["items"]
-        assert (row["contact"]["name"], row["note"], row["tags"]) == ("Ada", "", [])
+        assert row["contact"]["name"] == "Ada"
+        assert row["note"] == ""
+        assert row["tags"] == []
         assert (await platform.organizer.get(path, params=search)).json()["items"] == []
 
 

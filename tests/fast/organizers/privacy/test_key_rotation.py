@@ -78,7 +78,8 @@ async def test_every_kind_of_bank_record_survives_answer_deletion():
     """
     async with running_platform() as platform:
         refund_client, ada = await paid_order(platform)
-        importer, accounts = StatementImporter(platform), platform.service.foundation.stores.refund_accounts
+        importer = StatementImporter(platform)
+        accounts = platform.service.foundation.stores.refund_accounts
         await importer.results(
             *(f"2031-01-03,{euros}.00,Ada,{IBAN},{ada['payment']['reference']}" for euros in (70, 80))
         )
@@ -89,13 +90,15 @@ async def test_every_kind_of_bank_record_survives_answer_deletion():
         await send(platform, "POST", f"{refund_file_path}/returned", {"transfer": 1})
         entered = {"account_holder": "Ada", "iban": OTHER_IBAN}
         await send(platform, "PUT", f"/v1/registrations/{ada['id']}/refund-account", entered)
-        file, stored = await refund_client.create_file(), await platform.ledger.registration(ada["id"])
+        file = await refund_client.create_file()
+        stored = await platform.ledger.registration(ada["id"])
         for iban in (IBAN, OTHER_IBAN):
             account = BankAccount("Ada", iban)
             await accounts.save_for_registration(
                 "acme", stored, account, now_ms=1, entered=iban == OTHER_IBAN
             )
-        before, audited = await bank_details(platform), await vault_audit(platform).run()
+        before = await bank_details(platform)
+        audited = await vault_audit(platform).run()
         assert [len(records) for records in before] == [5, 2]
 
         await delete_answers(platform, refund_client.event)
@@ -144,7 +147,8 @@ async def test_record_written_just_before_key_destruction_is_kept(monkeypatch, c
     async with running_platform() as platform:
         refund_client, ada = await paid_order(platform, seats=[{"category": "std", "attendee": BO}])
         old_key = (await platform.ledger.registration(ada["id"])).box.key_id
-        accounts, destroy = platform.service.foundation.stores.refund_accounts, platform.vault.destroy
+        accounts = platform.service.foundation.stores.refund_accounts
+        destroy = platform.vault.destroy
 
         async def write_and_destroy(key_ids):
             if old_key in key_ids:

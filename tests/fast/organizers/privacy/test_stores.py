@@ -209,14 +209,16 @@ async def register(platform, event, name, payment="transfer"):
 
 async def add_phone(platform, registration, device):
     """Register a device for updates of the ticket's wallet pass."""
-    wallets, ticket_number = platform.service.features.wallet_updates, registration["seats"][0]["number"]
+    wallets = platform.service.features.wallet_updates
+    ticket_number = registration["seats"][0]["number"]
     content = await wallets.content(WalletPassSerial(registration["id"], ticket_number, holder=1), "en")
     await wallets.add_phone(content, device, f"token of {device}")
 
 
 async def create_personal_data(platform, provider, event):
     """Create every kind of personal data for Zenobia, and some for others. Return her links by scenario."""
-    bank, organizer = BankOffice(platform, event), platform.organizer
+    bank = BankOffice(platform, event)
+    organizer = platform.organizer
     (refunded, refunded_link), (transferred, previous_holder_link) = [
         await register(platform, event, "Zenobia") for _ in range(2)
     ]
@@ -281,7 +283,8 @@ async def book_course_and_visit(platform):
 
 async def wait_until_all_sent(platform):
     async def is_idle():
-        counts, head = await platform.notices.counts(), await platform.ledger.head(0)
+        counts = await platform.notices.counts()
+        head = await platform.ledger.head(0)
         actions = (await platform.notification_settings.counts())["orders"]
         return (
             await platform.notices.position(0) == head.next_seq - 1
@@ -468,7 +471,8 @@ async def test_erasure_spares_a_separate_order_in_the_series_and_is_idempotent()
         events = [date["event"] for date in (await fetch_dates(platform, series))[:3]]
         await successful_json(book_dates(platform, booking_body(events[:2], "Zenobia", payment="at_door")))
         await register(platform, events[2], "Zenobia", "at_door")
-        path, headers = f"/v1/events/{events[0]}/erasures", {"idempotency-key": new_idempotency_key()}
+        path = f"/v1/events/{events[0]}/erasures"
+        headers = {"idempotency-key": new_idempotency_key()}
         first, again = [
             await successful_json(platform.organizer.post(path, json={"email": EMAIL}, headers=headers))
             for _ in range(2)

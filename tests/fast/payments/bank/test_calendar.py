@@ -88,7 +88,8 @@ async def test_a_statement_ends_the_reservations_whose_deadline_it_covers(rows, 
     async with restorable_shop(**DEADLINE_SETTINGS) as shop:
         ada, bob = [await order_by_transfer(shop.platform, shop.event, name) for name in ("Ada", "Bob")]
         await advance_to_task_review(12 * DAY_MINUTES)
-        importer, file = StatementImporter(shop.platform), statement(_payment_row(ada), *rows)
+        importer = StatementImporter(shop.platform)
+        file = statement(_payment_row(ada), *rows)
         preview = await importer.import_statement(file, "?dry_run=true")
         assert preview["summary"].get("released", 0) == (status == "expired")
         assert (await tasks_of_kind(shop, "transfers_overdue"))[0]["count"] == 2
@@ -121,7 +122,8 @@ async def test_money_after_a_release_gets_a_free_seat_or_becomes_a_task(is_taken
         await advance_to_task_review(11 * DAY_MINUTES)
         page = (await shop.platform.public.get(f"/r/{created['link']}")).text
         assert "overdue" in page and "21 March" not in page and "IBAN" in page
-        owner, path = await member(shop), f"/console/events/{shop.event}/people?pending=transfer"
+        owner = await member(shop)
+        path = f"/console/events/{shop.event}/people?pending=transfer"
         assert "Release overdue" in await owner.open(path)
         await owner.send({"action": "release_overdue"}, path)
         await owner.send({"action": "begin"})

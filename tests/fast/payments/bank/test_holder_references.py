@@ -57,7 +57,8 @@ async def test_payment_reference_identifies_the_payer(invoiced, payer, euros):
         assert references["Ada"] != references["Bo"]
         if invoiced:
             assert reference_on(await page(platform, adas_page)) == references["Ada"]
-        other, importer = "Bo" if payer == "Ada" else "Ada", StatementImporter(platform)
+        other = "Bo" if payer == "Ada" else "Ada"
+        importer = StatementImporter(platform)
         await importer.results(f"2031-01-02,{euros}.00,{other},{IBAN},{references[payer]}")
         for question in await importer.questions():
             assert (await importer.answer(question)).is_success
@@ -101,14 +102,10 @@ async def test_each_holder_sees_own_and_others_payments_separately(invoiced):
         )
         bo = {"payment": {"reference": reference_on(await page(platform, bos_page))}}
         await refund_client.import_transfer(bo, OTHER_IBAN, 5, "Bo")
-        ada_sums, bo_sums = (
-            amounts_by_kind(await page(platform, adas_page)),
-            amounts_by_kind(await page(platform, bos_page)),
-        )
-        assert (bo_sums["Paid"], bo_sums["Paid by others"], bo_sums["To pay"]) == (
-            "€5.00",
-            "€10.00",
-            "€10.00",
-        )
+        ada_sums = amounts_by_kind(await page(platform, adas_page))
+        bo_sums = amounts_by_kind(await page(platform, bos_page))
+        assert bo_sums["Paid"] == "€5.00"
+        assert bo_sums["Paid by others"] == "€10.00"
+        assert bo_sums["To pay"] == "€10.00"
         assert (ada_sums["Paid"], ada_sums.get("Paid by others")) == ("€10.00", "€5.00" if invoiced else None)
         assert "Someone else paid for this ticket" not in await page(platform, bos_page)

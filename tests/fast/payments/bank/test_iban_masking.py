@@ -39,10 +39,8 @@ async def create_bank_data(platform):
     Return the ids to substitute for each path parameter of the routes.
     """
     refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
-    ada, bo = (
-        await refund_client.create_paid_order("Ada", PAYER_IBAN),
-        await refund_client.create_paid_order("Bo", PAYER_IBAN),
-    )
+    ada = await refund_client.create_paid_order("Ada", PAYER_IBAN)
+    bo = await refund_client.create_paid_order("Bo", PAYER_IBAN)
     await refund_client.refund(ada)
     account = {"account_holder": "Somebody", "iban": OTHER_IBAN}
     await platform.organizer.put(f"/v1/registrations/{ada['id']}/refund-account", json=account)
@@ -62,7 +60,8 @@ async def routes_containing(client, router, values, needles):
     """Return the GET routes whose response contains one of the needles."""
     routes = set()
     for endpoint in router.routes:
-        operation, names = endpoint.operations.get("GET"), _PARAMETER.findall(endpoint.path)
+        operation = endpoint.operations.get("GET")
+        names = _PARAMETER.findall(endpoint.path)
         if operation is None or operation.streams or not values.keys() >= set(names):
             continue
         query = {"email": "ada@example.org"} if endpoint.path == "/v1/people/export" else {}
@@ -77,8 +76,10 @@ async def routes_containing(client, router, values, needles):
 
 async def test_no_operation_or_page_shows_a_whole_iban_to_readers():
     async with running_console() as (platform, _, sign_in):
-        values, router = await create_bank_data(platform), platform.service.app.paths
-        reader, viewer = platform.client(await platform.new_key("read")), await sign_in(Role.VIEWER)
+        values = await create_bank_data(platform)
+        router = platform.service.app.paths
+        reader = platform.client(await platform.new_key("read"))
+        viewer = await sign_in(Role.VIEWER)
         masked = [f"{iban[:4]}…{iban[-4:]}" for iban in IBANS]
         for client, examples in (
             (reader, {"/v1/payment-questions", "/v1/registrations/{ref}/history"}),

@@ -131,7 +131,8 @@ async def test_a_file_is_outdated_once_it_would_pay_an_account_from_itself():
 @pytest.mark.parametrize("seed", range(20))
 def test_every_row_becomes_a_payment_or_is_ignored_with_a_reason(seed):
     choose = random.Random(seed).choice
-    bad_amounts, bad_days = ["about 25.00", "#VALUE!", "", "25.00?", "n/a"], ["2026-13-45", "####", "soon"]
+    bad_amounts = ["about 25.00", "#VALUE!", "", "25.00?", "n/a"]
+    bad_days = ["2026-13-45", "####", "soon"]
     rows = [("2026-12-04", f"{number}.50") for number in range(1, 21)]
     rows += [(choose(["2026-12-04", *bad_days]), choose(["7.00", "-7.00", *bad_amounts])) for _ in range(9)]
     random.Random(seed).shuffle(rows)

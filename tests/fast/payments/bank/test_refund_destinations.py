@@ -27,8 +27,10 @@ async def test_file_with_an_entered_account_is_outdated_after_an_email_correctio
     """The person's page still shows the file's account, although a later overpayment goes to another."""
     async with running_console() as (platform, _, sign_in):
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
-        ada, member = await refund_client.create_paid_order("Ada", IBAN), await sign_in()
-        path, files = f"/v1/registrations/{ada['id']}", f"{refund_client.path}/refund-files"
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        member = await sign_in()
+        path = f"/v1/registrations/{ada['id']}"
+        files = f"{refund_client.path}/refund-files"
         await refund_client.refund(ada)
         link = platform.signer.link(ada["id"], holder=1)
         await platform.public.put(f"/v1/registrations/{link}/refund-account", json=STRANGER_ACCOUNT)
@@ -53,10 +55,8 @@ async def test_file_with_an_entered_account_is_outdated_after_an_email_correctio
 async def test_a_refund_to_two_accounts_names_both():
     """The second iteration checks the same after the refund was put into a file."""
     async with running_console() as (platform, _, sign_in):
-        refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
-            await sign_in(),
-        )
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        member = await sign_in()
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
         await refund_client.import_transfer(ada, IBAN, euros=10)
         await refund_client.import_transfer(ada, OTHER_IBAN, 15, "Her Mother")
@@ -79,14 +79,10 @@ async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
     Bo's refund is the second of its two transfers.
     """
     async with running_console(rules_version=sent_under) as (platform, _, sign_in):
-        refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
-            await sign_in(),
-        )
-        ada, bo = (
-            await refund_client.create_paid_order("Ada", IBAN),
-            await refund_client.create_paid_order("Bo", IBAN),
-        )
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        member = await sign_in()
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        bo = await refund_client.create_paid_order("Bo", IBAN)
         await refund_client.refund(ada, bo)
         file = await refund_client.create_file()
         path = f"{refund_client.path}/refund-files/{file['id']}"
@@ -115,10 +111,8 @@ async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
 async def test_the_erasure_warning_has_refunds_in_transferred_registrations():
     """Such refunds are still owed to the previous holder."""
     async with running_console() as (platform, _, sign_in):
-        refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
-            await sign_in(),
-        )
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        member = await sign_in()
         ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.pay(ada, 700)
         body = {"contact": order_body("Bo")["contact"]}
@@ -132,10 +126,8 @@ async def test_the_erasure_warning_has_refunds_in_transferred_registrations():
 async def test_the_erasure_warning_has_refunds_in_an_unsent_file():
     """The erasure would remove the payer's account from the file."""
     async with running_console() as (platform, _, sign_in):
-        refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
-            await sign_in(),
-        )
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        member = await sign_in()
         ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
         file = await refund_client.create_file()
@@ -152,10 +144,8 @@ async def test_the_erasure_warning_has_refunds_in_an_unsent_file():
 async def test_saving_an_unchanged_address_changes_nothing():
     """The form of a cancelled registration is prefilled with the address."""
     async with running_console() as (platform, _, sign_in):
-        refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
-            await sign_in(),
-        )
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        member = await sign_in()
         ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
         await member.open(f"/console/events/{refund_client.event}/people/{ada['id']}")
@@ -169,10 +159,8 @@ async def test_console_separates_overpayment_from_refund_awaiting_a_decision():
     The extra €8 is owed whether or not the organizer decides to refund the ticket.
     """
     async with running_console() as (platform, _, sign_in):
-        refund_client, member = (
-            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
-            await sign_in(),
-        )
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        member = await sign_in()
         ada = await order_by_transfer(platform, refund_client.event, "Ada")
         await refund_client.pay(ada, 3300)
         await refund_client.cancel(ada)

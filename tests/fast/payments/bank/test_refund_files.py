@@ -111,10 +111,8 @@ def test_is_sepa_rejects_bad_check_digits_and_non_sepa_countries(iban, fits):
 async def test_each_refund_is_sent_once_to_the_paying_or_entered_account(schema, rules_version):
     async with running_platform(rules_version=rules_version) as platform:
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
-        ada, bo = (
-            await refund_client.create_paid_order("Ada", IBAN),
-            await refund_client.create_paid_order("Bo"),
-        )
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        bo = await refund_client.create_paid_order("Bo")
         await refund_client.refund(ada, bo)
         assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None), ("Bo", 2500, None, None)]
         first = await refund_client.create_file()
@@ -171,10 +169,8 @@ async def test_manual_refund_makes_a_rules_10_file_outdated():
     """
     async with running_platform(rules_version=10) as platform:
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
-        ada, bo = (
-            await refund_client.create_paid_order("Ada", IBAN),
-            await refund_client.create_paid_order("Bo", OTHER_IBAN),
-        )
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        bo = await refund_client.create_paid_order("Bo", OTHER_IBAN)
         await refund_client.refund(ada, bo)
         path = f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}"
         await refund_client.pay(ada, -2500)
@@ -205,7 +201,8 @@ async def test_account_entered_on_the_order_page_is_validated_and_masked():
         text = (await platform.public.get(f"/r/{link}")).text
         assert "Refund of €25 not decided yet" in text
         assert "Which account should a refund by bank transfer go to?" in text
-        path, form = f"/r/{link}/refund-account", {"account_holder": "Ada", "iban": IBAN[:-1] + "1"}
+        path = f"/r/{link}/refund-account"
+        form = {"account_holder": "Ada", "iban": IBAN[:-1] + "1"}
         response = await platform.public.post(path, data=form)
         assert response.status_code == 422
         assert "not a valid IBAN" in response.text
@@ -254,10 +251,8 @@ async def test_order_page_explains_the_refund_at_each_stage():
         refund_client = RefundFileClient(
             platform, await platform.open_event(**TRANSFER_PAYMENT, **full_refund)
         )
-        ada, bo = (
-            await refund_client.create_paid_order("Ada", IBAN),
-            await refund_client.create_paid_order("Bo"),
-        )
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        bo = await refund_client.create_paid_order("Bo")
         pages = [
             f"/r/{platform.service.foundation.signer.link(registration['id'], holder=1)}?lang=en"
             for registration in (ada, bo)

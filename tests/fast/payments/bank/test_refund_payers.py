@@ -107,10 +107,8 @@ async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
 async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step, expected, states, appended):
     """The request fails before or after its command is appended to the log."""
     async with running_platform() as platform:
-        refund_client, gateway = (
-            await open_event_with_refund_client(platform),
-            platform.service.foundation.submitter.gateway,
-        )
+        refund_client = await open_event_with_refund_client(platform)
+        gateway = platform.service.foundation.submitter.gateway
         ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
         files = path = f"{refund_client.path}/refund-files"
@@ -136,14 +134,10 @@ async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step,
 
 async def test_new_file_omits_money_refunded_concurrently(monkeypatch):
     async with running_platform() as platform:
-        refund_client, records = (
-            await open_event_with_refund_client(platform),
-            platform.service.foundation.stores.refund_files.records,
-        )
-        ada, bo = (
-            await refund_client.create_paid_order("Ada", IBAN),
-            await refund_client.create_paid_order("Bo", OTHER_IBAN),
-        )
+        refund_client = await open_event_with_refund_client(platform)
+        records = platform.service.foundation.stores.refund_files.records
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        bo = await refund_client.create_paid_order("Bo", OTHER_IBAN)
         await refund_client.refund(ada, bo)
         add = records.add
 
@@ -161,10 +155,8 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
     discarded.
     """
     async with running_platform(rules_version=10) as platform:
-        refund_client, stores = (
-            await open_event_with_refund_client(platform),
-            platform.service.foundation.stores,
-        )
+        refund_client = await open_event_with_refund_client(platform)
+        stores = platform.service.foundation.stores
         ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.cancel(ada)
         legacy_files = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-file", dict)
@@ -196,10 +188,8 @@ async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
         await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
         accounts = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-account", dict)
         stored = (await accounts.get("acme", ada["id"])).value
-        key, content = (
-            (await platform.vault.keys([stored["key"]]))[stored["key"]],
-            msgspec.convert(stored["content"], bytes),
-        )
+        key = (await platform.vault.keys([stored["key"]]))[stored["key"]]
+        content = msgspec.convert(stored["content"], bytes)
         assert OTHER_IBAN.encode() in decrypt_secret(content, key, refund_client.event, ada["id"])
         assert (stored["holder"], stored["entered"]) == (1, True)
         await upgrade_to_rules_11(platform)
@@ -247,10 +237,8 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
         bo = await link_of(platform, ada)
         assert (await enter_account(platform, bo, OTHER_IBAN)).status_code == 204
         (refund,) = await refund_client.refunds()
-        assert (await refund_client.pending_refunds(), refund["previous_holder"]) == (
-            [("Ada", 2500, IBAN, None)],
-            True,
-        )
+        assert await refund_client.pending_refunds() == [("Ada", 2500, IBAN, None)]
+        assert refund["previous_holder"] is True
         assert "DE89 … 3000" not in (await platform.public.get(f"/r/{bo}")).text
         body = {"account_holder": "Bo", "iban": OTHER_IBAN}
         for_ada = await platform.public.put(
@@ -307,7 +295,8 @@ async def test_refund_to_a_different_account_is_flagged_until_erasure():
         refund_client = await open_event_with_refund_client(platform)
         ada = await refund_client.create_paid_order("Ada", IBAN)
         await refund_client.refund(ada)
-        member, history = await sign_in(), f"/v1/registrations/{ada['id']}/history"
+        member = await sign_in()
+        history = f"/v1/registrations/{ada['id']}/history"
         page = f"/console/events/{refund_client.event}/payments/refunds"
         await enter_account(platform, await link_of(platform, ada), IBAN)
         assert "Not the account that paid" not in await member.open(page)
@@ -363,10 +352,8 @@ async def test_paying_and_entered_accounts_follow_a_rebooking():
         _, events = await create_rebookable_series(
             platform, categories=EVENT["categories"], **TRANSFER_PAYMENT
         )
-        ada, refund_client = (
-            await RefundFileClient(platform, events[0]).create_paid_order("Ada", IBAN),
-            RefundFileClient(platform, events[1]),
-        )
+        ada = await RefundFileClient(platform, events[0]).create_paid_order("Ada", IBAN)
+        refund_client = RefundFileClient(platform, events[1])
         await enter_account(platform, await link_of(platform, ada), OTHER_IBAN)
         await submit_date_change(platform, await link_of(platform, ada), events[1])
         await refund_client.refund(
@@ -401,10 +388,8 @@ async def test_two_registrations_on_one_date_are_listed_once():
 async def test_rules_10_file_is_outdated_only_for_money_refunded_otherwise():
     async with running_platform(rules_version=10) as platform:
         refund_client = await open_event_with_refund_client(platform)
-        ada, bo = (
-            await refund_client.create_paid_order("Ada", IBAN),
-            await refund_client.create_paid_order("Bo", OTHER_IBAN),
-        )
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        bo = await refund_client.create_paid_order("Bo", OTHER_IBAN)
         await refund_client.refund(ada, bo)
         await refund_client.create_file()
         await refund_client.pay(bo, -2500)

@@ -50,7 +50,8 @@ async def test_a_returned_refund_is_owed_once(marked, has_reference):
     """The organizer may also mark the refund as returned, before or after the import."""
     async with running_console() as (platform, _, sign_in):
         refund_client, ada, file = await send_refund(platform)
-        importer, member = StatementImporter(platform), await sign_in()
+        importer = StatementImporter(platform)
+        member = await sign_in()
         row = credit(ada, "") if has_reference else credit()
         if marked == "before":
             await mark_returned(platform, file)

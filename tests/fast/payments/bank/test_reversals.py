@@ -127,7 +127,8 @@ async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
         )
         dates = (await book(platform, booking_body(events[:2], payment="at_door"))).json()["dates"]
         first, second = ({"id": platform.signer.read_link(date["link"]).registration} for date in dates)
-        importer, member = StatementImporter(platform), await sign_in()
+        importer = StatementImporter(platform)
+        member = await sign_in()
         await importer.results(ROW_WITHOUT_REFERENCE.replace("25.00", "50.00"))
         await assign(importer, first)
         assert await importer.paid(first, second) == [2500, 2500]
@@ -169,7 +170,8 @@ async def test_a_reversed_transfer_names_whom_it_was_taken_from():
 @pytest.mark.parametrize("was_reversed", [False, True])
 async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed):
     async with running_console() as (platform, _, sign_in):
-        importer, member = StatementImporter(platform), await sign_in()
+        importer = StatementImporter(platform)
+        member = await sign_in()
         if was_reversed:
             await reverse(platform, (await create_wrong_assignment(platform))[1])
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))

@@ -103,7 +103,8 @@ async def test_equal_transfers_from_two_payers_are_both_recorded(platform):
 
 async def test_equal_rows_of_one_file_are_separate_transfers(platform):
     ada, reference = await create_order(platform)
-    importer, row = StatementImporter(platform), f"2026-04-20,25.00,{ADA},{reference}"
+    importer = StatementImporter(platform)
+    row = f"2026-04-20,25.00,{ADA},{reference}"
     assert await importer.results(row) == ["recorded"]
     assert await importer.results(row, row) == ["known", "recorded"]
     assert await importer.results(row, row) == ["known", "known"]
@@ -124,7 +125,8 @@ async def test_possible_duplicate_becomes_one_question(platform, similar, action
     """The cases are swapped day and month, another text, another format, no day, and no reference."""
     ada, reference = await create_order(platform)
     importer = StatementImporter(platform)
-    first, second = f"2026-04-05,25.00,{ADA},{reference}", similar.format(reference)
+    first = f"2026-04-05,25.00,{ADA},{reference}"
+    second = similar.format(reference)
     assert await importer.results(first) == ["recorded"]
     for _ in range(2):
         assert await importer.results(second) == ["recorded_before"]
@@ -156,7 +158,8 @@ async def test_the_files_of_an_archive_may_overlap(platform):
 async def test_a_waiting_payment_is_not_recorded_by_a_later_file(platform):
     """Otherwise, answering the question would record the payment a second time."""
     ada, reference = await create_order(platform)
-    importer, path = StatementImporter(platform), f"/v1/registrations/{ada['id']}/payments"
+    importer = StatementImporter(platform)
+    path = f"/v1/registrations/{ada['id']}/payments"
     await platform.organizer.post(path, json={"amount_minor": 2500})
     assert await importer.results(row := f"2026-04-20,25.00,{ADA},{reference}") == ["recorded_before"]
     await platform.organizer.post(path, json={"amount_minor": -2500, "mistaken": True})
@@ -255,10 +258,8 @@ async def test_old_reference_matches_after_two_rebookings(platform, sent_to):
 
 async def test_a_question_follows_a_rebooking(platform):
     _, events = await create_rebookable_series(platform, **PRICED)
-    first, importer = (
-        await order_by_transfer(platform, events[0], "Ada"),
-        StatementImporter(platform, events[0]),
-    )
+    first = await order_by_transfer(platform, events[0], "Ada")
+    importer = StatementImporter(platform, events[0])
     assert await importer.results(f"2026-04-20,24.00,{ADA},{first['payment']['reference']}") == ["too_little"]
     second = await rebook(platform, first, events[1])
     (question,) = await importer.questions()
@@ -290,11 +291,9 @@ async def test_one_transfer_for_two_events_is_one_question(platform, first_part_
 
 async def test_payment_dismissed_for_one_event_can_be_assigned_to_another(platform):
     (ada, _), (bob, _) = await create_order(platform, "Ada"), await create_order(platform, "Bob")
-    one_event, all_events, row = (
-        StatementImporter(platform, ada["event"]),
-        StatementImporter(platform),
-        "2026-04-20,50.00,Bob,,tickets",
-    )
+    one_event = StatementImporter(platform, ada["event"])
+    all_events = StatementImporter(platform)
+    row = "2026-04-20,50.00,Bob,,tickets"
     await one_event.results(row)
     await one_event.answer((await one_event.questions())[0], "dismiss")
     assert await one_event.results(row) == ["dismissed"]
@@ -334,10 +333,8 @@ async def test_a_course_is_one_debtor_and_takes_its_instalments_in_order():
     """The course counts once although each of its occurrences is a separate event."""
     async with invoicing_platform() as platform:
         order_path, ids, _ = await book_course_by_transfer(platform)
-        importer, reference = (
-            StatementImporter(platform),
-            reference_on((await platform.public.get(order_path)).text),
-        )
+        importer = StatementImporter(platform)
+        reference = reference_on((await platform.public.get(order_path)).text)
         await importer.results("2026-04-19,150.00,,,pottery")
         (question,) = await importer.questions()
         assert [(part["registration"], part["amount_minor"]) for part in question["suggestion"]] == [
@@ -350,10 +347,8 @@ async def test_a_course_is_one_debtor_and_takes_its_instalments_in_order():
 async def test_questions_beyond_the_limit_are_created_by_a_later_import(platform, monkeypatch):
     monkeypatch.setattr(limits, "PAYMENT_QUESTIONS_MAX", 1)
     await create_order(platform)
-    importer, file = (
-        StatementImporter(platform),
-        statement("2026-04-20,7.00,Dora,,gift", "2026-04-20,8.00,Emil,,gift"),
-    )
+    importer = StatementImporter(platform)
+    file = statement("2026-04-20,7.00,Dora,,gift", "2026-04-20,8.00,Emil,,gift")
     assert ["question" in row for row in (await importer.import_statement(file))["payments"]] == [True, False]
     await importer.answer((await importer.questions())[0], "dismiss")
     await importer.import_statement(file)
@@ -392,7 +387,8 @@ async def test_an_erasure_deletes_a_statement_that_was_uploaded_for_all_events(p
     ada, reference = await create_order(platform)
     file = f"A1,B1,C1,D1\n2026-04-20,25.00,99.00,{reference}\n"
     upload = await platform.organizer.post("/v1/bank-statements/uploads", content=file, headers=CSV)
-    path, columns = upload.headers["location"], {"A": "day", "B": "amount", "D": "text"}
+    path = upload.headers["location"]
+    columns = {"A": "day", "B": "amount", "D": "text"}
     report = await platform.organizer.post(f"{path}/record", json={"columns": columns})
     assert report.json()["summary"]["recorded_minor"] == 2500
     await platform.organizer.post(f"/v1/events/{ada['event']}/erasures", json={"email": "ada@example.org"})

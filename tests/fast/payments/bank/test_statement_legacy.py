@@ -61,7 +61,8 @@ async def test_payment_ids_match_release_0_7(event_importer):
     event = "evt_" + "a" * 32
     rows = ("Ada,T9TEH-39XJK", "Bob,T9TEH-39XJK", "Zoë Löwe,Hi", ",Thank you")
     file = "Date,Amount,Name,Purpose\n" + "".join(f"2026-05-04,25.00,{row}\n" for row in rows)
-    params, output = msgspec.json.encode(StatementParseParams(10, events={event: "EUR"})), io.BytesIO()
+    params = msgspec.json.encode(StatementParseParams(10, events={event: "EUR"}))
+    output = io.BytesIO()
     read_bank_file(io.BytesIO(params + b"\n" + file.encode()), output, "")
     payments = msgspec.json.decode(output.getvalue(), type=ParsedStatement).payments
     ids = IdAllocator(
@@ -106,7 +107,8 @@ async def test_payment_recorded_by_0_7_is_recognized_or_becomes_a_question(
 
 async def test_transfer_dated_after_the_0_7_import_becomes_a_question(event_importer):
     """Both rows have the same id because day and month are swapped."""
-    platform, year = event_importer.platform, local_today().year
+    platform = event_importer.platform
+    year = local_today().year
     ada = await order_by_transfer(platform, event_importer.event, "Ada")
     row = f"{year + 1}-{{}},25.00,{ADA},{ada['payment']['reference']}"
     await event_importer.results(row.format("04-05"))
@@ -117,11 +119,10 @@ async def test_transfer_dated_after_the_0_7_import_becomes_a_question(event_impo
 
 async def test_open_questions_of_0_7_are_not_asked_twice(event_importer):
     """Release 0.7.0 created one question per event. They are listed once, and one answer closes all."""
-    platform, row = event_importer.platform, "2026-04-20,25.00,Ada,,ticket"
-    ada, all_events = (
-        await order_by_transfer(platform, event_importer.event, "Ada"),
-        StatementImporter(platform),
-    )
+    platform = event_importer.platform
+    row = "2026-04-20,25.00,Ada,,ticket"
+    ada = await order_by_transfer(platform, event_importer.event, "Ada")
+    all_events = StatementImporter(platform)
     other = StatementImporter(platform, await platform.open_event(**TRANSFER_PAYMENT, slug="spring"))
     for importer in (event_importer, other):
         await importer.results(row)
@@ -142,7 +143,8 @@ async def test_answered_questions_of_0_7_stay_answered(
     event_importer, answered_by_0_7, action, for_all_events
 ):
     """A payment dismissed in 0.7.0 may have been recorded manually, or belong to another event."""
-    platform, row = event_importer.platform, "2026-04-20,25.00,Ada,,ticket"
+    platform = event_importer.platform
+    row = "2026-04-20,25.00,Ada,,ticket"
     await order_by_transfer(platform, event_importer.event, "Ada", seats=2)
     await event_importer.results(row)
     await downgrade_records_to_0_7(platform)
@@ -160,11 +162,10 @@ async def test_payment_recorded_for_one_event_is_known_for_all(event_importer, a
 
     The next listing, import or answer closes the leftovers.
     """
-    platform, row = event_importer.platform, "2026-04-20,25.00,Ada,,ticket"
-    ada, all_events = (
-        await order_by_transfer(platform, event_importer.event, "Ada"),
-        StatementImporter(platform),
-    )
+    platform = event_importer.platform
+    row = "2026-04-20,25.00,Ada,,ticket"
+    ada = await order_by_transfer(platform, event_importer.event, "Ada")
+    all_events = StatementImporter(platform)
     other, later = [
         StatementImporter(platform, await platform.open_event(**TRANSFER_PAYMENT, slug=slug))
         for slug in ("may", "june")

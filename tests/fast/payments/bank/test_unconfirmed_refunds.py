@@ -46,10 +46,8 @@ async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
     async with running_platform(rules_version=rules_version) as platform:
         await platform.wait_for_rules_adoption()
         refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
-        ada, bo = (
-            await refund_client.create_paid_order("Ada", IBAN),
-            await refund_client.create_paid_order("Bo", IBAN),
-        )
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        bo = await refund_client.create_paid_order("Bo", IBAN)
         await refund_client.refund(ada, bo)
         assert await count_unconfirmed(refund_client) == 0
         await simulate_restore(platform, rules_version)
@@ -75,7 +73,8 @@ async def test_an_open_file_is_not_downloaded_again(rules_version):
     """If the file is discarded, its refunds stay unconfirmed, because a lost file may have included them."""
     async with running_platform(rules_version=rules_version) as platform:
         await platform.wait_for_rules_adoption()
-        refund_client, paths = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)), []
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        paths = []
         for name in ("Ada", "Bo"):
             await refund_client.refund(await refund_client.create_paid_order(name, IBAN))
             paths.append(f"{refund_client.path}/refund-files/{(await refund_client.create_file())['id']}")
@@ -142,7 +141,8 @@ async def test_a_bank_transfer_is_matched_by_an_invoice_number_with_a_range():
         (invoice,) = (await platform.organizer.get(f"/v1/registrations/{cy}/invoices")).json()["items"]
         rows = f"Date,Amount,Payer,Purpose\n2031-01-02,119.00,X,{invoice['number']}\n"
         rows += "2031-01-03,119.00,Y,PARTY-0003\n"
-        path, headers = f"/v1/events/{event}", {"content-type": "text/csv"}
+        path = f"/v1/events/{event}"
+        headers = {"content-type": "text/csv"}
         assert (await platform.organizer.post(f"{path}/payments", content=rows, headers=headers)).is_success
         questions = (await platform.organizer.get(f"{path}/payment-questions")).json()["items"]
         assert sorted(cy in str(question) for question in questions) == [False, True]
@@ -150,14 +150,10 @@ async def test_a_bank_transfer_is_matched_by_an_invoice_number_with_a_range():
 
 async def test_organizer_confirms_refunds_in_the_console():
     async with running_console() as (platform, _, sign_in):
-        refund_client, owner = (
-            RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT)),
-            await sign_in(),
-        )
-        ada, bo = (
-            await refund_client.create_paid_order("Ada", IBAN),
-            await refund_client.create_paid_order("Bo", IBAN),
-        )
+        refund_client = RefundFileClient(platform, await platform.open_event(**TRANSFER_PAYMENT))
+        owner = await sign_in()
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        bo = await refund_client.create_paid_order("Bo", IBAN)
         await refund_client.refund(ada, bo)
         await simulate_restore(platform)
         overview = await owner.open(f"/console/events/{refund_client.event}")
@@ -180,7 +176,8 @@ async def test_the_task_to_upload_statements_ends_with_an_upload():
     """An upload for one event does not cover another, and a new restore reopens the task."""
     async with running_platform() as platform:
         events = [await platform.open_event(**TRANSFER_PAYMENT | {"slug": slug}) for slug in ("gala", "ball")]
-        rows, headers = "Date,Amount,Payer,Purpose\n2031-01-02,7.00,X,Rent\n", {"content-type": "text/csv"}
+        rows = "Date,Amount,Payer,Purpose\n2031-01-02,7.00,X,Rent\n"
+        headers = {"content-type": "text/csv"}
 
         async def due_after(path=""):
             assert not path or (await platform.organizer.post(path, content=rows, headers=headers)).is_success
@@ -199,7 +196,8 @@ async def test_the_task_to_upload_statements_ends_with_an_upload():
 
 async def test_organizer_with_invoice_details_is_warned_of_duplicate_invoices():
     async with running_console() as (platform, _, sign_in):
-        page, owner = f"/console/events/{await platform.open_event(**TRANSFER_PAYMENT)}", await sign_in()
+        page = f"/console/events/{await platform.open_event(**TRANSFER_PAYMENT)}"
+        owner = await sign_in()
         await simulate_restore(platform)
         assert "creates duplicates" not in await owner.open(page)
         assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success

@@ -125,10 +125,8 @@ async def test_registration_is_suggested_by_transliterated_name(payments_client:
         registration = await payments_client.create_held_order(name)
     await payments_client.import_statement("JAEGER, GUENTHER Ticket;25,00")
     (question,) = await payments_client.questions()
-    assert (question["suggested_by"], question["suggestion"][0]["registration"]) == (
-        "name",
-        registration["id"],
-    )
+    assert question["suggested_by"] == "name"
+    assert question["suggestion"][0]["registration"] == registration["id"]
 
 
 @pytest.mark.parametrize("text", ["Rechnung HC27-0002 vom 4.1.", "re hc27 0002", "HC270002"])

@@ -115,7 +115,8 @@ async def test_payouts_of_an_earlier_account_stay_readable():
             for double in (first_provider, first_provider, first_provider, shop.double)
         ]
         for limit in (1, 10):
-            listed, cursor = [], ""
+            listed = []
+            cursor = ""
             while cursor is not None:
                 page = await shop.get(f"/v1/payouts?limit={limit}&cursor={cursor}")
                 listed += [payout["id"] for payout in page["items"]]

@@ -162,7 +162,8 @@ async def test_the_console_shows_the_check_until_the_account_changes():
     """An outage is not blamed on the key."""
     async with restorable_shop() as shop:
         await save_account_with_methods(shop)
-        owner, page = await signed_in(shop.platform, shop._members), "/console/payment-account"
+        owner = await signed_in(shop.platform, shop._members)
+        page = "/console/payment-account"
         assert "Check this account" in await owner.open(page)
         shop.reachable = False
         assert "cannot be reached" in await owner.send({}, f"{page}/check")

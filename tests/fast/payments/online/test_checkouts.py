@@ -53,10 +53,8 @@ async def test_an_outage_does_not_lead_to_an_outdated_amount(provider):
     async with restorable_shop(provider) as shop:
         old = await outdated_checkout(shop)
         shop.reachable = False
-        path, headers = (
-            f"/v1/registrations/{old.link}/online-payments",
-            {"idempotency-key": new_idempotency_key()},
-        )
+        path = f"/v1/registrations/{old.link}/online-payments"
+        headers = {"idempotency-key": new_idempotency_key()}
         assert (await shop.platform.public.post(path, json={}, headers=headers)).status_code == 503
         shop.reachable = True
         assert (await new_checkout(shop, old)).page != old.page

@@ -174,7 +174,8 @@ async def test_failed_refund_is_not_resent_after_a_write_conflict(rules, monkeyp
     async with paid_purchase(rules) as ada:
         await ada.refund_ticket()
         await ada.wait_for_worker()
-        payments, lost = ada.platform.service.features.online_payments, []
+        payments = ada.platform.service.features.online_payments
+        lost = []
         change = payments.records.change
 
         async def lose_first_failure(record, value, **fields):
@@ -393,10 +394,8 @@ async def test_a_closed_checkout_that_is_paid_after_a_transfer_keeps_its_payer()
     """Once the checkout is closed, the ledger no longer records who started it."""
     async with online_shop() as (platform, provider, event):
         registration, link = await create_held_order(platform, event)
-        payment, payments = (
-            (await start_online_payment(platform, link))["id"],
-            platform.service.features.online_payments,
-        )
+        payment = (await start_online_payment(platform, link))["id"]
+        payments = platform.service.features.online_payments
         provider.pay(payment)
         record = await payments.records.get("acme", payment)
         await payments.purchases.submit(record, ClosePayment(registration, payment), "closed")

@@ -166,10 +166,8 @@ async def test_refund_is_deducted_once_and_restored_if_it_fails():
         await send_payment_webhook(platform, payment["id"])
         await wait_for_status(platform, registration, "confirmed")
         path = f"/v1/registrations/{registration}/refunds"
-        body, key = (
-            {"payment": payment["id"], "amount_minor": 1000},
-            {"idempotency-key": new_idempotency_key()},
-        )
+        body = {"payment": payment["id"], "amount_minor": 1000}
+        key = {"idempotency-key": new_idempotency_key()}
         response = [await platform.organizer.post(path, json=body, headers=key) for _ in range(2)][-1]
         assert [item["amount_minor"] for item in response.json()["refunds"]] == [1000]
 
@@ -204,7 +202,8 @@ async def test_refund_request_succeeds_despite_a_concurrent_write():
         provider.pay(payment["id"])
         await send_payment_webhook(platform, payment["id"])
         await wait_for_status(platform, registration, "confirmed")
-        read, reads = platform.documents.document, []
+        read = platform.documents.document
+        reads = []
 
         async def read_then_change(organizer, kind, name):
             document = await read(organizer, kind, name)
@@ -346,7 +345,9 @@ async def test_failed_refund_is_explained_and_stays_dismissed_after_a_dispute():
 
 
 async def test_refund_uses_the_original_provider_and_key_after_a_switch(monkeypatch):
-    first, second, keys = SimulatedProvider(), SimulatedProvider(), []
+    first = SimulatedProvider()
+    second = SimulatedProvider()
+    keys = []
     refund = first.refund
 
     async def recording_refund(account, order):
@@ -504,7 +505,8 @@ async def test_payment_is_recorded_despite_a_concurrent_webhook(monkeypatch):
     async with online_shop() as (platform, provider, event):
         _, link = await create_held_order(platform, event)
         payment = await start_online_payment(platform, link)
-        records, concurrent_writes = platform.service.features.online_payments.records, []
+        records = platform.service.features.online_payments.records
+        concurrent_writes = []
         change = records.change
 
         async def interrupted(record, value, **fields):

@@ -69,7 +69,8 @@ async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(transfer_al
         seats = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
             "seats"
         ]
-        path, seat = f"/v1/registrations/{registration}/transfer", seats[0]["number"]
+        path = f"/v1/registrations/{registration}/transfer"
+        seat = seats[0]["number"]
         response = await platform.organizer.post(path, json=BO if transfer_all else BO | {"seat": seat})
         assert response.status_code == 200, response.text
         listed = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
@@ -204,10 +205,8 @@ async def test_refund_is_dropped_if_its_money_moves_concurrently(monkeypatch, ru
     """
     async with online_shop(rules_version=rules) as (platform, provider, event):
         registration, link = await create_held_order(platform, event)
-        payment, path = (
-            (await start_online_payment(platform, link))["id"],
-            f"/v1/registrations/{registration}",
-        )
+        payment = (await start_online_payment(platform, link))["id"]
+        path = f"/v1/registrations/{registration}"
         provider.pay(payment)
         await platform.public.get(f"/r/{link}/paid")
         (seat,) = (await platform.organizer.get(path)).json()["registration"]["seats"]
@@ -239,7 +238,8 @@ async def has_direct_mails(platform, count=1):
 async def test_refund_deadline_moves_with_the_event():
     async with online_shop(**HALF_REFUND_TERMS) as (platform, provider, event):
         _, link, _ = await buy_online(platform, provider, event)
-        event_path, page = f"/v1/events/{event}", f"/r/{link}/cancel?lang=en"
+        event_path = f"/v1/events/{event}"
+        page = f"/r/{link}/cancel?lang=en"
         view = (await platform.organizer.get(event_path)).json()
         before = refund_deadline(await platform.public.get(page))
         body = {"full_refund_until": None}

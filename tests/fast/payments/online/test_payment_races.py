@@ -40,7 +40,8 @@ async def test_hold_is_extended_while_the_provider_is_unavailable(monkeypatch):
         registration, link = await create_held_order(platform, event)
         provider.busy = 3
         payment = await start_online_payment(platform, link)
-        service, deadlines = platform.service.features.online_payments, []
+        service = platform.service.features.online_payments
+        deadlines = []
         for _ in range(2):
             wall_clock.advance(2)
             await service.advance(await service.records.get("acme", payment["id"]))

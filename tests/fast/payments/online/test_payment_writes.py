@@ -31,9 +31,14 @@ class Purchase:
     """
 
     def __init__(self, platform, provider, link, crash_at):
-        self.platform, self.provider, self.link, self.crash_at = platform, provider, link, crash_at
+        self.platform = platform
+        self.provider = provider
+        self.link = link
+        self.crash_at = crash_at
         self.payments = platform.service.features.online_payments
-        self.stages, self.crashed, self.request = [], asyncio.Event(), None
+        self.stages = []
+        self.crashed = asyncio.Event()
+        self.request = None
         records = self.payments.records
         add, change = records.add, records.change
         records.add = lambda record: self._write(record.value, lambda: add(record))

@@ -61,7 +61,8 @@ def hang_before_indexing(patch):
 
 
 def delay_first_call(patch, owner, name, applies=lambda *_: True):
-    original, delayed = getattr(owner, name), []
+    original = getattr(owner, name)
+    delayed = []
 
     async def call(self, *arguments):
         if not delayed and applies(*arguments):

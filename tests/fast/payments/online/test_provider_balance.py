@@ -83,7 +83,9 @@ async def settle_in_euros(shop, currency, price_minor, rate):
 async def test_refund_that_waits_for_balance_counts_as_sent_only_after_a_top_up(provider):
     """Meanwhile the console shows how much to top up, and the operator gets no alert."""
     async with restorable_shop(provider) as shop:
-        ada, bo, platform = await shop.buy("Ada"), await shop.buy("Bo"), shop.platform
+        ada = await shop.buy("Ada")
+        bo = await shop.buy("Bo")
+        platform = shop.platform
         shop.double.has_balance = False
         await shop.post(f"/v1/events/{shop.event}/cancel")
         for buyer in (ada, bo):
@@ -187,7 +189,8 @@ async def test_refunds_that_failed_for_lack_of_balance_are_sent_again_together(p
         shop.double.top_up()
         await shop.settle()
         for total in (2, 0):
-            path, order = f"/v1/events/{shop.event}/actions", {"action": "return_money"}
+            path = f"/v1/events/{shop.event}/actions"
+            order = {"action": "return_money"}
             people = {"people": {"payment": "refund_owed"}}
             headers = {"idempotency-key": new_idempotency_key()}
             job = (await shop.platform.organizer.post(path, json=order | people, headers=headers)).json()
@@ -219,7 +222,8 @@ async def test_former_provider_keeps_its_own_waiting_total_and_is_reconciled():
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
         await shop.cancel(ada)
-        former, double = shop.double, mollie.MollieDouble(listening=False, now_s=shop.clock.now_s)
+        former = shop.double
+        double = mollie.MollieDouble(listening=False, now_s=shop.clock.now_s)
         adapter = Mollie(double.url)
         adapter._http._transport.send = double.send
         shop.platform.service.features.online_payments.accounts.providers["mollie"] = adapter

@@ -27,7 +27,8 @@ async def test_a_repetition_with_another_api_key_is_marked_as_replayed():
     """A shop that replaces its API key between two attempts must not refund twice."""
     async with online_shop() as (platform, provider, event):
         path, payment = await buy_ticket(platform, provider, event)
-        body, headers = {"payment": payment, "amount_minor": 500}, {"idempotency-key": "4712"}
+        body = {"payment": payment, "amount_minor": 500}
+        headers = {"idempotency-key": "4712"}
         first = await platform.organizer.post(f"{path}/refunds", json=body, headers=headers)
         other = platform.client(await platform.new_key("write"))
         second = await other.post(f"{path}/refunds", json=body, headers=headers)

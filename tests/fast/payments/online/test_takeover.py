@@ -50,7 +50,8 @@ async def test_restore_records_provider_activity_since_the_backup(provider, rule
     async with restorable_shop(provider, rules_version) as shop:
         shop.double.page_size = 2
         ada, bo, eve, fay = [await shop.buy(name) for name in ("Ada", "Bo", "Eve", "Fay")]
-        cleo, dan = await shop.order("Cleo"), await shop.check_out(await shop.order("Dan"))
+        cleo = await shop.order("Cleo")
+        dan = await shop.check_out(await shop.order("Dan"))
         backup = await shop.back_up()
         await shop.pay(dan)
         await shop.pay(await shop.check_out(cleo))
@@ -104,7 +105,8 @@ async def test_records_that_are_older_than_the_log_are_completed(rules_version):
     async with restorable_shop(rules_version=rules_version) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         backup = await shop.back_up()
-        cleo, dan = await shop.buy("Cleo", 2), await shop.check_out(await shop.order("Dan"))
+        cleo = await shop.buy("Cleo", 2)
+        dan = await shop.check_out(await shop.order("Dan"))
         eve = await shop.check_out(await shop.order("Eve"))
         await shop.cancel(ada)
         await shop.cancel(cleo, last_seat=True)
@@ -150,7 +152,9 @@ async def test_a_refund_that_only_the_log_knows_is_sent(provider):
 async def test_reconciliation_waits_for_an_unreachable_provider_without_double_refunds(rules_version):
     """If the organizer unknowingly repeats a lost refund, it is not sent and is reported as a problem."""
     async with restorable_shop(rules_version=rules_version) as shop:
-        ada, bo, cleo = await shop.buy("Ada"), await shop.buy("Bo"), await shop.order("Cleo")
+        ada = await shop.buy("Ada")
+        bo = await shop.buy("Bo")
+        cleo = await shop.order("Cleo")
         backup = await shop.back_up()
         await shop.cancel(ada)
         await shop.refund(bo, 1000)
@@ -159,11 +163,9 @@ async def test_reconciliation_waits_for_an_unreachable_provider_without_double_r
         shop.reachable = False
         report = await shop.restore(backup)
         (item,) = [item for item in report.open_items if item.kind == "not_compared"]
-        assert ("Stripe cannot be reached" in item.said, report.passed, report.can_start) == (
-            True,
-            False,
-            True,
-        )
+        assert "Stripe cannot be reached" in item.said
+        assert report.passed is False
+        assert report.can_start is True
 
         await shop.start()
         await shop.cancel(ada)
@@ -287,7 +289,8 @@ async def test_lost_record_of_a_combined_refund_is_rebuilt_from_the_ledger(recor
     """`recorded` is how many of the refund's three parts were recorded as sent before the restore."""
     async with restorable_shop() as shop:
         dates = await paid_booking(shop)
-        backup, record_result = await shop.back_up(), OnlineRefundProcessor._record_result
+        backup = await shop.back_up()
+        record_result = OnlineRefundProcessor._record_result
 
         async def record_some(self, draft, refund, *rest):
             is_recorded = draft.value.refunds.index(refund) < recorded
@@ -417,11 +420,9 @@ async def test_the_refund_of_an_unknown_payment_survives_faults(provider):
         shop.double.settle_refund(shop.double.payments[gus.page].refunds[0].id, "failed")
         await advance_hours(hours=25)
         (item,) = await shop.unaccounted()
-        assert (item["state"], item["amount_minor"], item["detail"]) == (
-            "open",
-            2500,
-            "expired_or_canceled_card" if provider == "stripe" else "",
-        )
+        assert item["state"] == "open"
+        assert item["amount_minor"] == 2500
+        assert item["detail"] == ("expired_or_canceled_card" if provider == "stripe" else "")
 
 
 @in_simulated_time

@@ -32,7 +32,9 @@ async def saturate(limit, endpoints, processes=1):
     Return the accepted requests by process and endpoint, and the number of refusals.
     """
     clock = VirtualClock(asyncio.get_running_loop())
-    accepted, refused, recent = Counter(), [], defaultdict(deque)
+    accepted = Counter()
+    refused = []
+    recent = defaultdict(deque)
 
     def is_full(key, maximum):
         return len(recent[key]) >= maximum and recent[key][-maximum] > clock.monotonic_s() - 1
@@ -48,7 +50,8 @@ async def saturate(limit, endpoints, processes=1):
                 for key in ("total", endpoint):
                     recent[key].append(clock.monotonic_s())
 
-    throttles, end_s = [ProviderThrottle(clock) for _ in range(processes)], clock.monotonic_s() + DURATION_S
+    throttles = [ProviderThrottle(clock) for _ in range(processes)]
+    end_s = clock.monotonic_s() + DURATION_S
     for throttle in throttles:
         throttle.limit = limit
     await asyncio.gather(*(send(process, endpoint) for process in range(processes) for endpoint in endpoints))
@@ -169,7 +172,8 @@ async def waiting_payment(platform, link):
 @in_simulated_time
 async def test_simultaneous_buyers_need_one_request_each():
     """Workers do not repeat the checkouts that the buyers' own requests are opening."""
-    provider, requests = SimulatedProvider(), Counter()
+    provider = SimulatedProvider()
+    requests = Counter()
     open_at_once = provider.open
 
     async def open_slowly(account, opening):

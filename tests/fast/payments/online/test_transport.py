@@ -28,7 +28,9 @@ RESPONSES = {
 @pytest.fixture
 async def provider(tmp_path):
     """Run a TLS server on loopback that records the requested paths."""
-    authority, tls, paths = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), []
+    authority = Authority(tmp_path)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    paths = []
     tls.load_cert_chain(*authority.issue("provider"))
 
     async def serve(reader, writer):
@@ -44,7 +46,8 @@ async def provider(tmp_path):
         return await client.send("POST", url + path, {}, b"{}")
 
     with closing(await asyncio.start_server(serve, "127.0.0.1", 0, ssl=tls)) as server:
-        client, url = transport.Transport("Stripe"), f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        client = transport.Transport("Stripe")
+        url = f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}"
         yield SimpleNamespace(post=post, paths=paths, url=url, ca_file=str(authority.file))
         await client.close()
 
@@ -93,7 +96,8 @@ async def test_a_request_with_a_broken_response_is_not_resent(trusted_provider, 
 
 async def test_a_timeout_after_sending_has_an_unknown_outcome(trusted_provider, monkeypatch):
     """The provider may still be working on the request."""
-    request, loop = asyncio.create_task(trusted_provider.post("/silent")), asyncio.get_running_loop()
+    request = asyncio.create_task(trusted_provider.post("/silent"))
+    loop = asyncio.get_running_loop()
     while not (trusted_provider.paths or request.done()):  # noqa: ASYNC110 - the server has no event
         await asyncio.sleep(0.01)
     time = loop.time
@@ -105,11 +109,14 @@ async def test_a_timeout_after_sending_has_an_unknown_outcome(trusted_provider, 
 @pytest.mark.parametrize("pauses_s", [(18, 0, 0), (0, 18, 0), (18, 18, 18)])
 async def test_a_slow_provider_has_20_seconds_for_each_step(pauses_s, monkeypatch):
     """The steps are the connection, the response's head, and its body."""
-    loop, pauses, connect = asyncio.get_running_loop(), iter(pauses_s), transport.HttpClient._connect
+    loop = asyncio.get_running_loop()
+    pauses = iter(pauses_s)
+    connect = transport.HttpClient._connect
 
     async def pause():
         await asyncio.sleep(0.01)
-        time, pause_s = loop.time, next(pauses)
+        time = loop.time
+        pause_s = next(pauses)
         monkeypatch.setattr(loop, "time", lambda: time() + pause_s)
         await asyncio.sleep(0.01)
 
@@ -126,6 +133,7 @@ async def test_a_slow_provider_has_20_seconds_for_each_step(pauses_s, monkeypatc
 
     monkeypatch.setattr(transport.HttpClient, "_connect", connect_slowly)
     with closing(await asyncio.start_server(serve, "127.0.0.1", 0)) as server:
-        client, url = transport.Transport("Stripe"), f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        client = transport.Transport("Stripe")
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
         assert await client.send("GET", url, {}, b"") == (200, b"{}")
         await client.close()

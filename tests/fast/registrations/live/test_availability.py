@@ -61,7 +61,8 @@ async def test_many_watchers_cost_one_read():
         watchers = [StreamClient(platform, f"/v1/events/{event}/seats/stream") for _ in range(50)]
         for watcher in watchers:
             await watcher.until(lambda watcher=watcher: watcher.events)
-        reads, read = [], platform.ledger.event
+        reads = []
+        read = platform.ledger.event
 
         async def counted(*arguments):
             reads.append(arguments)
@@ -81,7 +82,9 @@ async def test_watchers_take_at_most_half_of_the_time():
     """After a slow broadcast, the next one waits equally long, which leaves time for registrations."""
     async with running_platform(FAST_STREAMS) as platform:
         event = await platform.open_event()
-        now_s, read, spent_s = platform.clock.monotonic_s, platform.ledger.event, [0.0]
+        now_s = platform.clock.monotonic_s
+        read = platform.ledger.event
+        spent_s = [0.0]
 
         async def slow(*arguments):
             spent_s[0] += 3_600

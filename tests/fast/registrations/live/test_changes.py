@@ -303,7 +303,9 @@ async def test_notice_searches_of_many_streams_run_one_at_a_time():
     async with running_platform(FAST_STREAMS) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 50}])
         created = await register(platform, event)
-        search, running, peak = platform.notices.search, set(), [0]
+        search = platform.notices.search
+        running = set()
+        peak = [0]
 
         async def counted(*arguments):
             token = object()
@@ -326,7 +328,8 @@ async def test_heartbeats_cause_few_reads_but_the_waitlist_position_updates():
     async with running_platform(FAST_STREAMS) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}])
         created = [await register(platform, event, name) for name in ("Ada", "Bob", "Eve")]
-        search, searches = platform.notices.search, []
+        search = platform.notices.search
+        searches = []
 
         async def counted(*arguments):
             searches.append(arguments)
@@ -359,7 +362,9 @@ async def test_transfer_ends_the_previous_holders_stream():
         async with asyncio.timeout(30):
             await holder.task
         name, event_id, problem = holder.events[-1]
-        assert (name, event_id, problem["type"]) == ("gone", "gone", "urn:veltrix:problem:link_replaced")
+        assert name == "gone"
+        assert event_id == "gone"
+        assert problem["type"] == "urn:veltrix:problem:link_replaced"
         assert "bob@" not in holder.text
         refused = await platform.public.get(f"{path}/stream")
         assert refused.status_code in (403, 410)
@@ -369,7 +374,8 @@ async def test_stream_survives_a_ledger_outage(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("veltrix.registrations.live.changes._RETRY_S", 0.01)
     async with running_platform(FAST_STREAMS) as platform:
         event = await platform.open_event()
-        original, fail = platform.ledger.head, [True]
+        original = platform.ledger.head
+        fail = [True]
 
         async def head(partition: int) -> Any:
             if fail[0]:

@@ -70,7 +70,8 @@ async def test_bank_statement_pays_all_dates_and_reimport_records_nothing():
     async with invoicing_platform() as platform:
         page_path, ids, payments = await book_course_by_transfer(platform)
         reference = reference_on((await platform.public.get(page_path)).text)
-        first, second = f"{reference} first;60,00", f"{reference} rest;90,00"
+        first = f"{reference} first;60,00"
+        second = f"{reference} rest;90,00"
         assert [item["result"] for item in (await payments.import_statement(first))["payments"]] == [
             "recorded"
         ]
@@ -91,7 +92,8 @@ async def test_bank_statement_pays_all_dates_and_reimport_records_nothing():
 async def test_import_skips_course_payments_already_recorded_manually(manual_euros):
     async with running_console() as (platform, _, sign_in):
         page_path, ids, payments = await book_course_by_transfer(platform)
-        reference, member = reference_on((await platform.public.get(page_path)).text), await sign_in()
+        reference = reference_on((await platform.public.get(page_path)).text)
+        member = await sign_in()
         for euros in manual_euros:
             await member.open(f"/console/events/{payments.event}/people/{ids[0]}")
             await member.send({"action": "paid_all", "amount": str(euros), "source": "transfer"})
@@ -122,10 +124,8 @@ async def test_cancelled_course_has_one_refund_total_and_one_refund_account():
         assert "can’t be changed" in (await platform.public.get(page_path)).text
         assert (await platform.organizer.post(f"{files}/{file}/sent")).is_success
         page = (await platform.public.get(page_path)).text
-        assert (amounts_by_kind(page)["Refunded"], amounts_by_kind(page).get("You get back")) == (
-            "€10.00",
-            None,
-        )
+        assert amounts_by_kind(page)["Refunded"] == "€10.00"
+        assert amounts_by_kind(page).get("You get back") is None
 
 
 async def test_page_shows_the_part_of_a_refund_sent_by_bank_transfer():
@@ -210,7 +210,8 @@ async def test_accounting_export_links_the_course_payment_to_its_invoice():
 async def test_console_reminds_of_and_records_the_course_total():
     async with running_console() as (platform, _, sign_in):
         _, ids, payments = await book_course_by_transfer(platform)
-        member, path = await sign_in(), f"/console/events/{payments.event}/people/{ids[0]}"
+        member = await sign_in()
+        path = f"/console/events/{payments.event}/people/{ids[0]}"
         assert "€150 has not arrived yet" in await member.open(path)
         await member.send({"action": "remind"})
 

@@ -18,7 +18,8 @@ from tests.support.series.series import fetch_dates as dates_of
 async def test_one_payment_is_split_across_all_dates_with_one_mail():
     async with running_platform(partitions=3) as platform:
         created, ids = await book_priced_dates(platform)
-        mail_count, path = len(mails(platform)), f"/v1/registrations/{ids[1]}/dates/payments"
+        mail_count = len(mails(platform))
+        path = f"/v1/registrations/{ids[1]}/dates/payments"
         key = {"idempotency-key": new_idempotency_key()}
         for _ in range(2):  # a repeated request records nothing again
             paid = await platform.organizer.post(path, json={"amount_minor": 6000}, headers=key)
@@ -80,7 +81,8 @@ async def test_door_payment_covers_all_dates_and_is_idempotent_and_reversible():
 async def test_link_of_any_date_cancels_all_dates_with_one_mail():
     async with running_platform() as platform:
         created, ids = await book_priced_dates(platform)
-        mail_count, link = len(mails(platform)), created["dates"][1]["link"]
+        mail_count = len(mails(platform))
+        link = created["dates"][1]["link"]
         key = {"idempotency-key": new_idempotency_key()}
         cancelled = await platform.public.post(f"/v1/registrations/{link}/dates/cancel", headers=key)
         assert cancelled.status_code == 200, cancelled.text
@@ -134,10 +136,8 @@ async def test_public_can_book_and_cancel_a_course_only_as_a_whole():
         series = await create_weekly_series(platform, event=event, only_together=True)
         events = [date["event"] for date in await dates_of(platform, series)]
         single_date_order = await platform.register(events[1])
-        assert (single_date_order.status_code, single_date_order.json()["type"][-13:]) == (
-            409,
-            "only_together",
-        )
+        assert single_date_order.status_code == 409
+        assert single_date_order.json()["type"][-13:] == "only_together"
         assert (await book(platform, booking_body(events[1:], payment="at_door"))).status_code == 409
         date_page = (await platform.public.get(f"/e/{events[1]}")).text
         assert "All dates are booked together." in date_page
@@ -157,10 +157,8 @@ async def test_public_can_book_and_cancel_a_course_only_as_a_whole():
         assert "Give back ticket" not in registration_page
         link = booked.headers["location"].split("/r/")[1].partition("?")[0]
         single_cancellation = await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
-        assert (single_cancellation.status_code, single_cancellation.json()["type"][-13:]) == (
-            409,
-            "only_together",
-        )
+        assert single_cancellation.status_code == 409
+        assert single_cancellation.json()["type"][-13:] == "only_together"
         cancelled = await platform.public.post(f"/r/{link}/dates/cancel", data={"key": new_idempotency_key()})
         assert "Your dates are cancelled." in (await platform.public.get(cancelled.headers["location"])).text
         assert (

@@ -37,7 +37,8 @@ async def free_seats(platform, event):
 
 async def test_booking_confirms_all_dates_across_partitions_and_is_idempotent():
     async with running_platform(partitions=4) as platform:
-        events, key = await open_dates(platform, [3, 3, 3]), new_idempotency_key()
+        events = await open_dates(platform, [3, 3, 3])
+        key = new_idempotency_key()
         created = await book(platform, booking_body(events), key)
         assert created.status_code == 200, created.text
         assert (created.json()["state"], created.json()["amount_minor"]) == ("confirmed", 0)
@@ -102,10 +103,8 @@ async def test_one_full_date_refuses_the_booking_and_releases_the_others():
         created = await book(platform, booking_body(events))
         assert (created.status_code, created.json()["type"]) == (409, "urn:veltrix:problem:dates_refused")
         (fault,) = created.json()["errors"]
-        assert (fault["field"], fault["fault"]) == (
-            "/dates/1",
-            "Thursday, 1\xa0May 2031, 10:00 cannot be booked: Sold out",
-        )
+        assert fault["field"] == "/dates/1"
+        assert fault["fault"] == "Thursday, 1\xa0May 2031, 10:00 cannot be booked: Sold out"
 
         async def all_free():
             return [await free_seats(platform, event) for event in events] == [3, 0, 3]
@@ -188,10 +187,8 @@ async def test_a_date_that_is_transferred_unpaid_is_paid_separately(page_is_open
         assert (
             await platform.organizer.post(f"/v1/registrations/{transferred}/transfer", json=body)
         ).is_success
-        bo_payment, ada_payment = (
-            await start_online_payment(platform, platform.signer.link(transferred, 2)),
-            await start_online_payment(platform, links[0]),
-        )
+        bo_payment = await start_online_payment(platform, platform.signer.link(transferred, 2))
+        ada_payment = await start_online_payment(platform, links[0])
         assert (bo_payment["amount_minor"], ada_payment["amount_minor"]) == (2500, 5000)
         assert provider.pay(ada_payment["id"])
         await send_payment_webhook(platform, ada_payment["id"])
@@ -324,7 +321,8 @@ async def test_booking_form_asks_per_registration_and_per_ticket_questions():
         )
         series = await create_weekly_series(platform, event=event)
         dates = [item["event"] for item in await dates_of(platform, series)][:2]
-        booking_path, selection = f"/e/acme/{series}/dates", {f"d.{item}": "1" for item in dates}
+        booking_path = f"/e/acme/{series}/dates"
+        selection = {f"d.{item}": "1" for item in dates}
         selection |= {"ticket": "std", "seats": "2"}
         html = (await platform.public.get(booking_path, params=selection)).text
         assert "I accept the terms" in html

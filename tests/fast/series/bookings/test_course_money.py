@@ -90,7 +90,8 @@ async def test_fee_invoice_keeps_the_original_days_when_dates_are_rescheduled(mo
         await cancel_course(platform, page_path)
         await reschedule_date(platform, ids[0], "2031-03-19")
         await reschedule_date(platform, ids[1], "2031-03-26")
-        reconciler, first = platform.service.foundation.billing.reconciler, await queries.registration(ids[0])
+        reconciler = platform.service.foundation.billing.reconciler
+        first = await queries.registration(ids[0])
 
         async def is_outdated():
             return (
@@ -185,15 +186,14 @@ async def test_page_shows_the_due_date_of_the_corrected_invoice():
 async def test_remaining_date_shows_the_cancelled_dates_and_their_refund():
     async with running_console() as (platform, _, sign_in):
         page_path, ids, _, _ = await book_and_pay(platform, 150)
-        member, now_ms = await sign_in(), wall_clock.now_ms()
+        member = await sign_in()
+        now_ms = wall_clock.now_ms()
         advance_clock_to(platform, "2031-03-20T12:00")
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
         page = (await platform.public.get(f"{page_path}?all=1")).text
         cancelled_section = page.partition("Cancelled dates")[2].partition("</section>")[0]
-        assert (cancelled_section.count('href="/r/'), amounts_by_kind(cancelled_section)) == (
-            5,
-            {"Not decided yet": "€125.00"},
-        )
+        assert cancelled_section.count('href="/r/') == 5
+        assert amounts_by_kind(cancelled_section) == {"Not decided yet": "€125.00"}
         assert (await platform.organizer.post(f"/v1/registrations/{ids[1]}/dates/money-returns")).is_success
         wall_clock.move_to(now_ms)  # otherwise the console session would have expired
         second_event = (await platform.service.foundation.ports.queries.registration(ids[1])).event
@@ -223,7 +223,8 @@ async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(e
         assert "For all 6 dates" in page
         assert "not decided yet" in page
         assert amounts_by_kind(page)["You get back"] == "€25.00"
-        member, mail_count = await sign_in(), len(mails(platform))
+        member = await sign_in()
+        mail_count = len(mails(platform))
         series = (await platform.organizer.get(f"/v1/events/{payments.event}")).json()["series"]
         page = await member.open(f"/console/series/{series}/money")
         assert main_text(page).endswith(f"Of which undecided €{75 - euros_before}")
@@ -273,7 +274,8 @@ async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, exp
             f"/console/events/{payments.event}/payments"
         )
         await platform.public.post(f"{page_path}/refund-account", data=ACCOUNT)
-        first_event_path, api = f"/v1/events/{payments.event}", platform.organizer
+        first_event_path = f"/v1/events/{payments.event}"
+        api = platform.organizer
         fifth_event_path = (
             "/v1/events/" + (await platform.service.foundation.ports.queries.registration(ids[4])).event
         )
@@ -307,10 +309,8 @@ async def test_series_money_and_cancellation_pages_show_totals():
     async with running_console() as (platform, _, sign_in):
         _, ids, _, _ = await book_and_pay(platform, 85)
         second_event = (await platform.service.foundation.ports.queries.registration(ids[1])).event
-        member, series = (
-            await sign_in(),
-            (await platform.organizer.get("/v1/series")).json()["items"][0]["id"],
-        )
+        member = await sign_in()
+        series = (await platform.organizer.get("/v1/series")).json()["items"][0]["id"]
         page = await member.open(f"/console/series/{series}/money")
         assert "€85<" in page
         assert "€65<" in page

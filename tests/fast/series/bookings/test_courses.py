@@ -56,7 +56,8 @@ async def test_total_adds_up_dates_with_different_prices():
 async def test_added_date_or_raised_price_must_be_reviewed_before_booking():
     async with running_platform() as platform:
         series, events = await create_course_series(platform)
-        path, chosen = f"/e/acme/{series}/dates", {"ticket": "std"} | {"all": "1", "d.": "1"}
+        path = f"/e/acme/{series}/dates"
+        chosen = {"ticket": "std"} | {"all": "1", "d.": "1"}
         form = hidden_inputs((await platform.public.get(path, params=chosen)).text) | ADA
         added = {"dates": ["2031-05-06T19:00"]}
         assert (await platform.organizer.patch(f"/v1/series/{series}", json=added)).status_code == 200
@@ -186,7 +187,8 @@ async def test_course_refund_survives_a_lost_response_and_fails_as_a_whole(monke
             return all(date["payment"]["paid_minor"] == paid_minor for date in dates)
 
         async def lose_first_response(account, order):
-            is_first, result = not checkout.refunds, await refund(account, order)
+            is_first = not checkout.refunds
+            result = await refund(account, order)
             if is_first:
                 raise OutcomeUnknown("no answer")
             return result
@@ -236,11 +238,9 @@ async def test_cancelled_date_is_excluded_from_the_course_total():
         assert "€150" not in page
         assert "Give back all dates" in page
         remaining_booking = (await platform.public.get(f"/v1/registrations/{links[1]}/dates")).json()
-        assert (
-            len(remaining_booking["dates"]),
-            remaining_booking["total_minor"],
-            remaining_booking["due_minor"],
-        ) == (5, 12500, 12500)
+        assert len(remaining_booking["dates"]) == 5
+        assert remaining_booking["total_minor"] == 12500
+        assert remaining_booking["due_minor"] == 12500
         path = f"/v1/registrations/{remaining_booking['dates'][0]['registration']}/dates/payments"
         assert (await platform.organizer.post(path, json={"amount_minor": 2500})).is_success
         page = (await platform.public.get(f"/r/{links[1]}")).text
@@ -264,7 +264,8 @@ async def test_booking_with_two_ticket_types_checks_capacity_only_on_chosen_date
         series = await create_weekly_series(
             platform, event=await platform.open_event(**TIMES, **(PRICED | event_fields))
         )
-        events, page = [date["event"] for date in await dates_of(platform, series)], f"/e/acme/{series}/dates"
+        events = [date["event"] for date in await dates_of(platform, series)]
+        page = f"/e/acme/{series}/dates"
         assert (await platform.register(events[0])).status_code == 201
         assert re.findall(r'name="n\.(\w+)"[^>]*max="2"', (await platform.public.get(page)).text) == [
             "std",
@@ -346,7 +347,8 @@ async def test_pay_at_door_booking_can_be_paid_online_from_any_date():
             assert (
                 await platform.public.post(f"/r/{link}/pay", data={"key": new_idempotency_key()})
             ).status_code == 200
-        payment, before = await start_online_payment(platform, links[1]), len(mails(platform))
+        payment = await start_online_payment(platform, links[1])
+        before = len(mails(platform))
         notices_before = await notices_of(platform)
         assert (payment["amount_minor"], len(provider.pages)) == (12500, 1)
         assert provider.pay(payment["id"])
@@ -365,7 +367,8 @@ async def test_payment_for_a_date_rebooked_during_checkout_is_not_applied_to_oth
         created = (await book(platform, booking_body(events[:2], payment="at_door"))).json()
         links = [date["link"] for date in created["dates"]]
         await platform.public.post(f"/r/{links[0]}/pay", data={"key": new_idempotency_key()})
-        payment, before = await start_online_payment(platform, links[0]), len(mails(platform))
+        payment = await start_online_payment(platform, links[0])
+        before = len(mails(platform))
         for link, target in zip(links[:rebooked_count], events[2:], strict=False):
             assert (await submit_date_change(platform, link, target)).status_code == 303
         assert provider.pay(payment["id"])
@@ -436,7 +439,8 @@ async def test_rescheduled_course_date_can_be_cancelled_individually():
             assert (
                 "Give back this date" in await fetch_page_text(platform, f"/r/{date['link']}/cancel")
             ) == is_allowed
-            path, key = f"/v1/registrations/{date['link']}/cancel", {"idempotency-key": new_idempotency_key()}
+            path = f"/v1/registrations/{date['link']}/cancel"
+            key = {"idempotency-key": new_idempotency_key()}
             assert (await platform.public.post(path, json={}, headers=key)).is_success == is_allowed
 
 
@@ -479,11 +483,9 @@ async def test_cancelled_course_date_can_be_rebooked_to_an_added_date():
         assert "/date?" not in (await platform.public.get(f"/r/{links[2]}")).text
         assert (await submit_date_change(platform, links[1], added_event)).status_code == 303
         dates = (await platform.public.get(f"/v1/registrations/{links[0]}/dates")).json()
-        assert (dates["dates"][-1]["event"], dates["total_minor"], dates["due_minor"]) == (
-            added_event,
-            15000,
-            0,
-        )
+        assert dates["dates"][-1]["event"] == added_event
+        assert dates["total_minor"] == 15000
+        assert dates["due_minor"] == 0
 
 
 async def test_other_dates_unaffected_notice_is_shown_only_for_a_single_cancellation():
@@ -495,10 +497,8 @@ async def test_other_dates_unaffected_notice_is_shown_only_for_a_single_cancella
             registration_id = (await platform.public.get(f"/v1/registrations/{date['link']}")).json()[
                 "registration"
             ]["id"]
-            path, key = (
-                f"/v1/registrations/{registration_id}/cancel",
-                {"idempotency-key": new_idempotency_key()},
-            )
+            path = f"/v1/registrations/{registration_id}/cancel"
+            key = {"idempotency-key": new_idempotency_key()}
             assert (await platform.organizer.post(path, json={}, headers=key)).is_success
             has_notice.append(
                 "Your other dates are not affected." in (await platform.public.get(f"/r/{date['link']}")).text

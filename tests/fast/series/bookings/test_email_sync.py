@@ -110,7 +110,8 @@ async def test_correction_applies_to_cancelled_dates_but_not_transferred_ones():
         ids = [await id_of(platform, item) for item in old_links]
         await eventually(lambda: invoices(platform, old_links[0]))
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/cancel", json={})
-        bo_link, mail_count = await transfer_to_bo(platform, ids[3]), len(mails(platform))
+        bo_link = await transfer_to_bo(platform, ids[3])
+        mail_count = len(mails(platform))
         old_encryption_key = (await platform.ledger.registration(ids[2])).box.key_id
         link = await correct_email(platform, ids[1])
         assert await addresses(platform, ids) == [
@@ -119,10 +120,8 @@ async def test_correction_applies_to_cancelled_dates_but_not_transferred_ones():
             CORRECT_EMAIL,
             "bo@example.org",
         ]
-        assert (await reachable_ids(platform, link), await reachable_ids(platform, bo_link)) == (
-            ids[1:3],
-            ids[3:],
-        )
+        assert await reachable_ids(platform, link) == ids[1:3]
+        assert await reachable_ids(platform, bo_link) == ids[3:]
         assert await invoices(platform, link)
         assert await invoices(platform, bo_link) == []
         for item in old_links:
@@ -144,7 +143,8 @@ async def test_self_service_email_change_applies_to_all_dates():
     """This includes a cancelled date, and a date for which the new address already has a ticket."""
     async with running_platform() as platform:
         created, ids = await book_priced_dates(platform)
-        link, events = created["dates"][0]["link"], [item["event"] for item in created["dates"]]
+        link = created["dates"][0]["link"]
+        events = [item["event"] for item in created["dates"]]
         await platform.organizer.post(f"/v1/events/{events[1]}/cancel", json={})
         await platform.register(
             events[2], order_body(payment="at_door", contact={"name": "Ada", "email": CORRECT_EMAIL})
@@ -173,10 +173,8 @@ async def test_old_links_do_not_reveal_the_new_link_while_the_correction_job_is_
 
         monkeypatch.setattr(platform.service.jobs, "run_now", postpone_job)
         link = await correct_email(platform, ids[0])
-        assert (await reachable_ids(platform, old_links[1]), await invoices(platform, old_links[1])) == (
-            ids[1:],
-            [],
-        )
+        assert await reachable_ids(platform, old_links[1]) == ids[1:]
+        assert await invoices(platform, old_links[1]) == []
         assert link not in (await platform.public.get(f"/r/{old_links[1]}?all=1")).text
         (job,) = await platform.service.jobs.records.page("acme", limit=1, event=events[0])
         await JobRunner.run_now(platform.service.jobs, job, wait_s=30)
@@ -193,13 +191,8 @@ async def test_restricted_api_key_corrects_only_its_own_events():
         )
         link = await correct_email(platform, ids[0], platform.client(secret))
         assert await addresses(platform, ids) == [CORRECT_EMAIL, CORRECT_EMAIL, "ada@example.org"]
-        assert (
-            await reachable_ids(platform, link),
-            await reachable_ids(platform, created["dates"][2]["link"]),
-        ) == (
-            ids[:2],
-            ids[2:],
-        )
+        assert await reachable_ids(platform, link) == ids[:2]
+        assert await reachable_ids(platform, created["dates"][2]["link"]) == ids[2:]
 
 
 @pytest.mark.parametrize("corrected_index", [0, 1], ids=["pass", "visit"])

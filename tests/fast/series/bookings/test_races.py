@@ -55,11 +55,9 @@ def test_booking_is_refused_only_if_one_of_its_dates_ends_up_with_too_few_seats(
         processes = [await simulation.start_process() for _ in range(2)]
 
         async def book_for_party(number):
-            wanted, size, key = (
-                random.sample(events, random.randint(1, 4)),
-                random.randint(1, 2),
-                new_idempotency_key(),
-            )
+            wanted = random.sample(events, random.randint(1, 4))
+            size = random.randint(1, 2)
+            key = new_idempotency_key()
             body = booking_body(wanted, f"P{number}")
             for date in body["dates"]:
                 date["seats"] *= size
@@ -90,7 +88,8 @@ def test_hold_of_a_killed_request_causes_503_instead_of_sold_out():
 
     async def scenario(simulation):
         events = await open_dates(simulation.platform, [1, 1])
-        process, key = await simulation.start_process(), new_idempotency_key()
+        process = await simulation.start_process()
+        key = new_idempotency_key()
         process.writes_left = 3  # the idempotency key, the booking and its first hold
         assert await book(process, booking_body(events), key) is None
         assert (await book(simulation.platform, booking_body(events, "Bo"))).status_code == 503
@@ -106,7 +105,8 @@ def test_hold_of_a_killed_request_causes_503_instead_of_sold_out():
 def test_sold_out_is_replayed_for_the_same_key_after_a_seat_is_freed():
 
     async def scenario(simulation):
-        platform, key = simulation.platform, new_idempotency_key()
+        platform = simulation.platform
+        key = new_idempotency_key()
         events = await open_dates(platform, [1, 1])
         link = (await book(platform, booking_body(events[:1], "Bo"))).json()["dates"][0]["link"]
         assert (await book(platform, booking_body(events), key)).status_code == 409
@@ -122,7 +122,8 @@ def test_retry_with_another_body_takes_no_holds():
 
     async def scenario(simulation):
         events = await open_dates(simulation.platform, [1, 1])
-        process, key = await simulation.start_process(), new_idempotency_key()
+        process = await simulation.start_process()
+        key = new_idempotency_key()
         process.writes_left = 3
         await book(process, booking_body(events), key)
         assert (

@@ -34,7 +34,8 @@ async def pay_and_replace_last_date(platform, paid_minor):
     """
     advance_clock_to(platform, "2031-02-10T12:00")
     series, events = await create_course_series(platform, **REFUNDABLE_BY_TRANSFER)
-    page, chosen = f"/e/acme/{series}/dates", {"ticket": "std"} | {f"d.{event}": "1" for event in events}
+    page = f"/e/acme/{series}/dates"
+    chosen = {"ticket": "std"} | {f"d.{event}": "1" for event in events}
     form = hidden_inputs((await platform.public.get(page, params=chosen)).text) | ADA
     booked = await platform.public.post(page, data=form | {"payment": "transfer", "invoice": "true"})
     link = re.findall(r"/r/(\w+)", booked.headers["location"])[0]
@@ -54,7 +55,8 @@ async def pay_and_replace_last_date(platform, paid_minor):
     await platform.organizer.post(f"/v1/events/{events[-1]}/cancel", json={})
     await platform.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
     await wait_for_series(platform, series)
-    added_event, last_link = (await dates_of(platform, series))[-1]["event"], dates[-1]["link"]
+    added_event = (await dates_of(platform, series))[-1]["event"]
+    last_link = dates[-1]["link"]
 
     async def is_added_date_offered():
         return f'<option value="{added_event}"' in (await platform.public.get(f"/r/{last_link}/date")).text

@@ -38,7 +38,8 @@ async def test_a_cancelled_course_is_refunded_less_its_fee(rules):
         page_path, ids, _ = await book_course_by_transfer(
             platform, {"returning": True, "refund_steps": [{"hours": 24, "percent": 50}]}
         )
-        path, link = f"/v1/registrations/{ids[0]}/dates", page_path.split("/r/")[1].partition("?")[0]
+        path = f"/v1/registrations/{ids[0]}/dates"
+        link = page_path.split("/r/")[1].partition("?")[0]
         assert (await platform.organizer.post(f"{path}/payments", json={"amount_minor": 15000})).is_success
         cancelled = (await platform.public.post(f"/v1/registrations/{link}/dates/cancel")).json()
         assert cancelled["refund"] == {

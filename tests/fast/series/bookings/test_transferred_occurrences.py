@@ -50,10 +50,8 @@ async def payers(platform, ids):
 async def test_paying_the_invoice_total_also_pays_the_transferred_occurrence(whole, index, by_hand):
     async with invoicing_platform() as platform:
         page_path, ids, payments = await book_course_by_transfer(platform, invoice="true")
-        reference, link = (
-            reference_on((await platform.public.get(page_path)).text),
-            platform.signer.link(ids[-1], holder=1),
-        )
+        reference = reference_on((await platform.public.get(page_path)).text)
+        link = platform.signer.link(ids[-1], holder=1)
         current_ids = await transfer(platform, ids, index, whole=whole)
         page = (await platform.public.get(f"/r/{link}")).text
         assert amounts_by_kind(page)["To pay"] == "€150.00"
@@ -86,10 +84,8 @@ async def test_paying_the_invoice_total_also_pays_the_transferred_occurrence(who
 async def test_a_mistaken_payment_is_reversed_in_the_transferred_occurrence_too():
     async with invoicing_platform() as platform:
         _, ids, _ = await book_course_by_transfer(platform, invoice="true")
-        current_ids, path = (
-            await transfer(platform, ids, index=2, whole=False),
-            f"/v1/registrations/{ids[0]}/dates/payments",
-        )
+        current_ids = await transfer(platform, ids, index=2, whole=False)
+        path = f"/v1/registrations/{ids[0]}/dates/payments"
         assert (await platform.organizer.post(path, json={"amount_minor": 15000})).is_success
         (payment,) = (await platform.ledger.registration(current_ids[2])).account.payments
         body = {"amount_minor": -15000, "mistaken": True, "payment": payment.id}

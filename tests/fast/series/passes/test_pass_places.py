@@ -174,7 +174,8 @@ async def test_the_page_asks_for_time_and_seat_only_if_the_date_has_a_choice(cha
     async with running_platform() as platform:
         _, sale, events = await create_pass_sale(platform, **changes)
         link = await paid_order(platform, sale, "Ada", 1, PASS_TICKET_TYPE)
-        path, form = f"/r/{link}/visits", {"key": new_idempotency_key(), "event": events[1]}
+        path = f"/r/{link}/visits"
+        form = {"key": new_idempotency_key(), "event": events[1]}
         assert 'name="redraw"' in (await platform.public.get(f"/r/{link}")).text
         response = await platform.public.post(path, data=form | {"redraw": "1"})
         if choices:

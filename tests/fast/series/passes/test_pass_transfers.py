@@ -45,7 +45,8 @@ async def transfer(platform, ref, name="Bob", *, whole=False):
 
 
 async def rebook(platform, link, event):
-    path, headers = f"/v1/registrations/{link}/other-dates", {"idempotency-key": new_idempotency_key()}
+    path = f"/v1/registrations/{link}/other-dates"
+    headers = {"idempotency-key": new_idempotency_key()}
     return await platform.public.post(path, json={"event": event}, headers=headers)
 
 
@@ -75,7 +76,8 @@ async def test_a_transferred_ticket_that_is_cancelled_in_time_returns_its_visit(
 
 async def test_a_withdrawal_cancels_a_ticket_that_is_transferred_at_that_moment(monkeypatch):
     """The transfer is decided just before the cancellation."""
-    submit, received = SystemCommands.submit_named, []
+    submit = SystemCommands.submit_named
+    received = []
     async with running_platform() as platform:
         link, visit_link, _ = await buy_pass_and_book_visit(platform)
 

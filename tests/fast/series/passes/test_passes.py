@@ -35,7 +35,8 @@ async def test_booking_a_date_uses_one_visit_and_is_idempotent():
     async with running_platform(partitions=4) as platform:
         series, sale = await create_pass_sale(platform)
         first, second, *_ = [item["event"] for item in await dates_of(platform, series)]
-        link, key = await buy_pass(platform, sale), new_idempotency_key()
+        link = await buy_pass(platform, sale)
+        key = new_idempotency_key()
         created = await book(platform, link, first, key)
         assert created.status_code == 200, created.text
         assert (await book(platform, link, first, key)).json() == created.json()
@@ -47,12 +48,10 @@ async def test_booking_a_date_uses_one_visit_and_is_idempotent():
         assert (visit_pass["visits"], visit_pass["used"], visit_pass["left"]) == (3, 2, 1)
         assert [item["event"] for item in visit_pass["items"]] == [second, first]
         statistics = (await platform.organizer.get(f"/v1/series/{series}/cards")).json()
-        assert (statistics["sold"], statistics["visits"], statistics["used"], statistics["left"]) == (
-            1,
-            3,
-            2,
-            1,
-        )
+        assert statistics["sold"] == 1
+        assert statistics["visits"] == 3
+        assert statistics["used"] == 2
+        assert statistics["left"] == 1
 
 
 async def test_a_full_date_costs_no_visit():
@@ -85,10 +84,8 @@ async def test_visit_within_the_withdrawal_period_needs_consent_to_begin_early()
         series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=4")
         sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
         dates = [item["event"] for item in await dates_of(platform, series)]
-        without_consent, with_consent = (
-            await buy_pass(platform, sale),
-            await buy_pass(platform, sale, "Bo", begin=True),
-        )
+        without_consent = await buy_pass(platform, sale)
+        with_consent = await buy_pass(platform, sale, "Bo", begin=True)
         refused = await book(platform, without_consent, dates[0])
         assert (refused.status_code, refused.json()["type"]) == (409, "urn:veltrix:problem:card_too_early")
         assert (await book(platform, without_consent, dates[3])).status_code == 200
@@ -130,7 +127,8 @@ async def test_cancel_page_says_whether_the_visit_will_be_restored():
         )
         series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=2")
         sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
-        link, notices = await buy_pass(platform, sale, begin=True), []
+        link = await buy_pass(platform, sale, begin=True)
+        notices = []
         for date in await dates_of(platform, series):
             created = (await book(platform, link, date["event"])).json()
             page = await fetch_page_text(platform, f"/r/{created['link']}/cancel")
@@ -148,7 +146,8 @@ async def test_visit_interrupted_between_deduction_and_seat_request_is_recovered
     async with running_platform(partitions=4) as platform:
         series, sale = await create_pass_sale(platform)
         date = (await dates_of(platform, series))[0]["event"]
-        link, visits = await buy_pass(platform, sale), platform.service.features.passes.visits
+        link = await buy_pass(platform, sale)
+        visits = platform.service.features.passes.visits
 
         class Killed(BaseException):
             pass
@@ -177,7 +176,8 @@ async def test_a_repeated_request_finishes_a_visit(step, monkeypatch):
     async with running_platform(partitions=4) as platform:
         series, sale = await create_pass_sale(platform)
         occurrence = (await dates_of(platform, series))[0]["event"]
-        link, key = await buy_pass(platform, sale), new_idempotency_key()
+        link = await buy_pass(platform, sale)
+        key = new_idempotency_key()
 
         class Killed(BaseException):
             pass
@@ -218,10 +218,8 @@ async def test_withdrawal_cancels_future_visits_and_refunds_the_pass():
 async def test_withdrawal_charges_for_a_checked_in_visit_and_cancels_the_rest():
     async with running_platform() as platform:
         series, sale = await create_pass_sale(platform)
-        events, link = (
-            [item["event"] for item in await dates_of(platform, series)][:2],
-            await buy_pass(platform, sale),
-        )
+        events = [item["event"] for item in await dates_of(platform, series)][:2]
+        link = await buy_pass(platform, sale)
         for event in events:
             assert (await book(platform, link, event)).status_code == 200
         (first, _) = re.findall(
@@ -252,10 +250,8 @@ async def test_only_the_organizer_can_add_visits_or_extend_a_pass():
         link = await buy_pass(platform, sale)
         assert (await post_as_holder(platform, link, "card", more=2)).status_code == 403
         view = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]
-        path, body = (
-            f"/v1/registrations/{view['id']}/card",
-            {"more": 2, "valid_until": "2032-01-01T00:00:00Z"},
-        )
+        path = f"/v1/registrations/{view['id']}/card"
+        body = {"more": 2, "valid_until": "2032-01-01T00:00:00Z"}
         assert (await platform.organizer.post(path, json=body)).status_code == 200
         visit_pass = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["card"]
         assert visit_pass == {"visits": 5, "left": 5, "valid_until": "2032-01-01T00:00:00.000Z"}
@@ -299,7 +295,8 @@ async def test_pass_title_is_localized_even_if_the_series_title_is_not():
 async def test_pages_warn_when_fewer_dates_remain_than_visits():
     async with running_platform() as platform:
         series, sale = await create_pass_sale(platform)
-        link, page = await buy_pass(platform, sale), f"/e/acme/{series}"
+        link = await buy_pass(platform, sale)
+        page = f"/e/acme/{series}"
         assert "fewer than a pass has visits" not in (await platform.public.get(page)).text
         visit = (await book(platform, link, (await dates_of(platform, series))[0]["event"])).json()["link"]
         wall_clock.move_to("2031-04-10T12:00", "UTC")
@@ -316,7 +313,8 @@ async def test_pages_warn_when_fewer_dates_remain_than_visits():
 async def test_pass_offer_rejects_a_second_currency_and_allows_one_month_validity():
     async with running_platform() as platform:
         series, sale = await create_pass_sale(platform)
-        path, francs = f"/v1/series/{series}/cards", {"amount_minor": 3000, "currency": "CHF"}
+        path = f"/v1/series/{series}/cards"
+        francs = {"amount_minor": 3000, "currency": "CHF"}
         refused = await platform.organizer.post(path, json=OFFER | {"price": francs})
         assert [item["field"] for item in refused.json()["errors"]] == ["/price/currency"]
         await platform.organizer.post(path, json=OFFER | {"months": 1})
@@ -358,7 +356,8 @@ async def test_pass_page_paginates_the_dates():
         )
         series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=11")
         sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
-        path, pages = f"/r/{await buy_pass(platform, sale)}?lang=en", []
+        path = f"/r/{await buy_pass(platform, sale)}?lang=en"
+        pages = []
         for _ in range(2):
             page = (await platform.public.get(path)).text
             pages.append(re.findall(r'name="event" value="(evt_\w+)"', page))
@@ -378,7 +377,8 @@ async def test_pass_shows_availability_only_for_its_ticket_type():
         series, sale = await create_pass_sale(platform, pools=pools, categories=ticket_types)
         for path in (f"acme/{series}", sale):
             assert "Reduced: any dates" in (await platform.public.get(f"/e/{path}?lang=en")).text, path
-        link, first = await buy_pass(platform, sale), (await dates_of(platform, series))[0]["event"]
+        link = await buy_pass(platform, sale)
+        first = (await dates_of(platform, series))[0]["event"]
         page = (await platform.public.get(f"/r/{link}?lang=en")).text
         assert first in page
         assert " · Reduced" in page
@@ -587,10 +587,8 @@ async def test_pass_sale_inherits_series_changes_unless_edited_manually():
         }
         updated = await change_later_dates(platform, series, event=first, patch=patch)
         assert (taxes(updated), updated["title"]["values"]["en"][:5]) == ((7,), "Clay:")
-        assert (updated["payment"]["at_door"], updated["payment"]["transfer"]["account_holder"]) == (
-            False,
-            "Clay Club",
-        )
+        assert updated["payment"]["at_door"] is False
+        assert updated["payment"]["transfer"]["account_holder"] == "Clay Club"
         assert [item["key"] for item in updated["form"]["questions"]] == ["level", "begin"]
         await platform.organizer.patch(f"/v1/series/{series}", json={"rule": "FREQ=WEEKLY;COUNT=8"})
         assert (await sale_of(platform, series))["ends_at"] == "2031-05-06T19:00"

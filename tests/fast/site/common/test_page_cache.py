@@ -34,7 +34,8 @@ async def test_a_page_is_rendered_once_for_each_change(monkeypatch):
     """Tracking parameters, cookies, forged hosts and equivalent Accept-Language headers share one cache
     entry.
     """
-    rendered, render = [], Pages.page
+    rendered = []
+    render = Pages.page
     monkeypatch.setattr(Pages, "page", lambda *args, **kwargs: rendered.append(1) or render(*args, **kwargs))
     async with running_platform() as platform:
         event = await platform.open_event()
@@ -46,7 +47,9 @@ async def test_a_page_is_rendered_once_for_each_change(monkeypatch):
         assert "evil" not in first.text and "utm_" not in first.text
         conditional_headers = {"accept-language": "de-DE,en;q=0.5", "if-none-match": first.headers["etag"]}
         again = await platform.public.get(f"/e/{event}?fbclid=b", headers=conditional_headers)
-        assert (again.status_code, again.content, len(rendered)) == (304, b"", 1)
+        assert again.status_code == 304
+        assert again.content == b""
+        assert len(rendered) == 1
         await platform.organizer.patch(f"/v1/events/{event}", json={"title": "Gala"})
         assert "Gala" in (await platform.public.get(f"/e/{event}", headers=conditional_headers)).text
 
@@ -54,7 +57,8 @@ async def test_a_page_is_rendered_once_for_each_change(monkeypatch):
 @pytest.mark.parametrize("query", ["", "?step=details&js=1&n.std=2"])
 async def test_order_invalidates_a_page_only_once_it_shows_remaining_seats(query, monkeypatch):
     """The page shows the number of free seats from `FEW_TICKETS_LEFT` down, which the third order reaches."""
-    rendered, render = [], Pages.page
+    rendered = []
+    render = Pages.page
     monkeypatch.setattr(Pages, "page", lambda *args, **kwargs: rendered.append(1) or render(*args, **kwargs))
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": limits.FEW_TICKETS_LEFT + 3}])
@@ -118,7 +122,8 @@ async def test_personal_pages_are_private(query):
 
 
 async def test_cache_is_bounded_keeps_popular_pages_and_coalesces_renders():
-    cache, rendered = PageCache(SystemClock(), "http://house", max_bytes=100_000), []
+    cache = PageCache(SystemClock(), "http://house", max_bytes=100_000)
+    rendered = []
 
     async def get(path):
         async def render():
@@ -167,7 +172,8 @@ async def test_rate_limited_page_reloads_itself_and_assets_are_exempt():
 async def test_concurrent_requests_read_the_event_list_once(monkeypatch):
     async with running_platform() as platform:
         await platform.open_event()
-        queries, reads = platform.service.foundation.ports.queries, []
+        queries = platform.service.foundation.ports.queries
+        reads = []
         read = queries.event_ids
 
         async def slow_event_ids(organizer):

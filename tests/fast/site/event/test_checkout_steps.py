@@ -131,10 +131,8 @@ async def test_free_event_has_a_one_step_form_with_and_without_javascript():
     async with running_platform() as platform:
         event = await platform.open_event(**MEETUP)
         page = await fetch_html(platform, f"/e/{event}")
-        assert (Outline(page).fields, order_button(page)) == (
-            ["name", "email", "n.free"],
-            "Register for free",
-        )
+        assert Outline(page).fields == ["name", "email", "n.free"]
+        assert order_button(page) == "Register for free"
         form = Outline(page).values | ADA | {"n.free": "2", "key": new_idempotency_key()}
         by_script = await platform.public.post(
             f"/line/{event}?gets=seat&total=0",

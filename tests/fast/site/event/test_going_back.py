@@ -244,7 +244,8 @@ async def test_switching_to_bank_transfer_keeps_the_chosen_seats(monkeypatch):
     """The seat map must offer the seats ("spots") that the buyer's own unpaid order holds."""
     monkeypatch.setattr(limits, "SPOTS_FRESH_S", 0)
     async with unpaid_order(hall="[hall]\nA-C: 1-4", choose_spots=True) as (platform, event, form, _):
-        path, chosen = await order_path(platform, event, form), ["/C/1", "/C/2"]
+        path = await order_path(platform, event, form)
+        chosen = ["/C/1", "/C/2"]
         dialog = Outline(await fetch_html(platform, f"{path}/spots")).values
         await platform.public.post(f"{path}/spots", data=dialog | {"spot.1": chosen[0], "spot.2": chosen[1]})
         link = link_to(await fetch_html(platform, path), "Pay by bank transfer instead")

@@ -41,10 +41,8 @@ async def test_json_ld_has_localized_title_place_time_offers_and_status():
         page = (await platform.public.get(f"/e/{event}?lang=de")).text
         data = json_ld(page)
         assert (data["@type"], data["name"]) == ("Event", "Feier")
-        assert (data["startDate"], data["endDate"]) == (
-            "2031-05-01T10:00:00+02:00",
-            "2031-05-01T18:00:00+02:00",
-        )
+        assert data["startDate"] == "2031-05-01T10:00:00+02:00"
+        assert data["endDate"] == "2031-05-01T18:00:00+02:00"
         assert data["location"] == {"@type": "Place", "name": "Town Hall", "address": "Main Street 1, Bern"}
         assert data["description"] == "Come </script> & see"
         offers = [(offer["name"], offer["price"], offer["availability"]) for offer in data["offers"]]
@@ -64,11 +62,9 @@ async def test_preview_image_changes_with_the_title_and_is_hidden_for_drafts():
     async with running_platform() as platform:
         event = await platform.open_event()
         preview = open_graph((await platform.public.get(f"/e/{event}")).text)
-        assert (preview["og:title"], preview["og:image:width"], preview["og:image:height"]) == (
-            "Party",
-            "1200",
-            "630",
-        )
+        assert preview["og:title"] == "Party"
+        assert preview["og:image:width"] == "1200"
+        assert preview["og:image:height"] == "630"
         path = preview["og:image"].partition("/e/")[2]
         first = await platform.public.get(f"/e/{path}")
         assert first.headers["content-type"] == "image/png"
@@ -82,7 +78,8 @@ async def test_preview_image_changes_with_the_title_and_is_hidden_for_drafts():
 
 async def test_uploaded_picture_replaces_the_generated_one_until_removed():
     async with running_console() as (platform, _, sign_in):
-        event, member = await platform.open_event(), await sign_in()
+        event = await platform.open_event()
+        member = await sign_in()
         path = f"/console/events/{event}"
         await member.open(f"{path}/picture")
         files = {"file": ("me.png", photo(2400, 1500), "image/png")}
@@ -143,7 +140,8 @@ async def test_the_page_of_a_series_has_a_preview_and_its_next_occurrences():
     async with running_platform() as platform:
         path = f"/e/acme/{await create_weekly_series(platform)}"
         page = (await platform.public.get(path)).text
-        preview, data = open_graph(page), json_ld(page)
+        preview = open_graph(page)
+        data = json_ld(page)
         assert (preview["og:title"], data["@type"]) == ("Party", "EventSeries")
         assert preview["og:url"].endswith("/series/acme/party")
         assert "Tuesday" in preview["og:description"]

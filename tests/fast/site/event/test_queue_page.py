@@ -25,7 +25,8 @@ async def test_intake_admits_in_arrival_order_and_reports_positions():
 
     A cancelled request blocks nobody.
     """
-    intake, started = Intake(), []
+    intake = Intake()
+    started = []
     entries = [QueueEntry() for _ in range(180)]
 
     async def arrive(number):
@@ -45,7 +46,8 @@ async def test_intake_admits_in_arrival_order_and_reports_positions():
 
 async def test_requests_for_other_events_bypass_the_backlog_of_a_busy_event():
     """At most 10 requests bypass the queue per iteration, so the eleventh waits behind the backlog."""
-    intake, started = Intake(), []
+    intake = Intake()
+    started = []
 
     async def arrive(event):
         await intake.wait_for_turn(event)
@@ -110,10 +112,12 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
 
 
 async def test_request_is_decided_after_waiting_through_many_heartbeats(monkeypatch):
-    beats, beat = [], StreamClient.request_heartbeat
+    beats = []
+    beat = StreamClient.request_heartbeat
     monkeypatch.setattr(StreamClient, "request_heartbeat", lambda client: beats.append(beat(client)))
     async with running_platform(fast_settings(line_shown_after_s=0.01, stream_heartbeat_s=0.01)) as platform:
-        event, turn = await platform.open_event(), asyncio.Event()
+        event = await platform.open_event()
+        turn = asyncio.Event()
 
         async def wait_until_released(_event, _):
             await turn.wait()
@@ -143,11 +147,9 @@ async def test_request_expecting_a_seat_gets_availability_instead_of_the_waitlis
         for _ in range(2):
             assert (await send("Ada", "seat", ada_key)).json()["registration"]["status"] == "confirmed"
         response = await send("Bob", "seat", bob_key)
-        assert (response.status_code, response.json()["pools"][0]["free"], response.json()["waiting"]) == (
-            200,
-            1,
-            0,
-        )
+        assert response.status_code == 200
+        assert response.json()["pools"][0]["free"] == 1
+        assert response.json()["waiting"] == 0
         assert (await send("Bob", "waitlist", bob_key)).json()["registration"]["status"] == "waitlisted"
 
 

@@ -28,7 +28,8 @@ async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeyp
     """A query that takes ten loop iterations must finish before more than half of the 400 orders are
     parsed.
     """
-    parsed_orders, read_order = [], QueuedRegistrationOperations._read_order
+    parsed_orders = []
+    read_order = QueuedRegistrationOperations._read_order
     monkeypatch.setattr(
         QueuedRegistrationOperations,
         "_read_order",
@@ -36,8 +37,10 @@ async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeyp
     )
     async with running_platform(fast_settings(line_shown_after_s=600.0)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 3}], waitlist=None)
-        other, queries = await platform.open_event(), platform.service.foundation.ports.queries
-        query_event, parsed_counts = queries.event, []
+        other = await platform.open_event()
+        queries = platform.service.foundation.ports.queries
+        query_event = queries.event
+        parsed_counts = []
 
         async def slow_query(event_id):
             if event_id == other:
@@ -57,7 +60,8 @@ async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeyp
 
 
 async def test_backlog_for_one_page_keeps_its_order_and_delays_no_other_page():
-    intake, started = Intake(), []
+    intake = Intake()
+    started = []
 
     async def arrive(number, route, event):
         await intake.wait_to_be_read(Stage.OTHER, route, event)
@@ -73,7 +77,8 @@ async def test_new_request_does_not_overtake_those_just_dequeued():
 
     The last arrives one iteration later, before the ten queued ones have resumed.
     """
-    intake, started = Intake(), []
+    intake = Intake()
+    started = []
 
     async def arrive(number, steps):
         for _ in range(steps):
@@ -103,7 +108,8 @@ async def test_a_refused_order_is_freed_without_the_garbage_collector():
 
 async def test_results_have_priority_over_orders_and_arrivals_without_starvation():
     """Results finish first and arrivals last, but all three stages make progress in between."""
-    intake, started = Intake(), []
+    intake = Intake()
+    started = []
 
     async def arrive(stage):
         await intake.wait_to_be_read(stage, "", "evt_a")

@@ -33,7 +33,8 @@ async def test_event_list_is_filtered_and_ordered_across_pages():
         await platform.organizer.post(f"/v1/events/{ids[0]}/close")
 
         async def list_ids(query):
-            event_ids, cursor = [], ""
+            event_ids = []
+            cursor = ""
             while cursor is not None:
                 page = (await platform.organizer.get(f"/v1/events?limit=1&{query}{cursor}")).json()
                 event_ids += [item["id"] for item in page["items"]]

@@ -50,13 +50,15 @@ async def test_an_added_or_swapped_extra_needs_valid_answers(dialog):
         _, order, page = await create_order(
             platform, {"category": "std", "addons": [] if dialog == "addons" else ["juice"]}
         )
-        buyer, before = Browser(platform.client()), await ticket_types_and_answers(platform, order)
+        buyer = Browser(platform.client())
+        before = await ticket_types_and_answers(platform, order)
         await buyer.open(f"{page}/{dialog}")
         assert 'name="s0.q.born"' in await buyer.send({"category": "wine"})
         for born in "", "soon", "2025-01-01":
             assert 'aria-invalid="true"' in await buyer.send({"s0.q.born": born})
             assert await ticket_types_and_answers(platform, order) == before
-        form, path = buyer.hidden_fields() | ADULT, buyer.page.url.path
+        form = buyer.hidden_fields() | ADULT
+        path = buyer.page.url.path
         for _ in range(2):
             assert (await buyer.client.post(path, data=form)).status_code == 303
         assert await ticket_types_and_answers(platform, order) == [
@@ -92,7 +94,8 @@ async def test_an_extra_for_a_guest_stores_the_answer_with_the_guest():
 async def test_an_answer_that_staff_skip_is_missing_until_it_is_given(action, body, ticket_number):
     async with running_console() as (platform, _, sign_in):
         event, order, page = await create_order(platform)
-        path, staff = f"/v1/registrations/{order}", await sign_in()
+        path = f"/v1/registrations/{order}"
+        staff = await sign_in()
         (await platform.organizer.post(f"{path}/{action}", json=body)).raise_for_status()
         assert (await fetch_order(platform, order))["missing_answers"] == [
             {"question": "born", "seat": ticket_number}

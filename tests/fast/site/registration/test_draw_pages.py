@@ -42,7 +42,9 @@ async def test_the_event_explains_its_draw_in_five_sentences(beacon):
         response = await platform.public.get(f"/e/{await open_draw(platform, beacon=beacon)}")
         assert response.headers["cache-control"].startswith("public")
         rules = response.text.partition("<ol")[2].partition("</ol>")[0]
-        assert (rules.count("<li>"), visible_text(rules).count("."), "weaker" in rules) == (5, 5, not beacon)
+        assert rules.count("<li>") == 5
+        assert visible_text(rules).count(".") == 5
+        assert ("weaker" in rules) == (not beacon)
         [verification_path] = [address for address in Outline(response.text).addresses if "/draw" in address]
         await fetch_html(platform, verification_path)
 
@@ -164,10 +166,8 @@ async def test_an_entrant_without_a_script_is_shown_no_place_in_line():
         submitted = await platform.public.post(
             f"/e/{event}", data=form | {"name": "Ada", "email": "ada@example.org"}
         )
-        waiting_page, page_texts = (
-            await fetch_html(platform, submitted.headers["location"]),
-            texts("en", "pages"),
-        )
+        waiting_page = await fetch_html(platform, submitted.headers["location"])
+        page_texts = texts("en", "pages")
         assert page_texts["line_begin"] in waiting_page
         assert not [
             name for name in ("line", "line_order", "in_line_soon") if page_texts[name] in waiting_page

@@ -233,10 +233,8 @@ async def test_attendee_email_change_replaces_their_link_and_code():
         )
         for _ in range(2):
             confirmed = await platform.public.post(confirm_link, data={"key": new_idempotency_key()})
-            assert (confirmed.status_code, confirmed.headers["location"].partition("?")[0]) == (
-                303,
-                new_page_path,
-            )
+            assert confirmed.status_code == 303
+            assert confirmed.headers["location"].partition("?")[0] == new_page_path
         assert "bob@gmail.com" in (await platform.public.get(f"{new_page_path}?all=1")).text
         assert (await platform.public.get(page_path)).status_code == 410
         assert not await admitted(platform, event, created["seats"][1]["ticket"])
@@ -296,7 +294,8 @@ async def test_buyer_can_correct_an_attendee_address_only_after_a_bounce():
         friends = [{"name": name, "email": f"{name}@gmial.com"} for name in ("bob", "eve")]
         tickets = [{"category": "std"}, *({"category": "std", "attendee": item} for item in friends)]
         created = (await platform.register(event, order_body("Ada") | {"seats": tickets})).json()
-        path, numbers = f"/r/{created['link']}", [item["number"] for item in created["registration"]["seats"]]
+        path = f"/r/{created['link']}"
+        numbers = [item["number"] for item in created["registration"]["seats"]]
         assert "didn’t arrive" not in (await platform.public.get(path)).text
         email_hash = email_hashes(platform.signer, "acme", "bob@gmial.com")[0]
         bounce = Suppression("acme", email_hash, EVERY_CATEGORY, Reason.BOUNCE, created_ms=1)

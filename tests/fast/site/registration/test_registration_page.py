@@ -139,7 +139,8 @@ async def test_accepting_an_offer_transfers_the_ticket_and_ends_the_offer():
         tickets = [{"category": "conf", "answers": {"diet": "x"}}] * 2
         event = await platform.open_event(**CONFERENCE, form=form, payment={"at_door": True})
         created = (await platform.register(event, order_body("Ada") | {"seats": tickets})).json()
-        path, second_ticket_number = f"/r/{created['link']}", created["registration"]["seats"][1]["number"]
+        path = f"/r/{created['link']}"
+        second_ticket_number = created["registration"]["seats"][1]["number"]
         offer_dialog = await submit_form(platform, f"{path}/offer", seat=second_ticket_number)
         offer_match = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offer_dialog)
         assert offer_match is not None
@@ -307,10 +308,8 @@ async def test_accepting_an_offer_is_idempotent_only_for_the_same_key(is_waitlis
         offer = (
             await platform.public.post(f"{registration_path}/offers", json={"seat": first_ticket_number})
         ).json()["offer"]
-        body, key = (
-            {"contact": {"name": "Fay", "email": "fay@example.org"}},
-            {"idempotency-key": new_idempotency_key()},
-        )
+        body = {"contact": {"name": "Fay", "email": "fay@example.org"}}
+        key = {"idempotency-key": new_idempotency_key()}
         path = f"/v1/offers/{offer}/accept"
         responses = [await platform.public.post(path, json=body, headers=key) for _ in range(2)]
         assert [item.status_code for item in responses] == [200, 200], responses[1].text
@@ -370,7 +369,8 @@ async def test_first_person_to_submit_a_claim_link_gets_the_ticket():
         event = await platform.open_event(
             attendee_names=True, form={"version": 1, "questions": [question]}, venue="Old Town Hall"
         )
-        buyer_ticket, guest_ticket = {"category": "std", "answers": {"diet": "all"}}, {"category": "std"}
+        buyer_ticket = {"category": "std", "answers": {"diet": "all"}}
+        guest_ticket = {"category": "std"}
         refused = await platform.register(event, order_body() | {"seats": [buyer_ticket, guest_ticket]})
         assert refused.status_code == 422
         guest_ticket["answers_later"] = True

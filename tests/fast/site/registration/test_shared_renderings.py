@@ -134,7 +134,8 @@ async def change_at_random(platform, rng: random.Random, order: dict) -> bool:
 @pytest.mark.usefixtures("unexpiring_caches")
 @pytest.mark.parametrize("scenario", EVENTS_BY_SCENARIO)
 async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes(scenario):
-    rng, view = random.Random(scenario), RegistrationViewBuilder.view
+    rng = random.Random(scenario)
+    view = RegistrationViewBuilder.view
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
@@ -236,7 +237,8 @@ async def test_skeleton_is_refreshed_every_second():
 
 def test_rendering_is_cached_per_minute_and_never_for_inputs_of_unknown_type():
     """Pages may show the current time, and an unknown object may hide a difference."""
-    renderings, versions = SharedRenderings(), iter(b"%d" % number for number in range(9))
+    renderings = SharedRenderings()
+    versions = iter(b"%d" % number for number in range(9))
 
     def page(inputs: object, now_ms: int) -> bytes:
         return renderings.page(inputs, Placeholders({}), now_ms, lambda: next(versions))

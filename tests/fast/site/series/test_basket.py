@@ -44,7 +44,8 @@ def random_sale(random):
         "programme": [],
         "waitlist": random.choice([None, {"size": 5}]),
     }
-    count, typed = random.randint(1, 3), {}
+    count = random.randint(1, 3)
+    typed = {}
     selection = {"n.early": count, "n.mat": random.randint(0, count), "code": random.choice(["", "MEMBER"])}
     if random.getrandbits(1):
         settings["quantity_discounts"] = [{"min_tickets": 2, "percent": random.choice([15, 60])}]
@@ -82,7 +83,8 @@ async def place_competing_orders(platform, events, random):
 
 async def buy(platform, path, selection, typed):
     """Complete both checkout steps. Return the names of the visible fields and the total shown, in cents."""
-    first_page, page = (await platform.public.get(path)).text, await details_page(platform, path, selection)
+    first_page = (await platform.public.get(path)).text
+    page = await details_page(platform, path, selection)
     if 'id="new_code-error"' in page:  # the code is used up on this date
         page = await details_page(platform, path, selection | {"code": ""})
     page = (await submit(platform, path, page, typed | {"redraw": "en"})).text
@@ -165,10 +167,8 @@ async def test_a_price_that_rises_after_the_page_checked_it_books_nothing(monkey
     """Only the processor that decides the command can detect this race."""
     async with running_platform() as platform:
         path, events = await three_dates(platform, **YOGA)
-        page, create_booking = (
-            await details_page(platform, path, {"n.std": 1}),
-            BookingOperations.create_booking,
-        )
+        page = await details_page(platform, path, {"n.std": 1})
+        create_booking = BookingOperations.create_booking
 
         async def raise_price_then_book(*arguments):
             ticket_types = [STANDARD | {"price": {"amount_minor": 2100}}, MAT]
@@ -205,12 +205,11 @@ async def test_booking_gets_the_same_seat_on_every_date(opens_map):
         path, events = await three_dates(platform, **THEATRE)
         for event, row in zip(events[1:], "AB", strict=True):
             await platform.register(event, party("Bo", *(f"{row}/{seat}" for seat in range(1, 9))))
-        page, seat_choice = await details_page(platform, path, {"n.std": 1}), {}
+        page = await details_page(platform, path, {"n.std": 1})
+        seat_choice = {}
         if opens_map:
-            page, seat_choice = (
-                (await submit(platform, path, page, {"redraw": "spots"})).text,
-                {"s0.spot": "Stalls/C/8"},
-            )
+            page = (await submit(platform, path, page, {"redraw": "spots"})).text
+            seat_choice = {"s0.spot": "Stalls/C/8"}
             assert [f'value="Stalls/{row}/8"' in page for row in "ABC"] == [False, False, True]
         assert (await submit(platform, path, page, seat_choice)).status_code == 303
         seats = [order["seats"][0]["spot"] for order in await last_orders(platform, events)]

@@ -99,7 +99,8 @@ async def test_attendee_can_claim_a_refund_only_for_a_cancelled_date():
     async with running_platform() as platform:
         _, events = await create_individually_sold_dates(platform)
         created = (await platform.register(events[0], order_body("Ada", payment="at_door"))).json()
-        page_path, paid = f"/r/{created['link']}", {"amount_minor": 2500, "source": "transfer"}
+        page_path = f"/r/{created['link']}"
+        paid = {"amount_minor": 2500, "source": "transfer"}
         await platform.organizer.post(
             f"/v1/registrations/{created['registration']['id']}/payments", json=paid
         )
@@ -143,10 +144,8 @@ async def test_attendee_cannot_claim_a_refund_for_a_cancelled_standalone_event()
     async with running_platform() as platform:
         event = await platform.open_event(**TIMES, **PRICED)
         created = (await platform.register(event, order_body("Ada", payment="at_door"))).json()
-        page_path, path = (
-            f"/r/{created['link']}",
-            f"/v1/registrations/{created['registration']['id']}/payments",
-        )
+        page_path = f"/r/{created['link']}"
+        path = f"/v1/registrations/{created['registration']['id']}/payments"
         await platform.organizer.post(path, json={"amount_minor": 2500})
         assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).is_success
         await platform.public.post(f"{page_path}/money-back", data={"key": new_idempotency_key()})
@@ -157,10 +156,8 @@ async def test_visit_page_links_to_its_pass_and_says_when_the_visit_is_restored(
     async with running_platform() as platform:
         series, sale = await create_pass_sale(platform)
         assert ">All dates<" in await fetch_html(platform, f"/e/{sale}")
-        pass_link, events = (
-            await buy_pass(platform, sale),
-            [item["event"] for item in await fetch_dates(platform, series)],
-        )
+        pass_link = await buy_pass(platform, sale)
+        events = [item["event"] for item in await fetch_dates(platform, series)]
         links = [(await book_visit(platform, pass_link, item)).json()["link"] for item in events[:2]]
         page = await fetch_html(platform, f"/r/{links[0]}")
         assert f"/r/{pass_link}?" in page

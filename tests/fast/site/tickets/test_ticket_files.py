@@ -84,7 +84,8 @@ class BlockingIsolation:
     """A fake isolated task runner whose tasks block until `released` is set, and then fail."""
 
     def __init__(self):
-        self.running, self.released = 0, asyncio.Event()
+        self.running = 0
+        self.released = asyncio.Event()
 
     async def run(self, task, content, limits):
         self.running += 1

@@ -95,7 +95,8 @@ async def test_day_ticket_shows_only_the_day_it_is_valid_for():
             page = (await platform.public.get(f"/r/{link}/tickets?lang=en")).text.replace("\u00a0", " ")
             return re.findall(r'<time class="badge plain"(?: datetime="([^"]*)")?[^>]*>([^<]*)', page)
 
-        monday, tuesday = ("2031-06-09", "Mon 9 Jun 2031"), ("2031-06-10", "Tue 10 Jun 2031")
+        monday = ("2031-06-09", "Mon 9 Jun 2031")
+        tuesday = ("2031-06-10", "Tue 10 Jun 2031")
         assert await date_badges("tue") == [tuesday]
         assert await date_badges("mon", "tue") == [monday, tuesday]
         ((day, label),) = await date_badges("both")
@@ -116,7 +117,8 @@ async def test_tickets_keep_their_numbers_after_a_partial_cancellation(path):
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         created = (await platform.register(event, order_body("Ada", 3))).json()
-        link, first = created["link"], created["registration"]["seats"][0]["number"]
+        link = created["link"]
+        first = created["registration"]["seats"][0]["number"]
 
         async def labels() -> set[str]:
             page = await platform.public.get(f"/r/{link}{path}")

@@ -112,11 +112,9 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating_settin
             assert read_pass_json(latest)["eventTicket"]["primaryFields"][0]["value"] == "New name"
             (message,) = read_pass_json(latest)["eventTicket"]["backFields"]
             lines = message["value"].splitlines()
-            assert (lines[0], lines[-1], message["changeMessage"]) == (
-                "New place: Quay",
-                "A pipe burst.",
-                "%@",
-            )
+            assert lines[0] == "New place: Quay"
+            assert lines[-1] == "A pipe burst."
+            assert message["changeMessage"] == "%@"
             conditional_headers = {"if-modified-since": latest.headers["last-modified"]}
             not_modified = await phone.get(
                 f"{service}/passes/{pass_type}/{serial}", headers=conditional_headers
@@ -239,7 +237,8 @@ async def test_each_google_pass_has_the_time_of_its_own_ticket(files, updating_s
             return start_times() == ["20:00", "20:30"]
 
         assert start_times() == ["19:00", "19:30"]
-        path, later = f"/v1/events/{event}/reschedule", {"starts_at": "2031-10-04T20:00"}
+        path = f"/v1/events/{event}/reschedule"
+        later = {"starts_at": "2031-10-04T20:00"}
         assert (await platform.organizer.get(f"{path}-impact", params=later)).json()["wallet_passes"] == 2
         await platform.organizer.post(path, json=later)
         await eventually(have_moved)

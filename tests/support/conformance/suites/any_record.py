@@ -162,7 +162,9 @@ class CommitWatcher(NullMetrics):
 
 async def process_and_verify(ledger: LedgerAdapter, clock: ManualClock, records: Sequence[bytes]) -> None:
     """Process the records, and assert that all are decided and published and that a replay agrees."""
-    log, coordinator, metrics = MemoryLog(clock=clock), MemoryCoordinator(), CommitWatcher(len(records))
+    log = MemoryLog(clock=clock)
+    coordinator = MemoryCoordinator()
+    metrics = CommitWatcher(len(records))
     for value in records:
         await log.append(0, Record(value))
     grant = await coordinator.acquire("partition/0")
@@ -273,7 +275,8 @@ async def test_extreme_values_in_all_fields_are_decided(
 
 
 async def test_skipping_a_record_quarantines_it_and_fences_the_owner(open_ledger: Opener, tmp_path: Path):
-    clock, records = ManualClock(), SampleLog(rules=1).records
+    clock = ManualClock()
+    records = SampleLog(rules=1).records
     log = MemoryLog(clock=clock)
     for value in records:
         await log.append(0, Record(value))

@@ -182,7 +182,9 @@ async def test_expired_lease_counts_as_unknown_attempt_and_is_retried_or_held(
     (row,) = await deliveries.adapter.attempts(mail(1).id)
     assert (row.number, row.started_ms, row.outcome, row.detail) == (1, 1_000, "unknown", LEASE_LOST)
     (held,) = await deliveries.adapter.search(NoticeFilter(held=True), before=None, limit=5)
-    assert (held.notice.id, held.detail, held.held) == (webhook_notice(2).id, HELD_UNKNOWN, True)
+    assert held.notice.id == webhook_notice(2).id
+    assert held.detail == HELD_UNKNOWN
+    assert held.held is True
     assert (
         await deliveries.adapter.finish(
             [
@@ -667,7 +669,8 @@ async def test_backlog_is_reported_per_target(deliveries: AdapterUnderTest[Notic
 async def test_reroute_moves_mails_to_organizers_account_except_sign_in_links(
     deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    store, organizer = deliveries.adapter, mail(1).organizer
+    store = deliveries.adapter
+    organizer = mail(1).organizer
     account = account_target(organizer)
     await enqueue_notices(
         store,
@@ -693,7 +696,8 @@ async def test_reroute_moves_mails_to_organizers_account_except_sign_in_links(
 async def test_mails_only_written_to_files_are_listed_as_unsent(
     deliveries: AdapterUnderTest[NoticeStoreAdapter],
 ):
-    store, organizer = deliveries.adapter, mail(1).organizer
+    store = deliveries.adapter
+    organizer = mail(1).organizer
     await enqueue_notices(store, mail(1), mail(2), mail(3), replace(mail(4), kind="message"))
     results = [
         attempt_result(
@@ -703,7 +707,9 @@ async def test_mails_only_written_to_files_are_listed_as_unsent(
     ]
     await store.finish([results[0], *(replace(later, detail=WRITTEN_TO_FILE) for later in results[1:])])
     third, second = await store.unsent(organizer, after=0, before=None, limit=10)
-    assert (third.notice.seq, second.notice.seq, third.told) == (3, 2, "unsent")
+    assert third.notice.seq == 3
+    assert second.notice.seq == 2
+    assert third.told == "unsent"
     assert await store.unsent(organizer, second.place, before=None, limit=10) == [third]
     assert await store.unsent(organizer, after=0, before=third.place, limit=10) == [second]
     assert await store.unsent("other", after=0, before=None, limit=10) == []
@@ -740,7 +746,9 @@ async def test_correct_times_resets_deadlines_set_by_a_fast_clock(
 
     Times that were written with the correct clock do not change.
     """
-    store, now_ms, day_ms = deliveries.adapter, 1_000, 86_400_000
+    store = deliveries.adapter
+    now_ms = 1_000
+    day_ms = 86_400_000
     reminder = replace(
         mail(5, created_ms=2 * day_ms), partition=FOLLOW_UP_PARTITION_BASE
     )  # rightly scheduled in the future
@@ -772,5 +780,7 @@ async def test_correct_times_resets_deadlines_set_by_a_fast_clock(
     assert due_ms == {1: now_ms + 30_000, 2: now_ms + LEASE_MS, 3: 5_000, 4: now_ms, 5: 2 * day_ms}
     assert [lease.notice.seq for lease in await claim(store, now_ms)] == [4]
     resumed, waiting = await store.targets(["ep_1", "ep_2"])
-    assert (resumed.blocked_until_ms, resumed.since_ms, waiting) == (0, now_ms, replace(throttled, version=1))
+    assert resumed.blocked_until_ms == 0
+    assert resumed.since_ms == now_ms
+    assert waiting == replace(throttled, version=1)
     assert await store.correct_times(now_ms) == 0

@@ -88,7 +88,8 @@ async def query_results(ledger: LedgerAdapter, log: list[tuple[Envelope, int]]) 
         await ledger.events("org_1", after="", limit=10),
     ]
     for event in sorted(needs.events):
-        view, state = await ledger.event(event), loaded.events[event]
+        view = await ledger.event(event)
+        state = loaded.events[event]
         results += [view, state and (state.pools, state.next_seat, state.code_uses, state.registrations)]
         results += [state and sorted(state.waiting.lines())]
         results += [await ledger.registrations(Filter(event), after=-1, limit=1_000)]
@@ -147,10 +148,8 @@ def test_ledger_matches_memory_ledger_for_any_log_and_batching(
             clock.ms *= 2  # skip past all hold expiries, whose exact times depend on the batching
             for due_ms in (partition.now_ms, 10**15):
                 assert await other.due(0, due_ms, limit=5) == await memory.due(0, due_ms, limit=5)
-            results, expected = (
-                await query_results(other, partition.log),
-                await query_results(memory, partition.log),
-            )
+            results = await query_results(other, partition.log)
+            expected = await query_results(memory, partition.log)
             for result, expected_result in zip(results, expected, strict=True):
                 assert result == expected_result
         finally:

@@ -22,8 +22,12 @@ async def test_subscriber_receives_only_batches_published_after_subscribing(feed
     late = feed.subscribe()
     await feed.publish(1, [], next_offset=7)
     first, second = sorted(await take(early, 2), key=lambda batch: batch.partition)
-    assert (first.partition, list(first.facts), first.next_offset) == (0, [fact(2), fact(3)], 3)
-    assert (second.partition, list(second.facts), second.next_offset) == (1, [], 7)
+    assert first.partition == 0
+    assert list(first.facts) == [fact(2), fact(3)]
+    assert first.next_offset == 3
+    assert second.partition == 1
+    assert list(second.facts) == []
+    assert second.next_offset == 7
     assert await take(late, 1) == [second]
 
 

@@ -209,10 +209,8 @@ async def test_a_reset_empties_one_partition(filled_store):
     assert await filled_store.reset(0, CURSORS[0])
     assert await filled_store.cursors() == {1: CURSORS[1]}
     assert await filled_store.rows(ACME, after=None, limit=10) == [OTHER_PARTITIONS_CHARGE]
-    assert (await filled_store.states(0, ["evt_1"]), await filled_store.states(1, ["evt_2"])) == (
-        {},
-        {"evt_2": b"other"},
-    )
+    assert await filled_store.states(0, ["evt_1"]) == {}
+    assert await filled_store.states(1, ["evt_2"]) == {"evt_2": b"other"}
     assert await filled_store.append(0, Cursor(), Cursor(seq=1, mark="a"), JournalBatch([CHARGED]))
 
 

@@ -259,7 +259,8 @@ async def test_only_an_unused_pool_can_be_removed(ledger: AdapterUnderTest[Ledge
 async def test_time_slots_load_as_pools_but_are_listed_separately_in_views(
     ledger: AdapterUnderTest[LedgerAdapter],
 ):
-    owner, spec = await new_partition_owner(ledger.adapter), event_spec(5)
+    owner = await new_partition_owner(ledger.adapter)
+    spec = event_spec(5)
     await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES)))
     item = ProgrammeItem(
         "10:00",
@@ -359,10 +360,8 @@ async def test_changing_event_or_arrival_number_of_a_registration_is_rejected(
 
 
 async def test_duplicate_slug_is_rejected_across_partitions(ledger: AdapterUnderTest[LedgerAdapter]):
-    owner, other_owner = (
-        await new_partition_owner(ledger.adapter),
-        await new_partition_owner(ledger.adapter, partition=1),
-    )
+    owner = await new_partition_owner(ledger.adapter)
+    other_owner = await new_partition_owner(ledger.adapter, partition=1)
     first_batch = await owner.prepare(owner.envelope(CreateEvent(event_spec(), "key_hash")))
     second_batch = await other_owner.prepare(other_owner.envelope(CreateEvent(event_spec(), "key_hash")))
     await ledger.adapter.commit(first_batch)
@@ -434,10 +433,8 @@ async def test_registrations_can_swap_persons_within_a_batch(ledger: AdapterUnde
     """The one-per-email constraint is checked only at the end of a batch."""
     owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(one_per_email=True))
-    anna, berta = (
-        await owner.create_registration(event, "anna"),
-        await owner.create_registration(event, "berta"),
-    )
+    anna = await owner.create_registration(event, "anna")
+    berta = await owner.create_registration(event, "berta")
     swapped = [replace(anna, person="berta", version=2), replace(berta, person="anna", version=2)]
     await ledger.adapter.commit(build_changes(owner, decision(owner), registrations=swapped))
     assert await ledger.adapter.registration(anna.id) == swapped[0]
@@ -450,10 +447,8 @@ async def test_registrations_can_swap_persons_within_a_batch(ledger: AdapterUnde
 async def test_one_per_email_does_not_apply_to_earlier_registrations(ledger: AdapterUnderTest[LedgerAdapter]):
     owner = await new_partition_owner(ledger.adapter)
     event = await owner.create()
-    first, second = (
-        await owner.create_registration(event, "anna"),
-        await owner.create_registration(event, "anna"),
-    )
+    first = await owner.create_registration(event, "anna")
+    second = await owner.create_registration(event, "anna")
     await owner.decide(owner.envelope(ChangeEvent(event_spec(one_per_email=True), if_version=2), event))
     commands = [
         owner.envelope(ChangeAnswers(registration.id, "anna", dummy_payload("cmd_a"), form_version=1), event)
@@ -595,7 +590,9 @@ async def test_draw_resumes_from_the_ledger_after_each_takeover(
     view = await ledger.adapter.event(event)
     assert view is not None
     assert view.event.draw is not None
-    assert (view.event.draw.entries, view.event.draw.secret, view.waiting) == (6, SECRET, 4)
+    assert view.event.draw.entries == 6
+    assert view.event.draw.secret == SECRET
+    assert view.waiting == 4
     assert check_draws(await ledger.adapter.facts(0, after_seq=0, limit=100), lambda *_: False) == []
     stored = await ledger.adapter.registrations(Filter(event, ACTIVE), after=-1, limit=9)
     places = [registration.entry and registration.entry.place for registration in stored]
@@ -707,11 +704,9 @@ async def test_transferred_registration_counts_for_its_current_holder(
         Transfer(first.id, "carla", dummy_payload("cmd_c"), first.seats[0].number), event
     )
     await owner.decide(transfer, ticket_transfer)
-    assert (await counts_of("anna"), await counts_of("berta"), await counts_of("carla")) == (
-        Person(),
-        Person(registrations=1, seats=2),
-        Person(),
-    )
+    assert await counts_of("anna") == Person()
+    assert await counts_of("berta") == Person(registrations=1, seats=2)
+    assert await counts_of("carla") == Person()
     await owner.decide(owner.envelope(Transfer(first.id, "anna", dummy_payload("cmd_a")), event))
     await owner.decide(owner.envelope(Cancel(first.id, first.seats[1].number), event))
     assert (await counts_of("anna"), await counts_of("berta")) == (Person(registrations=1, seats=1), Person())
@@ -891,7 +886,8 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     cancelled = await owner.create(event_spec(slug="d"))
     await owner.decide(owner.envelope(CancelEvent(), cancelled))
     starts_ms = event_spec().starts_ms()
-    first_reminder_ms, second_reminder_ms = starts_ms - 48 * 3_600_000, starts_ms - 3_600_000
+    first_reminder_ms = starts_ms - 48 * 3_600_000
+    second_reminder_ms = starts_ms - 3_600_000
     due = [DueItem("org_1", event, "", hold_number=0, due_ms=first_reminder_ms, remind=True)]
     assert await ledger.adapter.due(0, first_reminder_ms, limit=10) == []
     assert await ledger.adapter.due(0, first_reminder_ms + 1, limit=10) == due
@@ -999,7 +995,9 @@ async def test_partitions_commit_concurrently(ledger: AdapterUnderTest[LedgerAda
     for partition, event in enumerate(events):
         view = await ledger.adapter.event(event)
         assert view is not None
-        assert (view.partition, view.pools[0].taken, view.next_offset) == (partition, 10, 17)
+        assert view.partition == partition
+        assert view.pools[0].taken == 10
+        assert view.next_offset == 17
 
 
 async def test_cancelled_commit_is_atomic(ledger: AdapterUnderTest[LedgerAdapter]):

@@ -31,19 +31,15 @@ async def test_appended_records_are_read_back_unchanged(log: AdapterUnderTest[Lo
     else:
         assert (first.append_ms, second.append_ms) == (clock.ms - 5, clock.ms)
     first_read, second_read = await log.adapter.read(0, offset=0, max_records=10, wait_s=0)
-    assert (first_read.offset, first_read.value, first_read.trace, first_read.reply_to) == (
-        0,
-        b"\x00one",
-        "trace",
-        "somebody",
-    )
+    assert first_read.offset == 0
+    assert first_read.value == b"\x00one"
+    assert first_read.trace == "trace"
+    assert first_read.reply_to == "somebody"
     assert (first_read.append_ms, second_read.append_ms) == (first.append_ms, second.append_ms)
-    assert (second_read.offset, second_read.value, second_read.trace, second_read.reply_to) == (
-        1,
-        b"",
-        "",
-        "",
-    )
+    assert second_read.offset == 1
+    assert second_read.value == b""
+    assert second_read.trace == ""
+    assert second_read.reply_to == ""
 
 
 async def test_each_partition_has_its_own_offsets(log: AdapterUnderTest[Log]):

@@ -121,7 +121,8 @@ async def test_a_thread_orders_direct_mails_and_notices_of_all_partitions(
         thread=bought.registration,
     )
     refunded = notice(2, created_ms=130)
-    store, action = deliveries.adapter, AdminAction(AdminActionKind.DIRECT_MAIL, "org", created_ms=120, seq=1)
+    store = deliveries.adapter
+    action = AdminAction(AdminActionKind.DIRECT_MAIL, "org", created_ms=120, seq=1)
     await store.carry_out(action, Progress(), now_ms=120, notices=[direct])
     await store.record(1, after_seq=0, upto_seq=1, planned=PlannedNotices([rebooked]))
     await enqueue_notices(store, bought, refunded)
@@ -143,7 +144,8 @@ async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
     The deferred mail is an announcement for all but the last recipient, so only that recipient's offer waits.
     Messages are announcements, which do not overtake each other. Resuming sends the rest in order.
     """
-    store, kinds = deliveries.adapter, [*ANNOUNCEMENTS, "held"]
+    store = deliveries.adapter
+    kinds = [*ANNOUNCEMENTS, "held"]
     deferred, offers, messages = (
         [
             replace(notice(10 * batch + seq, kind), kind=kind_override or kind)

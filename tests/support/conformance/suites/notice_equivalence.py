@@ -172,10 +172,8 @@ class RandomOperations:
 
     async def change_target(self) -> None:
         """Apply a random circuit breaker transition to a target."""
-        name, change = (
-            self.random.choice(TARGETS),
-            self.random.choice(BREAKER_TRANSITIONS[2:] if self.ordered else BREAKER_TRANSITIONS),
-        )
+        name = self.random.choice(TARGETS)
+        change = self.random.choice(BREAKER_TRANSITIONS[2:] if self.ordered else BREAKER_TRANSITIONS)
         await self.call_all(lambda store: _change(store, name, lambda target: change(target, self.now_ms)))
 
     async def hold(self) -> None:

@@ -114,7 +114,8 @@ class DeliveryScenario:
     @classmethod
     async def build(cls, store: NoticeStoreAdapter, endpoint: Endpoint = ENDPOINT) -> DeliveryScenario:
         """Create an event, an endpoint and three registrations, with no notices planned yet."""
-        notification_settings, sink = MemoryNotificationSettings(), Sink()
+        notification_settings = MemoryNotificationSettings()
+        sink = Sink()
         harness = NotificationHarness(notices=store, mailbox=SinkMail(sink))
         await harness.begin()
         event = await harness.event()

@@ -202,7 +202,9 @@ async def test_history_lists_every_decision_about_a_person_in_one_event(
 async def test_original_decision_is_found_by_command_id(ledger: AdapterUnderTest[LedgerAdapter]):
     owner = await new_partition_owner(ledger.adapter)
     event = await owner.create(event_spec(1))
-    command, refused, no_op = owner.register(event), owner.register(event), owner.envelope(OpenEvent(), event)
+    command = owner.register(event)
+    refused = owner.register(event)
+    no_op = owner.envelope(OpenEvent(), event)
     changes = await owner.decide(command, refused, no_op, command)
     stored = await ledger.adapter.decision(command.id)
     assert stored == (changes.decisions[0], changes.facts[0])

@@ -332,7 +332,8 @@ async def test_checker_pauses_after_counting_many_tickets(
     """
     await sell_tickets(checked_ledger)
     monkeypatch.setattr(limits, "CHECK_SEATS_PER_S", 0.01)
-    checker, clock = checked_ledger.checker(), ManualClock()
+    checker = checked_ledger.checker()
+    clock = ManualClock()
     checker.clock = clock
     await checker.round()
     await checked_ledger.execute_sql("UPDATE pools SET taken = taken + 1")

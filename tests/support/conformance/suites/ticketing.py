@@ -58,7 +58,8 @@ async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: Adapter
     party = await register_with_addons(owner, event, "workshop", tickets=2)
     assert party.status is RegistrationStatus.WAITLISTED
     await owner.decide(owner.envelope(ChooseAddOn(first.id, first.seats[0].number, "workshop"), event))
-    before, after = owner.state.events[event], await load_event(ledger.adapter, event)
+    before = owner.state.events[event]
+    after = await load_event(ledger.adapter, event)
     assert before is not None
     assert sorted(after.waiting.lines()) == sorted(before.waiting.lines())
     assert (after.waiting.parties, after.waiting.addons) == (4, 3)

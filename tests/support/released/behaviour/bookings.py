@@ -16,7 +16,8 @@ def begin_bookings(site: Site) -> None:
     series = site.api("POST", "/v1/series", {"event": event, "rule": "FREQ=WEEKLY;COUNT=2", "open": True})[
         "id"
     ]
-    path, forms = f"/e/{ORGANIZER}/{series}/dates", {}
+    path = f"/e/{ORGANIZER}/{series}/dates"
+    forms = {}
     for name, payment in ("Ada", "online"), ("Bob", "at_door"):
         # The query selects all dates, and two tickets of the type "std".
         page = site.fetch("GET", f"{path}?all=1&n.std=2").text

@@ -32,7 +32,8 @@ def play(
     with socket.create_server(("127.0.0.1", 0)) as front, socket.create_server(("127.0.0.1", 0)) as outside:
 
         def observe(checkout: Path, output: Path) -> Observations:
-            sockets, source = [front.fileno(), outside.fileno()], checkout / "src"
+            sockets = [front.fileno(), outside.fileno()]
+            source = checkout / "src"
             task = {"source": source, "output": output, "earlier_output": work / "earlier"}
             task |= {"manual": earlier / "docs/api", "only": only, "seeds": list(seeds), "sockets": sockets}
             subprocess.run(

@@ -28,7 +28,8 @@ def main(
     transcript = {}
     for name, parts in stories(Path(manual), seeds).items():
         for number, part in enumerate(parts if re.fullmatch(only, name) else ()):
-            directory, memory = Path(output, name, str(number)), StoryState(Random(name))
+            directory = Path(output, name, str(number))
+            memory = StoryState(Random(name))
             directory.mkdir(parents=True)
             if number:
                 shutil.copytree(Path(earlier_output, name, str(number - 1)), directory, dirs_exist_ok=True)

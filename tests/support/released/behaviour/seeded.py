@@ -111,7 +111,8 @@ class Sale:
             shop.pay_by_bank(site, self.event, order, choose([40, 80, 110]))
 
     def _change(self, site: Site, order: shop.Order) -> None:
-        choose, seat = self.random.choice, {"seat": order.seat}
+        choose = self.random.choice
+        seat = {"seat": order.seat}
         changes: list[tuple[str, str, Any]] = [
             ("POST", "/cancel", {}),
             ("POST", "/cancel", seat),

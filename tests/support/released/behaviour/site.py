@@ -174,10 +174,8 @@ class Site:
         with closing(writer), suppress(asyncio.IncompleteReadError):
             method, path, _ = (await reader.readuntil(b"\r\n")).decode().split()
             headers = BytesHeaderParser().parsebytes(await reader.readuntil(b"\r\n\r\n"))
-            body, url = (
-                await reader.readexactly(int(headers["content-length"] or 0)),
-                url_of(self.outside) + path,
-            )
+            body = await reader.readexactly(int(headers["content-length"] or 0))
+            url = url_of(self.outside) + path
             if url == self.webhook_url:
                 self._webhooks.append(json.loads(body))
                 response = httpx.Response(200)

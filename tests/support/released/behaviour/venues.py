@@ -72,7 +72,8 @@ def upload_files(site: Site) -> None:
     """One buyer uploads a required form. An order without the form and a file of another type are refused."""
     question = {"key": "consent", "label": "Consent form", "kind": "file", "required": True}
     event = site.memory.notes["event"] = shop.open_event(site, form={"questions": [question]})
-    path, headers = f"{event}/answer-files", {"content-type": "application/pdf"}
+    path = f"{event}/answer-files"
+    headers = {"content-type": "application/pdf"}
     site.send("POST", path, content=b"no document", headers=headers)
     answer = site.send("POST", path, content=PDF, headers=headers).json()["answer"]
     site.memory.notes["order"] = _order(site, event, "Ada", {"category": "std"}, answers={"consent": answer})

@@ -33,8 +33,10 @@ def arguments() -> argparse.Namespace:
 
 def main() -> int:
     """Return 1 if a bug goes undetected or the unmodified code fails."""
-    options, console = arguments(), Console(highlight=False, markup=False, emoji=False, soft_wrap=True)
-    names, searches = options.names or list(MUTANTS), list[Search]()
+    options = arguments()
+    console = Console(highlight=False, markup=False, emoji=False, soft_wrap=True)
+    names = options.names or list(MUTANTS)
+    searches = list[Search]()
     with ThreadPoolExecutor(options.jobs) as pool:
         for result in pool.map(lambda name: _try(name, options), names):
             if isinstance(result, MatrixError):

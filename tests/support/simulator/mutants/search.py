@@ -78,7 +78,8 @@ def find_bug(mutant: Mutant, first: int, count: int) -> Search:
     """Run simulations until the mutant's intended invariant fails."""
     from veltrix.lab.simulator.shrink import kind_of
 
-    search, others = Search(mutant.name), dict[str, str]()
+    search = Search(mutant.name)
+    others = dict[str, str]()
     for seed, run in _runs(mutant, first, count):
         search.runs += 1
         if matching := mutant.own_complaints(run.complaints):

@@ -16,7 +16,10 @@ from tests.support.cli.console import veltrix
 def test_explore_reports_verdict_and_coverage_as_json(tmp_path):
     result = veltrix(tmp_path, "simulate", "explore", "--seeds", "2", "--seconds", "2", "--json")
     report = json.loads(result.stdout)
-    assert (result.returncode, report["verdict"], report["seeds"], report["failed"]) == (0, "PASS", 2, [])
+    assert result.returncode == 0
+    assert report["verdict"] == "PASS"
+    assert report["seeds"] == 2
+    assert report["failed"] == []
     assert report["twice"] == 1  # one seed is run again to check determinism
     assert report["reached"]
     assert not report["reached"].keys() & set(report["missed"])

@@ -295,7 +295,8 @@ async def test_hung_event_loop_hands_over_while_it_hangs(
     await member_process.read_changes("owns", 4)
     async with running_owner(replace(settings, lease_ttl_s=LONG_LEASE_S), PARTITIONS) as hung:
         await hung.wait_for_grants(2)
-        deadline_s, prefix = time.monotonic() + TIMEOUT_S, f"{settings.prefix}/coordination/owners/"
+        deadline_s = time.monotonic() + TIMEOUT_S
+        prefix = f"{settings.prefix}/coordination/owners/"
         while hung.coordinator.member.encode() in {entry.value for entry in hung.client.list(prefix).entries}:
             assert time.monotonic() < deadline_s
             time.sleep(0.2)  # noqa: ASYNC251 - the hang

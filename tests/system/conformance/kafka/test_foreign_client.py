@@ -120,10 +120,8 @@ class Pipeline:
 
     async def assert_replay_matches_ledger(self) -> None:
         """Assert that replaying the topic with a new reader reproduces the ledger."""
-        replay, log = (
-            Replay(await self.ledger.quarantined(0)),
-            await KafkaLog.open(self.settings, write=False),
-        )
+        replay = Replay(await self.ledger.quarantined(0))
+        log = await KafkaLog.open(self.settings, write=False)
         replay.log = log.identity
         async with asyncio.timeout(TIMEOUT_S):
             while replay.state.next_offset < self.end_offset:

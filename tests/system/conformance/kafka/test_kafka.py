@@ -328,7 +328,9 @@ async def test_published_facts_reach_another_clients_subscribers_in_whole_batche
         assert listener.waiting == 2, "another subscriber took none yet"
         await take(slow, 2)
         assert listener.waiting == 0
-        assert (first.partition, list(first.facts), first.next_offset) == (1, [fact(1), fact(2)], 5)
+        assert first.partition == 1
+        assert list(first.facts) == [fact(1), fact(2)]
+        assert first.next_offset == 5
         assert second.partition == 1
         assert list(second.facts) == []
         assert second.next_offset == 9
@@ -368,10 +370,8 @@ async def test_disconnected_consumer_is_replaced_and_resumes_at_its_offset(
     settings: KafkaSettings, log: KafkaLog, monkeypatch: pytest.MonkeyPatch
 ):
     """A consumer that twice reports no connection may never reconnect by itself."""
-    real_count_reports, real_renew = (
-        threads.PolledConsumer._count_disconnected_reports,
-        threads.PolledConsumer._renew,
-    )
+    real_count_reports = threads.PolledConsumer._count_disconnected_reports
+    real_renew = threads.PolledConsumer._renew
     renewed_consumers: set[int] = set()
     disconnected = False
 
@@ -387,7 +387,8 @@ async def test_disconnected_consumer_is_replaced_and_resumes_at_its_offset(
     monkeypatch.setattr(threads, "INTERVAL_MS", 200)
     feed, replies = await KafkaFeed.open(settings), await KafkaReplies.open(settings, slot=1)
     try:
-        facts, listener = feed.subscribe(), Listener()
+        facts = feed.subscribe()
+        listener = Listener()
         replies.listen(listener)
         for turn in range(1, 4):
             await log.append(0, Record(b"%d" % turn))

@@ -425,7 +425,8 @@ async def test_missing_certificate_wrong_password_and_unknown_ca_are_reported(
         "ca_file": files / "authority.pem",
     }
     unknown_ca = known_ca | {"ca_file": files / "stranger.pem"}
-    tls, sasl = (running_broker.address("TLS"),), (running_broker.address("SASL"),)
+    tls = (running_broker.address("TLS"),)
+    sasl = (running_broker.address("SASL"),)
     invalid_settings = [
         KafkaSettings(tls, "tls", **known_ca),
         KafkaSettings(sasl, "sasl+tls", "SCRAM-SHA-512", "veltrix", "guessed", **known_ca),

@@ -127,10 +127,8 @@ async def test_imported_ledger_has_the_same_rows_and_finds_guests_by_address(
     theatre = await commands.create(conference(slug="theatre", hall="[main]\nA: 1-3"))
     await commands.decide(commands.register(theatre))
     assert await source.taken_seats(theatre)
-    before, matches = (
-        await ledger_rows(source),
-        await source.registrations(Filter(event, guest="gina"), after=-1, limit=10),
-    )
+    before = await ledger_rows(source)
+    matches = await source.registrations(Filter(event, guest="gina"), after=-1, limit=10)
     assert len(matches) == 1
     await source.close()
     await empty_tables(postgres_server, tmp_path, "veltrix")

@@ -462,7 +462,8 @@ async def test_standby_is_used_only_after_promotion_and_the_old_primary_never_ag
 @asynccontextmanager
 async def _platform_on(server: PostgresServer, **shared: Any) -> AsyncIterator[Platform]:
     """Run the services with their ledger and documents on this server, each under its own role."""
-    ledger, postgres = await open_ledger(server), await Postgres.open(settings_of(server, REGISTRATION))
+    ledger = await open_ledger(server)
+    postgres = await Postgres.open(settings_of(server, REGISTRATION))
     stores = {"ledger": ledger, "documents": SqlDocuments(PostgresTables(postgres))}
     try:
         settings = fast_settings(wait_default_s=60.0)
@@ -482,10 +483,8 @@ async def test_the_list_of_changes_misses_nothing_in_a_failover(
 
     The new primary then decides those orders again from the log.
     """
-    reader, shared = (
-        ChangeReader(),
-        {"log": FastPollingLog(2), "vault": MemoryVault(), "cluster": MemoryCluster()},
-    )
+    reader = ChangeReader()
+    shared = {"log": FastPollingLog(2), "vault": MemoryVault(), "cluster": MemoryCluster()}
     async with (
         _platform_on(server, **shared) as platform,
         superuser(server) as old_primary,

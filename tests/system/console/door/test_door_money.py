@@ -212,10 +212,8 @@ async def test_box_office_offers_only_ticket_types_on_the_check_in_list(tab):
 async def test_ticket_of_another_event_shows_no_guest_name(tab):
     """The foreign ticket may have the same number as a ticket of this event."""
     async with running_console() as (platform, _, _), served(platform) as url:
-        event, other = (
-            await platform.open_event(**TWENTY_SEATS),
-            await platform.open_event(title="Elsewhere", **TWENTY_SEATS),
-        )
+        event = await platform.open_event(**TWENTY_SEATS)
+        other = await platform.open_event(title="Elsewhere", **TWENTY_SEATS)
         await register_tickets(platform, event, "Ada")
         (foreign,) = await register_tickets(platform, other, "Eve")
         await open_check_in(tab, platform, url, event)
@@ -242,7 +240,8 @@ async def test_amount_due_says_how_many_tickets_it_covers(tab):
 
 
 async def test_longest_names_fit_320_px_and_pass_accessibility_checks(tab):
-    long_name, title = "W" * limits.NAME_MAX_CHARS, "W" * limits.TEXT_MAX_CHARS
+    long_name = "W" * limits.NAME_MAX_CHARS
+    title = "W" * limits.TEXT_MAX_CHARS
     provider = SimulatedProvider()
     async with (
         running_console(payment_providers={"stripe": provider}) as (platform, _, _),

@@ -23,7 +23,8 @@ DROP_FILE = """{{
 async def test_dropped_bank_file_is_previewed_recorded_and_its_unmatched_payment_assigned(tmp_path):
     """The statement has Ada's payment with its reference, a payment without a reference, and a bank fee."""
     async with served_console() as (platform, url, sign_in_link):
-        event, importer = await platform.open_event(**TRANSFER_PAYMENT), StatementImporter(platform)
+        event = await platform.open_event(**TRANSFER_PAYMENT)
+        importer = StatementImporter(platform)
         ada, bob = [await order_by_transfer(platform, event, name) for name in ("Ada", "Bob")]
         rows = (f"25.00,Ada,,{ada['payment']['reference']}", "9.00,Aunt,,a gift", "-5.00,,,fee")
         with browser(tmp_path) as tab:

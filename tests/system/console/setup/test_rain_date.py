@@ -19,7 +19,8 @@ async def test_an_admitted_guest_is_admitted_again_on_the_rain_date(tab):
             f"{now + timedelta(hours=hours):%Y-%m-%dT%H:%M}" for hours in (0, 2, 24, 26)
         )
         event = await open_event_client(platform, time_zone="UTC", starts_at=starts, ends_at=ends)
-        order, helper_url = await event.buy(), (await event.call("POST", "/doors"))["url"]
+        order = await event.buy()
+        helper_url = (await event.call("POST", "/doors"))["url"]
         await tab.emulate(width=320, dark=False, language="en")
         await tab.open(sign_in_link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])

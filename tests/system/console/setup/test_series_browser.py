@@ -42,10 +42,8 @@ async def test_course_and_pass_pages_fit_a_phone_and_are_accessible(tab, languag
         booked = await platform.public.post(f"/e/acme/{series}/dates", data=form | {"payment": "at_door"})
         assert booked.status_code == 303, booked.text
         booking_path = booked.headers["location"].partition("?")[0]
-        booking, pass_holder = (
-            await fetch_registration(platform, booking_path.removeprefix("/r/")),
-            await fetch_registration(platform, pass_link),
-        )
+        booking = await fetch_registration(platform, booking_path.removeprefix("/r/"))
+        pass_holder = await fetch_registration(platform, pass_link)
         draft = await platform.organizer.post("/v1/events", json=EVENT | {"slug": "draft"} | TIMES)
         draft_series = await create_weekly_series(platform, event=draft.json()["id"])
         first_draft = (await fetch_dates(platform, draft_series))[0]["event"]

@@ -102,7 +102,8 @@ def follow_suggestions(home: Path, command: list[str], fallback: list[str]) -> C
 def test_a_restore_killed_anywhere_is_completed(home: Path, full: bool) -> None:
     """All data and keys are restored, whichever command the operator runs next."""
     source = home / "data"
-    backup, original = home / "backups" / "one", restorable_content(source, source)
+    backup = home / "backups" / "one"
+    original = restorable_content(source, source)
     data = home / "restored"
     original_command = ["restore", "--from", str(backup), "--data", str(data)]
     uninterrupted = veltrix(home, *original_command)
@@ -142,7 +143,8 @@ def test_an_upgrade_killed_anywhere_is_completed_by_the_next_start(
     settings = tmp_path / "veltrix.toml"
     beacon = f'test_beacon_key = "{key}"' if (key := release.beacon_key("embedded")) else ""
     settings.write_text(f"[http]\nprocesses = 0\n[log]\npartitions = 2\n[draws]\n{beacon}\n")
-    released_data, data = tmp_path / "stored", tmp_path / "data"
+    released_data = tmp_path / "stored"
+    data = tmp_path / "data"
     released_data.mkdir()
     release.unpack_embedded(released_data)
     serve_command = ["serve", "--data", str(data), "--config", str(settings)]
@@ -167,7 +169,9 @@ def test_a_backup_killed_anywhere_leaves_only_whole_ones(home: Path, tmp_path: P
 
     The next backup removes partial ones, including those that version 0.1.0 left without the suffix.
     """
-    data, backups, keys = home / "data", tmp_path / "backups", tmp_path / "keys"
+    data = home / "data"
+    backups = tmp_path / "backups"
+    keys = tmp_path / "keys"
     original_command = ["backup", str(backups), "--keys", str(keys), "--keep", "1", "--data", str(data)]
     assert veltrix(home, *original_command).code == 0
     (first_backup,) = backups.iterdir()

@@ -37,7 +37,8 @@ async def test_killed_move_never_leaves_both_source_and_target_usable(
     while True:  # each move goes on where the last one was killed
         change_number += 1 if full else random.Random(change_number).randint(20, 60)
         result = await move(change_number)
-        source_usable, target_usable = data.moved is None, await _usable(cluster)
+        source_usable = data.moved is None
+        target_usable = await _usable(cluster)
         assert not (source_usable and target_usable), (
             f"killed before change {change_number}: both can be used"
         )

@@ -283,10 +283,8 @@ async def test_vault_with_erased_keys_is_refused_until_restore_destroys_them_aga
     vault_database = cluster.config.postgres.vault_database
     async with connect_engines(cluster) as clients:
         event = await clients.create_event("v")
-        anna_key_id, berta_key_id = (
-            await clients.register(event, "anna"),
-            await clients.register(event, "berta"),
-        )
+        anna_key_id = await clients.register(event, "anna")
+        berta_key_id = await clients.register(event, "berta")
         assert await clients.process_log() == {}
     await _copy_database(cluster, vault_database, f"{vault_database}_backup")
     async with connect_engines(cluster) as clients:
@@ -385,10 +383,8 @@ async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
 @pytest.mark.timeout(600)
 async def test_a_restore_names_lost_orders_and_completes_erasures(cluster: Cluster) -> None:
     """Both databases are restored while the log survives. An event created after the backup stays usable."""
-    databases, key = (
-        (cluster.config.postgres.database, cluster.config.postgres.vault_database),
-        await cluster.key(),
-    )
+    databases = (cluster.config.postgres.database, cluster.config.postgres.vault_database)
+    key = await cluster.key()
     async with _serving(cluster, key) as (url, organizer):
         event = await open_event(url, key)
         await register(url, event, [1, 2])
@@ -432,7 +428,8 @@ async def test_a_restore_names_lost_orders_and_completes_erasures(cluster: Clust
 @pytest.mark.timeout(600)
 async def test_an_interrupted_restore_leaves_no_records_of_erased_people(cluster: Cluster) -> None:
     """After the replay, a second run could no longer find out whose records to delete."""
-    database, key = cluster.config.postgres.database, await cluster.key()
+    database = cluster.config.postgres.database
+    key = await cluster.key()
     async with _serving(cluster, key) as (url, organizer):
         event_path = f"/v1/events/{await open_event(url, key)}"
         await organizer.post(f"{event_path}/invitations", json={"addresses": "greta@example.org"})
@@ -463,7 +460,8 @@ async def test_an_interrupted_restore_leaves_no_records_of_erased_people(cluster
 @pytest.mark.timeout(600)
 async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broker: str) -> None:
     """After Kafka and etcd are lost, the settings are back, and a sale, an erasure and an audit succeed."""
-    key, topics = await cluster.key(), kafka_settings(cluster.config, "test")
+    key = await cluster.key()
+    topics = kafka_settings(cluster.config, "test")
     assert (await cluster.veltrix("cluster", "settings", "set", "processing.rules_version=12"))[0] == 0
     async with connect_engines(cluster) as clients:
         await clients.etcd.run(raise_epoch, clients.etcd, 5)
@@ -501,10 +499,8 @@ async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
     async with connect_engines(cluster) as clients:
         await clients.etcd.run(raise_epoch, clients.etcd, 5)
         event = await clients.create_event("e")
-        etcd_settings, pinned_settings = (
-            EtcdClusterSettings(clients.etcd),
-            SettingsDocument(version=1, values={"processing.rules_version": 12}),
-        )
+        etcd_settings = EtcdClusterSettings(clients.etcd)
+        pinned_settings = SettingsDocument(version=1, values={"processing.rules_version": 12})
         await etcd_settings.set(pinned_settings)
         postgres = await open_postgres(cluster.config, "test", "veltrix_processing", clients.stack)
         async with (

@@ -74,5 +74,7 @@ async def test_an_invoice_but_no_person_is_recovered_in_a_cluster(platform, clus
     finally:
         await cluster.sql(f"DROP DATABASE {vault}_old WITH (FORCE)")
     report = json.loads(output)
-    assert (code, report["recovered"], report["decrypted"]) == (1, 1, 1)
+    assert code == 1
+    assert report["recovered"] == 1
+    assert report["decrypted"] == 1
     assert [loss["owner"] for loss in report["losses"]] == ["person"]

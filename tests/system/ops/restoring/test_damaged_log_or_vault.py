@@ -27,7 +27,8 @@ async def sell_and_stop(machine, name):
     key = await machine.key()
     event = await machine.open_event(key)
     async with machine.public() as http:
-        path, headers = f"/v1/events/{event}/registrations", {"idempotency-key": key_of(1)}
+        path = f"/v1/events/{event}/registrations"
+        headers = {"idempotency-key": key_of(1)}
         (await http.post(path, json=person(1), headers=headers)).raise_for_status()
     if "VELTRIX_REPLICA_URL" in machine.settings:
         await machine.wait_until_replicated()

@@ -92,7 +92,8 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
     port = listener.sockets[0].getsockname()[1]
     settings = replica_settings(tmp_path / "replica") | {"VELTRIX_WEBHOOKS_ALLOW_NETWORKS": "127.0.0.1/32"}
     async with listener, replicated_sale(tmp_path, settings) as sale, AsyncExitStack() as stack:
-        original, url = sale.machine, f"http://127.0.0.1:{port}"
+        original = sale.machine
+        url = f"http://127.0.0.1:{port}"
         async with original.organizer(sale.key) as organizer:
             (await organizer.post("/v1/endpoints", json={"url": url})).raise_for_status()
         await original.stop()
@@ -161,8 +162,11 @@ class FaultScenario:
 
     def __init__(self, machine, key, event, seed):
         self.active_machine, self.key, self.event = machine, key, event
-        self.random, self.numbers = random.Random(seed), count(1)
-        self.order_times, self.replaced_machines, self.losses_s = {}, [], []
+        self.random = random.Random(seed)
+        self.numbers = count(1)
+        self.order_times = {}
+        self.replaced_machines = []
+        self.losses_s = []
 
     async def sell(self):
         with suppress(httpx.TransportError):
@@ -189,7 +193,8 @@ class FaultScenario:
         assert not await self.missing_orders()
 
     async def lose_machine(self):
-        killed_at_s, lost_machine = await self.crash_while_selling(), self.active_machine
+        killed_at_s = await self.crash_while_selling()
+        lost_machine = self.active_machine
         successor = self.active_machine.empty_clone(f"machine{next(self.numbers)}")
         assert (await successor.restore())["verdict"] == "PASS"
         self.active_machine = successor

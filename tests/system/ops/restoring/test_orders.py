@@ -58,10 +58,8 @@ async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
         await machine.start()
         async with machine.organizer(key) as organizer:
             (missing,) = (await organizer.get(f"/v1/events/{event}/answer-files")).json()["missing"]
-        assert (missing["registration"], await download_file(machine, intact_order)) == (
-            damaged_order["registration"]["id"],
-            PDF,
-        )
+        assert missing["registration"] == damaged_order["registration"]["id"]
+        assert await download_file(machine, intact_order) == PDF
 
         later_order = await order_with_file(machine, event, 3)
         await machine.crash_and_wipe()
@@ -108,7 +106,8 @@ async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path, 
             offline = machine.empty_clone(machine.directory.name)
             offline.settings["VELTRIX_PAYMENTS_STRIPE_URL"] = machine.url  # stopped, so it is unreachable
             assert "second invoice" in (await offline.run("restore", *source))[1]
-            source, expected = [], expected | {("paused_sales", None)}
+            source = []
+            expected = expected | {("paused_sales", None)}
         _, out = await machine.run("restore", "--json", *source)
         assert set(reported_orders(json.loads(out))) == expected
         await machine.start()
@@ -123,7 +122,8 @@ async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path, 
 async def test_a_superseded_server_names_the_payment_and_invoice_of_a_lost_order(tmp_path):
     """The organizer needs both to enter the order again. The doctor does not advise a start."""
     async with running_machine(tmp_path, replica_settings(tmp_path / "replica")) as old:
-        key, new = await old.key(), old.empty_clone("new")
+        key = await old.key()
+        new = old.empty_clone("new")
         ticket = {"key": "std", "price": {"amount_minor": 5000, "currency": "EUR"}, "tax_percent": 19}
         event = await old.open_event(key, slug="gala", categories=[ticket], payment={"at_door": True})
         await old.wait_until_replicated()

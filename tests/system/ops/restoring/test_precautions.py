@@ -40,7 +40,8 @@ class Site:
 
     def __init__(self, directory, clock):
         self.directory, self.clock = directory, clock
-        self.config, self.key = config_of(directory), ""
+        self.config = config_of(directory)
+        self.key = ""
 
     @asynccontextmanager
     async def running(self):
@@ -112,7 +113,8 @@ async def test_no_invoice_number_is_given_twice(site):
         sold_out_event = await site.open_event(
             **TRANSFER_PAYMENT | {"slug": "full", "pools": [{"key": "main", "capacity": 1}]}
         )
-        ada, confirmed = await site.buy(event, "Ada"), await order_by_transfer(site, sold_out_event, "Di")
+        ada = await site.buy(event, "Ada")
+        confirmed = await order_by_transfer(site, sold_out_event, "Di")
         waitlisted = await site.buy(sold_out_event, "Ed")
     site.back_up()
     await issue_invoices()
@@ -214,10 +216,8 @@ async def test_a_refund_by_bank_file_does_not_go_out_twice(site):
     """
     async with site.running():
         refund_client = RefundFileClient(site, await site.open_event(**LARGE_EVENT))
-        ada, bo = (
-            await refund_client.create_paid_order("Ada", IBAN),
-            await refund_client.create_paid_order("Bo", IBAN),
-        )
+        ada = await refund_client.create_paid_order("Ada", IBAN)
+        bo = await refund_client.create_paid_order("Bo", IBAN)
         await refund_client.refund(ada)
     site.back_up()
     async with site.running():
@@ -225,18 +225,14 @@ async def test_a_refund_by_bank_file_does_not_go_out_twice(site):
         file = await refund_client.create_file()
         assert (await site.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")).is_success
     report = await site.restore()
-    assert (report.to_json()["verdict"], [item.kind for item in report.open_items]) == (
-        "OPEN",
-        ["bank_refunds"],
-    )
+    assert report.to_json()["verdict"] == "OPEN"
+    assert [item.kind for item in report.open_items] == ["bank_refunds"]
     async with site.running():
         await refund_client.refund(bo)
         assert [refund["unconfirmed"] for refund in await refund_client.refunds()] == [True, True]
         assert (await refund_client.create_file())["type"].endswith("refunds_unconfirmed")
-        path, headers = (
-            f"{refund_client.path}/transfer-refunds/confirm",
-            {"idempotency-key": new_idempotency_key()},
-        )
+        path = f"{refund_client.path}/transfer-refunds/confirm"
+        headers = {"idempotency-key": new_idempotency_key()}
         assert (await site.organizer.post(path, json={"sent": True}, headers=headers)).status_code == 204
         assert await refund_client.refunds() == []
         assert await refund_client.amount_due(ada) == 0
@@ -263,7 +259,8 @@ async def test_the_verdict_can_be_read_without_a_new_restore(site):
     async with site.running():
         first_invoice_number = await site.sell(event, "Cy")
         assert await open_kinds() == ["bank_transfers"]
-        rows, path = f"Date,Amount,Payer,Purpose\n2031-01-02,7.00,Bo,{reference}\n", f"/v1/events/{event}"
+        rows = f"Date,Amount,Payer,Purpose\n2031-01-02,7.00,Bo,{reference}\n"
+        path = f"/v1/events/{event}"
         headers = {"content-type": "text/csv"}
         assert (await site.organizer.post(f"{path}/payments", content=rows, headers=headers)).is_success
         assert await open_kinds() == ["unclear_transfers"]

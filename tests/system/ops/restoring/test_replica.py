@@ -212,7 +212,8 @@ async def test_an_idle_server_hardly_writes_or_asks_the_storage(record_property)
             await asyncio.sleep(limits.STAMP_S + 2 * limits.REPLICA_COMPACTION_S)
             samples = []
             for _ in range(3):
-                requests, written = s3.requests, written_bytes()
+                requests = s3.requests
+                written = written_bytes()
                 await asyncio.sleep(60)
                 samples.append((s3.requests - requests, (written_bytes() - written) * 24 * 60 / 1e6))
     record_property("idle", f"requests a minute, and MB a day: {samples}")

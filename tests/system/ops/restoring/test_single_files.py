@@ -15,7 +15,8 @@ from tests.support.replica.advice import follow_advice
 
 async def register(platform, event, number):
     async with platform.public() as http:
-        path, headers = f"/v1/events/{event}/registrations", {"idempotency-key": key_of(number)}
+        path = f"/v1/events/{event}/registrations"
+        headers = {"idempotency-key": key_of(number)}
         (await http.post(path, json=person(number), headers=headers)).raise_for_status()
     await until(lambda: bool(platform.mails(f"person{number}@")), "the mail")
 

@@ -25,12 +25,10 @@ class StaleCacheProxy:
     """An ASGI wrapper that counts requests, and replays its first page `stale_responses_left` times."""
 
     def __init__(self, platform):
-        self.app, self.request_counts, self.stale_responses_left, self.first_response = (
-            platform.service.app,
-            Counter(),
-            0,
-            [],
-        )
+        self.app = platform.service.app
+        self.request_counts = Counter()
+        self.stale_responses_left = 0
+        self.first_response = []
 
     async def __call__(self, scope, receive, send):
         self.request_counts[scope["path"]] += 1
@@ -103,7 +101,8 @@ async def test_tickets_appear_although_a_cache_has_the_old_page(tmp_path):
     """
     async with running_platform() as platform:
         tickets = [{"key": "std", "price": {"amount_minor": 900}, "opens_at": in_two_hours(platform)}]
-        event, proxy = await platform.open_event(categories=tickets), StaleCacheProxy(platform)
+        event = await platform.open_event(categories=tickets)
+        proxy = StaleCacheProxy(platform)
         async with served_app(proxy) as url:
             with browser(tmp_path) as tab:
                 await tab.open(f"{url}/e/{event}?lang=en")

@@ -33,7 +33,8 @@ LONGEST_EMAIL = f"{'w' * 64}@{'.'.join(['w' * 60] * 3)}.org"
 
 async def wait_for_text(tab, script, text):
     """Poll `script` until its result contains `text`. Each poll makes the page refresh its free seats."""
-    actual, until_s = "", time.monotonic() + 30
+    actual = ""
+    until_s = time.monotonic() + 30
     while text not in actual:
         assert time.monotonic() < until_s, actual
         actual = await tab.run(f"document.dispatchEvent(new Event('visibilitychange')), {script}")

@@ -66,7 +66,8 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
     While the provider is busy, the buyer sees a translated waiting page, which then redirects automatically.
     """
     fake_server_class, adapter = PROVIDERS[name]
-    labels, fake_server = texts(language, "pages"), fake_server_class()
+    labels = texts(language, "pages")
+    fake_server = fake_server_class()
     provider = adapter(fake_server.url)
     cleanup = AsyncExitStack()
     cleanup.callback(fake_server.close)

@@ -53,7 +53,8 @@ class Checkpoints:
 
         SQLite does the same with `journal_size_limit`, which Litestream's connection does not set.
         """
-        path, writer = self._files[VAULT].path, self._writers[VAULT]
+        path = self._files[VAULT].path
+        writer = self._writers[VAULT]
         wal = Path(f"{path}-wal")
         frame_bytes = _FRAME_HEADER_BYTES + writer.execute("PRAGMA page_size").fetchone()[0]
         if wal.stat().st_size <= _WAL_HEADER_BYTES + frame_bytes:

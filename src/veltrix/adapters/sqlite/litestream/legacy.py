@@ -133,7 +133,8 @@ class TolerantLitestream(Litestream):
 
     def _restore_complete_uploads(self, name: str, target: Path, point: int | str) -> None:
         """Restore from a local copy of only the complete uploads, because Litestream cannot skip a file."""
-        file, uploads = self.files[name], self.uploads(name)
+        file = self.files[name]
+        uploads = self.uploads(name)
         if isinstance(point, str):
             restore_time = datetime.fromisoformat(point)
             point = max((upload.last_txid for upload in uploads if upload.created < restore_time), default=0)

@@ -174,7 +174,8 @@ class Daemon:
         self._socket_path = socket_path
         self._supervision = supervision
         self._fatal_error = ""
-        self._error, self._error_at_s = "", 0.0
+        self._error = ""
+        self._error_at_s = 0.0
         self._reader = threading.Thread(target=self._read_log, name="litestream", daemon=True)
         self._reader.start()
 

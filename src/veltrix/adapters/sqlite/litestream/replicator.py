@@ -34,7 +34,8 @@ class Replicator:
     """Replicates in background threads and keeps `status` current. Stops after calling `on_superseded`."""
 
     def __init__(self, replica: Replica, on_superseded: Callable[[], object] = lambda: None) -> None:
-        urls, status = [storage.url for storage in replica.storages], Status.load(replica.directory)
+        urls = [storage.url for storage in replica.storages]
+        status = Status.load(replica.directory)
         self.status = status if status and status.urls in (urls, []) else Status()
         self.status.urls = urls
         self.superseded: Superseded | None = None
@@ -43,7 +44,8 @@ class Replicator:
         self._replica = replica
         self._on_superseded = on_superseded
         self._uploader: _Uploader | None = None
-        self._stopping, self._abandoned = threading.Event(), False
+        self._stopping = threading.Event()
+        self._abandoned = False
         self._thread = threading.Thread(target=self._run, name="replicator", daemon=True)
 
     def start(self) -> None:
@@ -61,7 +63,8 @@ class Replicator:
 
     def _maintain(self) -> None:
         """Run trial restores periodically, and delete expired data only while they succeed."""
-        status, pause_s = self.status, limits.REPLICA_FIRST_TRIAL_S
+        status = self.status
+        pause_s = limits.REPLICA_FIRST_TRIAL_S
         while not self._stopping.wait(pause_s):
             pause_s = limits.REPLICA_TRIAL_RETRY_S
             if (uploader := self._uploader) is None:
@@ -80,7 +83,8 @@ class Replicator:
     def _run(self) -> None:
         backoff_s = limits.REPLICA_RETRY_S
         while not self._stopping.is_set():
-            began_s, pause_s = time.monotonic(), limits.REPLICA_RETRY_S
+            began_s = time.monotonic()
+            pause_s = limits.REPLICA_RETRY_S
             try:
                 session = self._next_session()
                 # Failing sessions back off, because each of them uploads a full copy.
@@ -104,7 +108,8 @@ class Replicator:
 
         Unreachable storage fails here, before Litestream starts and prevents the WALs from being truncated.
         """
-        replica, last_session = self._replica, Claim.load(self._replica.directory).session
+        replica = self._replica
+        last_session = Claim.load(self._replica.directory).session
         replica.require_owner(replica.sessions())
         for storage in replica.storages:
             storage.prepare(GENERATIONS, is_new=read_manifest(replica.files[LOG].path) is None)
@@ -121,7 +126,8 @@ class Replicator:
     def _replicate(self, uploader: _Uploader) -> None:
         is_last = False
         while not is_last:
-            began_s, is_last = time.monotonic(), self._stopping.is_set()
+            began_s = time.monotonic()
+            is_last = self._stopping.is_set()
             uploading = uploader.pool.submit(uploader.upload_round, is_last=is_last)
             while wait([uploading], limits.REPLICA_SYNC_S).not_done:
                 if self._abandoned:
@@ -163,7 +169,8 @@ class _Uploader:
         self._manifest_transactions: dict[str, int] = {}
         self._file_copy: Future[int] | None = None
         # When the last complete copy of users' files began, and the version of `documents.db` at that time.
-        self._files_synced_ms, self._files_version = 0, -1
+        self._files_synced_ms = 0
+        self._files_version = -1
         self._ledger_due_s = self._ownership_check_due_s = 0.0
         self._is_published = False
 

@@ -26,7 +26,8 @@ def expire(replica: Replica, running: Session) -> None:
     The last session that began before the cutoff is kept, because it covers the start of the retention
     period. The empty `Session()` stands for the top-level folders that release 0.9.0 wrote.
     """
-    sessions, cutoff_s = replica.sessions(), time.time() - replica.retention_s
+    sessions = replica.sessions()
+    cutoff_s = time.time() - replica.retention_s
     if sessions[-1:] != [running]:
         return
     if sessions_before_cutoff := [session for session in sessions if session.started_ms < cutoff_s * 1000]:

@@ -182,7 +182,8 @@ class SftpStorage(Storage):
     def _connect(self) -> SFTPClient:
         from paramiko import PKey, SFTPClient, Transport
 
-        url, key_file = urlsplit(self.url), self._login["key-path"]
+        url = urlsplit(self.url)
+        key_file = self._login["key-path"]
         host_key = re.search(r"(\S+)\s+(AAAA\S+)", self._login["host-key"] or "")
         if host_key is None:
             raise Unavailable("host_key is not a public key; copy a line from ssh-keyscan")

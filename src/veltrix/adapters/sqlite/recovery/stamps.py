@@ -31,10 +31,12 @@ def stamp_of(path: Path) -> Stamp:
 
 def stamp_all(directory: Path) -> None:
     """Write the next stamp to all files. Blocks, and raises `PortError`."""
-    number, now_ms = _valid_stamps(directory).start + 2, int(time.time() * 1000)
+    number = _valid_stamps(directory).start + 2
+    now_ms = int(time.time() * 1000)
     # The log gets the odd number first, and the new even stamp last.
     for name, value in (("log.db", number - 1), *((name, number) for name in (*_COMPARED, "log.db"))):
-        path, stamp = directory / name, Stamp(value, now_ms)
+        path = directory / name
+        stamp = Stamp(value, now_ms)
         try:
             with closing(connect_existing(path)) as connection:
                 connection.execute("CREATE TABLE IF NOT EXISTS stamp (number INTEGER, at_ms INTEGER)")

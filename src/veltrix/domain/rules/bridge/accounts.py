@@ -65,8 +65,10 @@ def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates])
     """Derive the account quickly if the registration is unpaid or exactly paid by one payment, else return
     None.
     """
-    order, charged_order_id = order_of(registration), charged_order(registration)
-    charges, total_minor = [], 0
+    order = order_of(registration)
+    charged_order_id = charged_order(registration)
+    charges = []
+    total_minor = 0
     for ticket in registration.seats:
         if ticket.kept_minor or ticket.held_until_ms is not None:
             return None
@@ -103,7 +105,8 @@ def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates])
 
 def _full_account(registration: Registration, rates: Callable[[Ticket], Rates]) -> Account:
     """Derive the account in the general case, with fees, refunds and any number of payments."""
-    books, order = Bookkeeper(Account(order_of(registration))), charged_order(registration)
+    books = Bookkeeper(Account(order_of(registration)))
+    order = charged_order(registration)
     for ticket in registration.seats:
         books.rates[ticket.number] = ticket.category, rates(ticket)
         if is_charged(registration, ticket):
@@ -216,9 +219,11 @@ def _sum_by_payment(registration: Registration, parts: Iterable[Money], total_mi
 def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]:
     """Add the payments and refunds to `books`, and return the unrefunded balance of each payment by id."""
     assert registration.payment is not UNSET, "the caller has checked it"
-    money, returned = registration.payment.money or (), registration.payment.returned or ()
+    money = registration.payment.money or ()
+    returned = registration.payment.returned or ()
     balances = _sum_by_payment(registration, money, registration.payment.paid_minor)
-    received, order = balances.copy(), charged_order(registration)
+    received = balances.copy()
+    order = charged_order(registration)
     for old_refund in returned:
         refunded = _sum_by_payment(registration, old_refund.taken or (), old_refund.amount_minor)
         received += refunded
@@ -303,7 +308,8 @@ def _allocate_payments(
 
     Money that is left over is added to `owed`.
     """
-    tickets, unpaid = {ticket.number: ticket for ticket in registration.seats}, Counter(books.charges)
+    tickets = {ticket.number: ticket for ticket in registration.seats}
+    unpaid = Counter(books.charges)
     claims = sorted(unpaid, key=lambda claim: (tickets[claim.seat].held_until_ms is not None, claim.seat))
 
     def pay(claim: Claim, available: list[tuple[str, int]]) -> None:

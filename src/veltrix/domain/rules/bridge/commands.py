@@ -88,17 +88,16 @@ def for_old_rules(command: Command) -> Command:
 
 def for_current_rules(command: RecordPayment) -> RecordPayment | RecordRefund | ReversePayment | EndRefund:
     """Convert an old-style `RecordPayment` to the equivalent current command."""
-    registration_and_person, source = (
-        (command.registration, command.person),
-        command.source or MoneySource.BY_HAND,
-    )
+    registration_and_person = (command.registration, command.person)
+    source = command.source or MoneySource.BY_HAND
     if command.refund_failed:
         return EndRefund(
             *registration_and_person, "", RefundStatus.FAILED, command.amount_minor, source, command.reference
         )
     if command.amount_minor >= 0:
         return command
-    amount_minor, reference = -command.amount_minor, command.reference
+    amount_minor = -command.amount_minor
+    reference = command.reference
     if command.mistaken or command.moved:
         return ReversePayment(
             *registration_and_person,

@@ -46,7 +46,8 @@ _SIGNATURE: Final = re.compile(r"(?:[0-9a-f]{2})+")
 
 
 def close_draw(context: Context, body: CloseDraw) -> StepResult:
-    event, entries = context.event, context.event_state.entries
+    event = context.event
+    entries = context.event_state.entries
     if event.draw is not None:
         return accepted()
     if refusal := _not_running_refusal(event):
@@ -119,7 +120,8 @@ def give_up_beacon(context: Context, body: GiveUpBeacon) -> StepResult:
 
 
 def reveal_draw(context: Context, body: RevealDraw) -> StepResult:
-    terms, draw = context.event.spec.draw, context.event.draw
+    terms = context.event.spec.draw
+    draw = context.event.draw
     if draw is not None and draw.revealed_ms is not None:
         return accepted()
     if refusal := _not_running_refusal(context.event):
@@ -156,7 +158,8 @@ def is_drawing(event: Event, now_ms: int) -> bool:
 
 def _decide_next(context: Context, max_entries: int) -> StepResult:
     """Decide the next entry: it wins seats or joins the waitlist, even if the waitlist is full."""
-    event, draw = context.event_state, context.event.draw
+    event = context.event_state
+    draw = context.event.draw
     assert draw is not None, "only a revealed draw is continued"
     turn = event.entries.next_turn(draw)
     if turn is None:
@@ -168,7 +171,8 @@ def _decide_next(context: Context, max_entries: int) -> StepResult:
         return _record_progress(context, FactKind.DRAW_FINISHED, finished)
     before = event.registrations[turn.registration]
     assert before is not None and before.entry is not UNSET, "every undecided entry is loaded"
-    after, entry = next_version(context, before), before.entry
+    after = next_version(context, before)
+    entry = before.entry
     # Decide at the entry's drawn position in the queue, and not as a registrant's request.
     entry_context = Context(
         context.state, event, context.envelope, turn.arrival, context.now_ms, by_registrant=False

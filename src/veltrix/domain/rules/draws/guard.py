@@ -28,7 +28,8 @@ def guard_entries(context: Context, decided: StepResult) -> StepResult:
     event = context.event
     if event.spec.draw is None or not event.has_pending_draw:
         return decided
-    publishes_removals, is_list_frozen = event.spec.draw.publishes_removals, event.draw is not None
+    publishes_removals = event.spec.draw.publishes_removals
+    is_list_frozen = event.draw is not None
     for fact in decided.facts:
         after = fact.registration
         if after is None or not after.entry or after.entry.outcome:
@@ -37,10 +38,8 @@ def guard_entries(context: Context, decided: StepResult) -> StepResult:
         if before is None or not before.entry or not (before.entry.listed or after.entry.listed):
             continue
         if after.status is not RegistrationStatus.ENTERED:
-            outcome, has_closed = (
-                _why_skipped(context),
-                event.draw_phase(context.now_ms) is not DrawPhase.OPEN,
-            )
+            outcome = _why_skipped(context)
+            has_closed = event.draw_phase(context.now_ms) is not DrawPhase.OPEN
             if publishes_removals and has_closed and outcome is EntryOutcome.WITHDRAWN:
                 return _defer_withdrawal(context, before, before.entry)
             after.entry = replace(

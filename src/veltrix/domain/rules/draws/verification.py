@@ -75,7 +75,8 @@ def _outdated_refusal(context: Context, registration: Registration) -> StepResul
 
     Unverified entries never expire, so they may be old.
     """
-    spec, event_code = context.event.spec, registration.access_code
+    spec = context.event.spec
+    event_code = registration.access_code
     if event_code is not None and spec.access_codes and spec.access_code(event_code) is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
     for ticket in registration.tickets():

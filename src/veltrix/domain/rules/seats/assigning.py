@@ -32,7 +32,8 @@ def assign_seats(event: EventState, before: Registration | None, after: Registra
     """
     if after.status not in SEATED:
         return
-    occupancy, spec = event.occupancy, event.event.spec
+    occupancy = event.occupancy
+    spec = event.event.spec
     previously_seated = (
         {ticket.number: ticket for ticket in before.seats if before.seat_of(ticket)} if before else {}
     )

@@ -22,14 +22,16 @@ def change_seats(context: Context, body: ChangeSeats) -> StepResult:
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
-    event, occupancy = context.event, context.event_state.occupancy
+    event = context.event
+    occupancy = context.event_state.occupancy
     # `envelope.seat` is set for a single ticket's link, which may not change seats.
     may_choose = (
         event.spec.choose_spots and context.envelope.seat is None and not has_passed(event, context.now_ms)
     )
     if context.by_registrant and not may_choose:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer changes these spots")
-    wanted, current = dict(zip(body.seats, body.spots, strict=False)), registration.reserved_seats()
+    wanted = dict(zip(body.seats, body.spots, strict=False))
+    current = registration.reserved_seats()
     if occupancy is None or len(wanted) != len(body.seats) or not wanted.keys() <= current.keys():
         return refused(Refusal.UNKNOWN_SEAT, "each ticket must have a spot, and be named once")
     moves = {number: key for number, key in wanted.items() if key != current[number]}
@@ -37,7 +39,8 @@ def change_seats(context: Context, body: ChangeSeats) -> StepResult:
         ticket.checked_in_ms is not None for ticket in registration.seats if ticket.number in moves
     ):
         return refused(Refusal.SEAT_CHECKED_IN, "a ticket that was checked in keeps its spot")
-    hall, seats = occupancy.hall, set((current | moves).values())
+    hall = occupancy.hall
+    seats = set((current | moves).values())
     if not all(hall.offers(key, hall.seats[current[number]].pool) for number, key in moves.items()):
         return refused(Refusal.SPOT_NOT_OFFERED, "a spot is not for sale in its ticket's pool")
     if len(seats) < len(current) or seats.difference(current.values()) & occupancy.taken:

@@ -30,7 +30,8 @@ def chosen_slot(
     `party_size` is not 0, the earliest slot that has not ended is used, preferring slots with room for the
     whole party.
     """
-    event, spec = context.event_state, context.event.spec
+    event = context.event_state
+    spec = context.event.spec
     if requested_key:
         slot = find_slot(spec, requested_key)
     elif not (slots := event_slots(spec, category)):
@@ -59,7 +60,8 @@ def with_chosen_slots(context: Context, body: Register) -> Register | StepResult
     """
     party = len(body.categories) if not context.by_registrant or body.visit is not UNSET else 0
     items = [(key, party) for key in body.categories] + [(addon.category, 0) for addon in body.addons or ()]
-    requested_keys, slots = iter(body.slots or ()), []
+    requested_keys = iter(body.slots or ())
+    slots = []
     for type_key, party_size in items:
         slot = chosen_slot(context, type_key, next(requested_keys, None), party_size)
         if isinstance(slot, StepResult):

@@ -148,7 +148,9 @@ def _poisson(random: Random, mean: float) -> int:
     """Draw from a Poisson distribution, by Knuth's method or, for large means, a normal approximation."""
     if mean > _NORMAL_APPROXIMATION_MIN:
         return max(0, round(random.gauss(mean, math.sqrt(mean))))
-    limit, product, count = math.exp(-mean), random.random(), 0
+    limit = math.exp(-mean)
+    product = random.random()
+    count = 0
     while product > limit:
         product *= random.random()
         count += 1
@@ -171,9 +173,11 @@ def _without_quorum(
 ) -> Iterator[ServiceOutage]:
     """Yield the outages in which more than `spare` units of a group are down."""
     changes = sorted([(start, 1) for start, _ in downtimes] + [(end, -1) for _, end in downtimes])
-    units_down, since_s = 0, 0.0
+    units_down = 0
+    since_s = 0.0
     for at_s, change in changes:
-        units_down_before, units_down = units_down, units_down + change
+        units_down_before = units_down
+        units_down = units_down + change
         if units_down_before <= spare < units_down:
             since_s = at_s
         elif units_down <= spare < units_down_before and since_s < end_s:

@@ -179,7 +179,8 @@ class DisasterWorkload:
         """Create a bank refund file for the gala, and submit all open files to the bank, which ignores
         duplicates.
         """
-        path, headers = f"/v1/events/{self.offers.gala}/refund-files", self.headers
+        path = f"/v1/events/{self.offers.gala}/refund-files"
+        headers = self.headers
         await self._confirm_refunds(random)
         await self.ask(random, path, {}, headers)
         files = await self.ask(random, path, None, headers, "GET")

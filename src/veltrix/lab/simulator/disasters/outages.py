@@ -124,7 +124,8 @@ class Outage:
         ]
 
     async def _repeat(self, workload: DisasterWorkload, request: Request) -> str:
-        original, key = replace(request), request.headers["idempotency-key"]
+        original = replace(request)
+        key = request.headers["idempotency-key"]
         random = self._cluster.chance.dice(key)
         await asyncio.sleep(10 * random.random())
         if not await workload.send(random, request, FOLLOW_UP_TRIES):

@@ -105,7 +105,8 @@ class Restore:
         self._payments_before_restore: set[str] = set()
         self.excused_payments: set[str] = set()
         """The payments that may differ from the accounts, because their excess refund was reported."""
-        crash_s, recovered_s = at_s + LOST_PERIOD_S, at_s + LOST_PERIOD_S + RECOVERY_S
+        crash_s = at_s + LOST_PERIOD_S
+        recovered_s = at_s + LOST_PERIOD_S + RECOVERY_S
         self.key_times_s = (at_s, at_s + 1, at_s + LOST_PERIOD_S / 2, crash_s, recovered_s, recovered_s + 3)
 
     async def strike(self, workload: DisasterWorkload) -> list[str]:
@@ -141,7 +142,8 @@ class Restore:
 
     async def follow_up(self, workload: DisasterWorkload) -> list[str]:
         """An hour later, the organizer refunds unknown payments, and sends the bank refunds that are owed."""
-        cluster, random = self._cluster, self._cluster.chance.dice("after the restore")
+        cluster = self._cluster
+        random = self._cluster.chance.dice("after the restore")
         cluster.loop.skip(3_600.0)
         await asyncio.sleep(POLL_CYCLE_S)
         violations = await await_convergence(cluster)
@@ -180,7 +182,8 @@ class Restore:
         }
 
     async def _run_restore(self) -> RestoreReport:
-        cluster, engines = self._cluster, self._cluster.engines
+        cluster = self._cluster
+        engines = self._cluster.engines
 
         def open_session(
             log: Log, queries: Queries, vault: Vault, replies: Replies, progress: Step

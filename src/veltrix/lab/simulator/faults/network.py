@@ -16,7 +16,8 @@ from veltrix.lab.simulator.faults.scene import Fault, FaultContext
 
 async def cut(context: FaultContext, random: Random, fault: str, *, inward: bool, outward: bool) -> None:
     """Separate a host from some engines for a while."""
-    network, host = context.cluster.network, context.random_host(random)
+    network = context.cluster.network
+    host = context.random_host(random)
     engines = [name for name in ENGINES if random.random() < 0.6] or [ENGINES[0]]
     direction = "both ways" if inward and outward else "inward" if inward else "outward"
     context.record(fault, f"{host.name} {direction} from {', '.join(engines)}")
@@ -54,7 +55,8 @@ class Clog(Fault):
     name = "clog"
 
     async def inject(self, context: FaultContext, random: Random) -> None:
-        network, host = context.cluster.network, context.random_host(random)
+        network = context.cluster.network
+        host = context.random_host(random)
         engines = [name for name in ENGINES if random.random() < 0.5] or [ENGINES[0]]
         pairs = [(host.name, other) for other in engines] + [(other, host.name) for other in engines]
         pairs = [pair for pair in pairs if random.random() < 0.7]
@@ -156,7 +158,8 @@ class LateTakeOver(Fault):
     weight = 0.7
 
     async def inject(self, context: FaultContext, random: Random) -> None:
-        owner, hosts = context.random_host(random, "processing"), context.cluster.hosts.values()
+        owner = context.random_host(random, "processing")
+        hosts = context.cluster.hosts.values()
         if owner.process is None:
             return
         context.cluster.crash(owner)
@@ -185,7 +188,8 @@ async def _delay_next_write(
 
     With `delay_s`, that call passes, and the host's messages are held back from `delay_s` later.
     """
-    network, ledger_engine = context.cluster.network, context.cluster.engines.ledger
+    network = context.cluster.network
+    ledger_engine = context.cluster.engines.ledger
     ledgers: list[Any] = [host.service.ledger for host in hosts if host.service is not None]
     delayed_hosts: list[str] = []
     finished = False
@@ -212,7 +216,8 @@ async def _delay_next_write(
 
     for ledger, host in zip(ledgers, [host for host in hosts if host.service is not None], strict=True):
         setattr(ledger, method, wrap_method(ledger, host.name))
-    initial_owners, ends_s = _owners(context), context.cluster.loop.time() + 3 * LEASE_TTL_S
+    initial_owners = _owners(context)
+    ends_s = context.cluster.loop.time() + 3 * LEASE_TTL_S
     try:
         # Wake up at the takeover, before the new owner has written anything.
         with suppress(TimeoutError):

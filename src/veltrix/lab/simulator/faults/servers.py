@@ -49,7 +49,8 @@ class _LossyFailover(Fault):
         if not (server.up and server.replicated):
             return
         context.record(self.name)
-        snapshot, causes_failover = engine.mark(), False
+        snapshot = engine.mark()
+        causes_failover = False
         try:
             with context.override(server, replicated=False):
                 await context.sleep_randomly(random, 2.0)

@@ -54,7 +54,8 @@ class Theatre:
 
     async def visit(self, random: LightRandom) -> None:
         """Run one client: order tickets, block or unblock a seat in the plan, or change an existing order."""
-        roll, ticket_type = random.random(), random.choice(list(_ROWS))
+        roll = random.random()
+        ticket_type = random.choice(list(_ROWS))
         contact = {"name": "Thea", "email": f"theatre{next(self._numbers)}@example.org"}
         if roll < 0.35 or not self._orders:
             party = [{"category": ticket_type}] * random.choice([1, 2, 2, 3, 5])

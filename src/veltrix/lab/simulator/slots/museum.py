@@ -61,7 +61,8 @@ class Museum:
             await self._order(random)
             return
         order = random.choice(self._orders)
-        path, tickets = f"/v1/registrations/{order['link']}", order["registration"]["seats"]
+        path = f"/v1/registrations/{order['link']}"
+        tickets = order["registration"]["seats"]
         ticket = random.choice(tickets)
         if roll < 0.65:
             entry_ticket_numbers = [

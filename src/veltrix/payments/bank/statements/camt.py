@@ -100,7 +100,8 @@ def _row(entry: Element, transaction: Element, number: int) -> StatementRow:
     texts = [
         element.text.strip() for name in _MESSAGE_TAGS for element in transaction.iter(name) if element.text
     ]
-    text, amount = " ".join(texts) or _text(entry, "AddtlNtryInf"), _amount(transaction)
+    text = " ".join(texts) or _text(entry, "AddtlNtryInf")
+    amount = _amount(transaction)
     direction = _text(transaction, "CdtDbtInd") or _text(entry, "CdtDbtInd")
     if (_text(entry, "Sts/Cd") or _text(entry, "Sts")) not in _BOOKED_STATUSES:
         return IgnoredRow(number, IgnoreReason.NOT_BOOKED, text)

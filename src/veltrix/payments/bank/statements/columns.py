@@ -200,7 +200,8 @@ def read_amount(cell: str, default_currency: str) -> tuple[ParsedNumber, str] | 
 
     `default_currency` resolves ambiguous currency symbols.
     """
-    number, currency = parse_number(cell), ""
+    number = parse_number(cell)
+    currency = ""
     for word in number.words if number else ():
         sign = parse_direction(word)
         currency = currency or currency_of(word, default_currency)

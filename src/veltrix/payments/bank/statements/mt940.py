@@ -54,7 +54,8 @@ def is_mt940(text: str) -> bool:
 def read_mt940(text: str) -> list[StatementRow]:
     """Return all transactions, numbered by their line in the file."""
     text = text.replace("\r\n", "\n").replace("\r", "\n")
-    currency, transactions = "", list[tuple[BankTransaction, IgnoreReason | None]]()
+    currency = ""
+    transactions = list[tuple[BankTransaction, IgnoreReason | None]]()
     last_transaction: BankTransaction | None = None
     own_accounts = set[str]()
     # Tags: 25 is the statement's account, 60 the opening balance, 34F a floor limit (both name the currency),
@@ -88,9 +89,12 @@ def read_mt940(text: str) -> list[StatementRow]:
 
 def _tags(text: str) -> Iterator[tuple[int, str, str]]:
     """Yield the line number, tag and value of each field in the file."""
-    line, position, tag_matches = 1, 0, list(_TAG.finditer(text))
+    line = 1
+    position = 0
+    tag_matches = list(_TAG.finditer(text))
     for index, tag_match in enumerate(tag_matches):
-        line, position = line + text.count("\n", position, tag_match.start()), tag_match.start()
+        line = line + text.count("\n", position, tag_match.start())
+        position = tag_match.start()
         end = tag_matches[index + 1].start() if index + 1 < len(tag_matches) else len(text)
         value = text[tag_match.end() : end]
         yield line, tag_match[1], re.split(r"\n-(?:\}|\n|$)", value)[0].strip("\n")

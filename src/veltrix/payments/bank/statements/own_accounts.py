@@ -55,7 +55,8 @@ def own_accounts(rows: Sequence[Sequence[str]], start: int, columns: Sequence[St
 
     They appear above the heading, or in columns that are not about the counterparty.
     """
-    heading, body = rows[start - 1] if start else [], rows[start:]
+    heading = rows[start - 1] if start else []
+    body = rows[start:]
     titles = (cell for row in rows[: max(start - 1, 0)] for cell in row[: limits.SPREADSHEET_COLUMNS_MAX])
     own = {account for title in titles for account in accounts_in_title(title)}
     for index, column in enumerate(columns):

@@ -147,11 +147,11 @@ class _RowParser:
         self._old_key_counts: Counter[str] = Counter()
 
     def parse(self, number: int, row: Row) -> StatementRow:
-        indexes, amount, columns = self._columns_by_field, self._amount(row), range(len(row))
-        text, payer = (
-            _join_cells(row, indexes[StatementField.TEXT]),
-            _first_nonblank(row, indexes[StatementField.PAYER]),
-        )
+        indexes = self._columns_by_field
+        amount = self._amount(row)
+        columns = range(len(row))
+        text = _join_cells(row, indexes[StatementField.TEXT])
+        payer = _first_nonblank(row, indexes[StatementField.PAYER])
         is_balance = not payer and bank_columns.is_balance(text)
         if amount is None:
             reason = IgnoreReason.NO_PAYMENT if is_balance else self._reason_for_missing_amount(row)

@@ -59,7 +59,9 @@ class Disputes:
 
     async def _queue_webhook(self, draft: Record[PaymentRecord]) -> None:
         """Queue a webhook if the dispute has changed since the last webhook."""
-        payment, document, status = draft.value, draft.document, draft.value.dispute_status
+        payment = draft.value
+        document = draft.document
+        status = draft.value.dispute_status
         if payment.dispute != payment.announced_dispute or payment.announced_status not in (None, status):
             was_disputed, _ = payment.announced_dispute
             is_new = payment.disputed and not was_disputed
@@ -121,7 +123,8 @@ def _offsets(withdrawn_minor: int, holdings: Mapping[str, PaymentShare], *, is_l
 
 
 def _dispute_of(holding: PaymentShare) -> Dispute:
-    account, payment = holding.registration.account, holding.line.payment.id
+    account = holding.registration.account
+    payment = holding.line.payment.id
     disputes = () if account is UNSET else account.disputes
     return next((dispute for dispute in disputes if dispute.payment == payment), Dispute(payment))
 
@@ -138,7 +141,8 @@ def _refunded_by_hand_minor(holding: PaymentShare) -> int:
 
 def _has_unpaid_tickets(holding: PaymentShare) -> bool:
     """Whether a chargeback left tickets unpaid, including past days of a cancelled course."""
-    registration, parts = holding.registration, _dispute_of(holding).parts
+    registration = holding.registration
+    parts = _dispute_of(holding).parts
     if parts and is_cancelled_midway(holding.event) and registration.status in SEATED:
         return payable_minor(registration) > 0 or any(part.pot is Pot.FEE for part in parts)
     return bool(parts and statement_of(holding.event, registration).due_minor)

@@ -90,11 +90,9 @@ class ProviderStatements:
         """Store the transactions in a paid payment's status, so that its fees are known before the next
         reading.
         """
-        organizer, account_id, now_ms = (
-            record.document.organizer,
-            record.value.account_id,
-            self._clock.now_ms(),
-        )
+        organizer = record.document.organizer
+        account_id = record.value.account_id
+        now_ms = self._clock.now_ms()
         if record.value.mode is PaymentMode.TEST or status.is_test:
             return
         rows = []
@@ -110,9 +108,12 @@ class ProviderStatements:
 
     async def reverse(self, payment: Record[PaymentRecord]) -> None:
         """Cancel the rows of a test payment by appending rows with the opposite amounts, dated today."""
-        organizer, now_ms, reversals = payment.document.organizer, self._clock.now_ms(), []
+        organizer = payment.document.organizer
+        now_ms = self._clock.now_ms()
+        reversals = []
         async for record in self.rows.records.scan(organizer):
-            row, movement = record.value, record.value.movement
+            row = record.value
+            movement = record.value.movement
             if movement.payment == payment.id and not movement.id.endswith(_REVERSAL_SUFFIX):
                 opposite = replace(
                     movement,
@@ -135,7 +136,8 @@ class ProviderStatements:
 
         An outage raises `PortError` only if `required`.
         """
-        stored, now_ms = await self._accounts.current_account(organizer), self._clock.now_ms()
+        stored = await self._accounts.current_account(organizer)
+        now_ms = self._clock.now_ms()
         live_ids = (
             sorted(account.id for account in stored.by_id.values() if not account.test) if stored else []
         )
@@ -162,7 +164,8 @@ class ProviderStatements:
 
     async def _poll_suspected_tests(self, organizer: str) -> None:
         """Schedule a poll of the paid payments that have no stored mode (live or test) and may be tests."""
-        account, now_ms = await self._accounts.current_account(organizer), self._clock.now_ms()
+        account = await self._accounts.current_account(organizer)
+        now_ms = self._clock.now_ms()
         async for record in self._payments.scan(organizer):
             payment = record.value
             is_suspect = payment.has_test_id or (account and account.resolve(payment.account_id).test)
@@ -173,7 +176,9 @@ class ProviderStatements:
 
     async def _step(self, record: Record[_Progress]) -> Record[_Progress] | None:
         """Read one page and return the saved progress, or None if another process saved first."""
-        organizer, progress, now_ms = record.document.organizer, deepcopy(record.value), self._clock.now_ms()
+        organizer = record.document.organizer
+        progress = deepcopy(record.value)
+        now_ms = self._clock.now_ms()
         if not progress.is_searched:
             await self._poll_suspected_tests(organizer)
             progress.is_searched = True
@@ -205,10 +210,8 @@ class ProviderStatements:
             await self._throttle(organizer)
             return await send()
 
-        provider, credentials = (
-            self._accounts.providers[stored_account.provider].intercepted(throttled),
-            stored_account.credentials,
-        )
+        provider = self._accounts.providers[stored_account.provider].intercepted(throttled)
+        credentials = stored_account.credentials
         if not progress.after:
             progress.current, progress.listed = (
                 _Reading(self._clock.now_ms(), await provider.balances(credentials)),
@@ -274,5 +277,6 @@ class ProviderStatements:
     async def _row(self, account_id: str, movement: Movement, event: str, zone: str = "UTC") -> ProviderRow:
         if event:
             zone = (await self._event_cache.find(event)).event.spec.time_zone
-        provider, day = account_id.partition("-")[0], local_day(movement.at_ms, zone).isoformat()
+        provider = account_id.partition("-")[0]
+        day = local_day(movement.at_ms, zone).isoformat()
         return ProviderRow(provider, movement, day, self._clock.now_ms(), event, account=account_id)

@@ -119,7 +119,8 @@ class AccountChecks:
         problems=("no_payment_account", "not_found"),
     )
     async def start(self, request: HttpRequest, organizer: str) -> AccountCheckOut:
-        account, now_ms = await self._account(organizer), self._ports.clock.now_ms()
+        account = await self._account(organizer)
+        now_ms = self._ports.clock.now_ms()
         check = Check(
             CHECK_PAYMENT_PREFIX + self._ports.entropy.token(8).hex(),
             account.checked_ms,
@@ -171,7 +172,8 @@ class AccountChecks:
         return account
 
     async def _load(self, organizer: str) -> tuple[StoredProviderAccount, Check]:
-        account, record = await self._account(organizer), await self._checks.get(organizer, _RECORD_ID)
+        account = await self._account(organizer)
+        record = await self._checks.get(organizer, _RECORD_ID)
         if record is None or record.value.account_ms != account.checked_ms:
             raise Problem("not_found")
         return account, record.value

@@ -95,7 +95,8 @@ class CheckRun:
         self, provider: FullPaymentProvider, account: StoredProviderAccount, check: Check, now_ms: int
     ) -> None:
         self._provider = provider.intercepted(partial(record_exchange, check.transcript))
-        self._account, self._credentials = account, account.credentials
+        self._account = account
+        self._credentials = account.credentials
         self._check = check
         self._now_ms = now_ms
         self._is_mollie = account.provider == "mollie"
@@ -188,7 +189,8 @@ class CheckRun:
             raise _NotPassed("webhook_events", detail=", ".join(endpoint.missing_events))
 
     async def _open_checkout(self, name: str, method: str) -> ProviderPayment:
-        check, currency = self._check, ONLY_CURRENCY.get(method, self._check.currency)
+        check = self._check
+        currency = ONLY_CURRENCY.get(method, self._check.currency)
         opening = CheckoutRequest(
             id=f"{check.id}-{name}",
             attempt=1,
@@ -230,7 +232,8 @@ class CheckRun:
         return _NotPassed(reason) if is_late else _NotPassed("wait", CheckState.WAITING)
 
     async def _check_refund(self) -> None:
-        payment, check = await self._require_paid("refunded"), self._check
+        payment = await self._require_paid("refunded")
+        check = self._check
         price_minor = trial_price_minor(check.currency)
         order = RefundOrder(
             f"{check.id}-refund",
@@ -263,7 +266,9 @@ class CheckRun:
 
     async def _check_balance(self) -> None:
         """Check that the new transactions include the test payment and add up to the new balance."""
-        check, cursor, payments = self._check, "", set[str]()
+        check = self._check
+        cursor = ""
+        payments = set[str]()
         unexplained = Counter(await self._provider.balances(self._credentials))
         unexplained.subtract(check.balances)
         for _ in range(limits.PAYOUT_PAGES_MAX):

@@ -19,8 +19,6 @@ from veltrix.adapters.sqlite.litestream.storage import s3_options
 def test_bucket_endpoint_and_region_come_from_the_host_or_the_query(url, endpoint, region):
     """Release 0.9.0 passed all these forms to Litestream."""
     options = s3_options(url)
-    assert (options["bucket"], options.get("endpoint"), options.get("region")) == (
-        "my.bucket",
-        endpoint,
-        region,
-    )
+    assert options["bucket"] == "my.bucket"
+    assert options.get("endpoint") == endpoint
+    assert options.get("region") == region

@@ -155,7 +155,8 @@ async def test_a_cancellation_fee_returns_with_a_reversed_chargeback(provider):
 @in_simulated_time
 async def test_console_offers_no_refund_while_the_payment_is_disputed():
     async with restorable_shop() as shop:
-        ada, owner = await shop.buy("Ada"), await signed_in(shop.platform, shop._members)
+        ada = await shop.buy("Ada")
+        owner = await signed_in(shop.platform, shop._members)
         for step, is_offered in ((shop.double.dispute, False), (shop.double.win_dispute, True)):
             step(ada.page)
             await shop.settle()

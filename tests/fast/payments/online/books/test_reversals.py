@@ -123,11 +123,9 @@ async def test_legacy_payment_with_a_stripe_test_id_is_reversed_in_the_open_mont
         await shop.skip_days(1)
         await shop.buy("Ada")
         april = await shop.books(APRIL)
-        assert (balance(april)["Closing"], balance(april).get("Difference"), await cash_minor(shop)) == (
-            24.5,
-            None,
-            2500,
-        )
+        assert balance(april)["Closing"] == 24.5
+        assert balance(april).get("Difference") is None
+        assert await cash_minor(shop) == 2500
         assert sum(tax["total_minor"] for books in (march, april) for tax in books.job["taxes"]) == 0
         assert (await shop.books(MARCH)).parts() == march.parts()
 

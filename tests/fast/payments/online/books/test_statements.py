@@ -39,7 +39,8 @@ async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees
         double.record_transaction("charge", double.units(1200), double.units(100))
         await shop.skip_days(30)
         double.pay_out("EUR")
-        march, closing = await shop.books(MARCH), 116 - fees
+        march = await shop.books(MARCH)
+        closing = 116 - fees
         assert balance(march) == {
             "Opening": 100, "Payments": 50, "Refunds": -20, "Chargebacks": -25, "Fees": -fees, "Money": 11,
             "Closing": closing,

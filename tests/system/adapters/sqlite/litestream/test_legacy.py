@@ -39,7 +39,8 @@ class FaultyProxy:
     """Relays to the server. Calls `fault` once, when a connection has sent a part of a large file."""
 
     def __init__(self, port):
-        self.port, self.fault = port, None
+        self.port = port
+        self.fault = None
 
     async def relay(self, reader, writer):
         server_reader, server_writer = await asyncio.open_connection("127.0.0.1", self.port)
@@ -65,7 +66,9 @@ class ReplicatedLog:
     """The local log database, with access to the files of its newest session on the server."""
 
     def __init__(self, directory, storage, network):
-        self.log, self.storage, self.network = directory / "data" / LOG, storage, network
+        self.log = directory / "data" / LOG
+        self.storage = storage
+        self.network = network
         files = {
             name: ReplicatedFile(self.log.with_name(name), storage, checkpoint_pages=50)
             for name in (LOG, "documents.db")
@@ -231,7 +234,8 @@ async def test_a_lost_connection_leaves_no_gap(replica):
 async def test_a_restore_skips_incomplete_files(replica):
     """A kill has interrupted an upload at every level. The restore changes nothing on the server."""
     await replica.run()
-    last, content = replica.uploads(0)[-1], replica.read(replica.uploads(SNAPSHOT_LEVEL)[0])
+    last = replica.uploads(0)[-1]
+    content = replica.read(replica.uploads(SNAPSHOT_LEVEL)[0])
     replica.remove(replica.uploads(1, 2))
     for level, size in {1: 0, 2: 100, SNAPSHOT_LEVEL: len(content) - 1}.items():
         replica.put(last._replace(level=level, first=1), content[:size])

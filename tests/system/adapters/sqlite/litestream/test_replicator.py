@@ -83,7 +83,9 @@ def test_no_transaction_is_lost_at_a_checkpoint(replica, tmp_path):
 
     The writer continues until it has seen 20 salts.
     """
-    wal, salts, deadline_s = tmp_path / "data/log.db-wal", set(), time.monotonic() + 120
+    wal = tmp_path / "data/log.db-wal"
+    salts = set()
+    deadline_s = time.monotonic() + 120
     with closing(sqlite3.connect(tmp_path / "data/log.db", isolation_level=None)) as log:
         log.execute("PRAGMA wal_autocheckpoint = 0")
         with replicating(replica) as replicator:
@@ -211,7 +213,8 @@ async def test_only_the_owner_expires_old_sessions_and_deleted_files(replica, tm
 
     for replica.retention_s, running in ((3_600, owner), (0, older)):
         expire(replica, running)
-        assert (replica.sessions(), (copies / "erased").exists()) == (sessions, True)
+        assert replica.sessions() == sessions
+        assert (copies / "erased").exists()
     expire(replica, owner)
 
     assert (replica.sessions(), replica.storage.names("files")) == ([owner], ["kept"])
