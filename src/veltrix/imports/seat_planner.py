@@ -39,7 +39,7 @@ class SeatPlanner:
                 self._spec, (register.categories[index] for index in pool_by_ticket)
             )
             seats = self._occupancy.choose(
-                pools, near=list(filter(None, requested_seats)), firsts=group_starts
+                pools, near=list(filter(None, requested_seats)), group_ids=group_starts
             )
             self._occupancy.take(seats)
             for index, seat in zip(pool_by_ticket, seats, strict=True):

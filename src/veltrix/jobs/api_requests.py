@@ -39,7 +39,7 @@ class JobApiClient:
         path: str,
         body: object = None,
         *,
-        key: str = "",
+        item_key: str = "",
         dedup_key: str = "",
         version: int | None = None,
         series: SeriesMembership | None = None,
@@ -47,14 +47,14 @@ class JobApiClient:
         """Call an API operation and return the decoded JSON response.
 
         To make a retry idempotent, pass either `item_key`, which identifies an item within this job, or a
-        complete `idempotency_key`, which several jobs may share. `version` is sent as If-Match. `series`
+        complete `dedup_key`, which several jobs may share. `version` is sent as If-Match. `series`
         marks the request as a change that a recurring event makes to one of its occurrences.
 
         Raises `Problem` "overloaded" if the result is still pending (202), so that the job's step is retried.
         """
         headers = {"accept-language": context.job.language, "content-type": "application/json"}
-        if key or dedup_key:
-            headers["idempotency-key"] = dedup_key or f"{context.id}-{key}"
+        if item_key or dedup_key:
+            headers["idempotency-key"] = dedup_key or f"{context.id}-{item_key}"
         if version is not None:
             headers["if-match"] = f'"{version}"'
         request = self.build_request(

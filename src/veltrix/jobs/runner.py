@@ -264,7 +264,7 @@ class JobRunner:
     ) -> Record[Job]:
         """Store a new job, which runs at `due_ms` or by default immediately.
 
-        Repeating an `idempotency_key` returns the existing job, or raises `Problem` "key_reused" if the
+        Repeating a `dedup_key` returns the existing job, or raises `Problem` "key_reused" if the
         parameters differ. `about` is an index key by which the job can be looked up.
         """
         now_ms = self._clock.now_ms()

@@ -80,7 +80,7 @@ class CombinedMails:
             language, branding.name or organizer, self.links.file(f"/a/{token}/tickets?lang={language}")
         )
         await self.mailer.send(
-            organizer, mailbox, "", mail, f"combined {now_ms // limits.DAY_MS}", by=person.email
+            organizer, mailbox, "", mail, f"combined {now_ms // limits.DAY_MS}", requested_by=person.email
         )
 
     def verify(self, token: str) -> MailboxProof:

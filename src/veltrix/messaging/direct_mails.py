@@ -68,11 +68,11 @@ class DirectMailer:
         dedup_key: str = "",
         order: str = "",
         *,
-        by: str = "",
+        requested_by: str = "",
     ) -> int | None:
         """Queue a mail in an organizer's name, with the organizer's contact details and imprint.
 
-        `idempotency_key` is scoped to the recipient. Mails with the same `order` id are sent in sequence.
+        `dedup_key` is scoped to the recipient. Mails with the same `order` id are sent in sequence.
         `requested_by` is an e-mail address. Erasing the personal data of that person or of the recipient
         deletes the mail.
 
@@ -83,7 +83,7 @@ class DirectMailer:
         action = replace(
             await self.prepare(organizer, email, name, mail, dedup_key),
             wanted=NoticeFilter(registration=thread_of(order)) if order else None,
-            by=email_hashes(self._signer, organizer, by)[0] if by else "",
+            by=email_hashes(self._signer, organizer, requested_by)[0] if requested_by else "",
         )
         return await self._notification.notification_settings.add_action(action)
 

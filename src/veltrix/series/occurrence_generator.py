@@ -346,7 +346,7 @@ class OccurrenceGenerator:
         """Open or close an event. A refusal is ignored, for example if the event was cancelled meanwhile."""
         try:
             await self._requests.send(
-                context, "POST", f"/v1/events/{event}/{action}", key=f"{action}-{event}"
+                context, "POST", f"/v1/events/{event}/{action}", item_key=f"{action}-{event}"
             )
         except Problem as problem:
             if problem.is_retryable:
@@ -363,8 +363,8 @@ class OccurrenceGenerator:
             return False
         try:
             if view.event.status in (EventStatus.OPEN, EventStatus.CLOSED):
-                await self._requests.send(context, "POST", f"{path}/cancel", key=f"cancel-{event}")
-            await self._requests.send(context, "DELETE", path, key=f"delete-{event}")
+                await self._requests.send(context, "POST", f"{path}/cancel", item_key=f"cancel-{event}")
+            await self._requests.send(context, "DELETE", path, item_key=f"delete-{event}")
         except Problem as problem:
             if problem.is_retryable:
                 raise

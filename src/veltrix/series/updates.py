@@ -531,9 +531,11 @@ class SeriesUpdates:
         try:
             if not cancelled:
                 key = f"change-{occurrence.number}"
-                await self._requests.send(context, "PATCH", path, patch, key=key, series=of_series)
+                await self._requests.send(context, "PATCH", path, patch, item_key=key, series=of_series)
             if params.what is What.OPEN:
-                await self._requests.send(context, "POST", f"{path}/open", key=f"open-{occurrence.number}")
+                await self._requests.send(
+                    context, "POST", f"{path}/open", item_key=f"open-{occurrence.number}"
+                )
             if cancels:
                 await self._cancel(context, occurrence, cancelled=cancelled)
         except Problem as problem:
@@ -571,11 +573,13 @@ class SeriesUpdates:
         if refunds:
             await self._suppress_refund_mails(context, occurrence.event)
         if not cancelled:
-            await self._requests.send(context, "POST", f"{path}/cancel", key=f"cancel-{occurrence.number}")
+            await self._requests.send(
+                context, "POST", f"{path}/cancel", item_key=f"cancel-{occurrence.number}"
+            )
         if refunds:
             body = {"action": "return_money", "at_once": True}
             await self._requests.send(
-                context, "POST", f"{path}/actions", body, key=f"refund-{occurrence.number}"
+                context, "POST", f"{path}/actions", body, item_key=f"refund-{occurrence.number}"
             )
 
     async def _suppress_refund_mails(self, context: _Context, event: str) -> None:

@@ -112,14 +112,14 @@ class RateLimiter:
         now_s = self._clock.monotonic_s()
         return self._wait_s(self._buckets.get(self._key(address, resource), now_s) - now_s)
 
-    def take(self, address: str, about: str = "", dedup_key: str = "") -> int:
+    def take(self, address: str, resource: str = "", dedup_key: str = "") -> int:
         """Take a token and return 0, or return the seconds until a token is available.
 
-        Each `resource` has a separate bucket. Repeated calls with the same `deduplication_key` take no token,
+        Each `resource` has a separate bucket. Repeated calls with the same `dedup_key` take no token,
         for as long as an empty bucket needs to refill.
         """
         now_s = self._clock.monotonic_s()
-        key = self._key(address, about)
+        key = self._key(address, resource)
         repeat_key = f"{key} {dedup_key}" if dedup_key else ""
         if repeat_key and self._buckets.get(repeat_key, now_s) > now_s:
             return 0

@@ -398,9 +398,9 @@ class HttpRequest:
                 return b"".join(parts)
             message = await self.receive()
 
-    async def json(self, decoder: msgspec.json.Decoder[T], max_bytes: int, empty: bytes = b"") -> T:
+    async def json(self, decoder: msgspec.json.Decoder[T], max_bytes: int, default: bytes = b"") -> T:
         """Return the decoded body with sanitized strings. A `default` makes the body optional."""
-        return sanitize_body(await self.unsanitized_json(decoder, max_bytes, empty))
+        return sanitize_body(await self.unsanitized_json(decoder, max_bytes, default))
 
     async def unsanitized_json(
         self, decoder: msgspec.json.Decoder[T], max_bytes: int, default: bytes = b""

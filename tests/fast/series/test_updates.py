@@ -157,7 +157,7 @@ async def test_cancelling_later_dates_refunds_online_payments_without_extra_mail
 
     async def cancel_then_fail_once(self, running, date, *, cancelled):
         if failures:
-            await self._requests.send(running, "POST", f"/v1/events/{date.event}/cancel", key="first")
+            await self._requests.send(running, "POST", f"/v1/events/{date.event}/cancel", item_key="first")
             raise failures.pop()
         await cancel(self, running, date, cancelled=cancelled)
 

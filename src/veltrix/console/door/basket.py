@@ -119,7 +119,7 @@ class Basket:
             self._spec, (requested[ticket].category for ticket, _ in seated_tickets)
         )
         for (ticket, _), key in zip(
-            seated_tickets, occupancy.choose(pools, requested_seats, firsts=group_starts), strict=True
+            seated_tickets, occupancy.choose(pools, requested_seats, group_ids=group_starts), strict=True
         ):
             self.seats[ticket].spot = key
 

@@ -81,7 +81,7 @@ class Occupancy:
         pools: Sequence[str],
         wishes: Sequence[str | None] = (),
         near: Sequence[str] = (),
-        firsts: Sequence[int] = (),
+        group_ids: Sequence[int] = (),
     ) -> list[str]:
         """Return a seat key for each ticket, without marking the seats as taken.
 
@@ -94,7 +94,7 @@ class Occupancy:
         chosen = dict[int, str]()
         valid_requests = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in positions}
         seated = [key for key in near if key in positions]
-        groups = [group_id if firsts.count(group_id) > 1 else None for group_id in firsts]
+        groups = [group_id if group_ids.count(group_id) > 1 else None for group_id in group_ids]
         batches = list(zip_longest(pools, groups))
         # Tickets with the same (pool, group) are seated together: wheelchair spaces first, then groups.
         for pool, group in sorted(

@@ -316,7 +316,7 @@ class BookingOperations:
             seats = iter(list(registration.reserved_seats().values()))
         elif seated_pools and occupancy.has_room_for(seated_pools):
             firsts = group_start_indexes(cached_events[0].event.spec, compress(commands[0].categories, pools))
-            seats = iter(occupancy.choose(seated_pools, firsts=firsts))
+            seats = iter(occupancy.choose(seated_pools, group_ids=firsts))
         else:
             return
         requested_seats = tuple(pool and next(seats, None) for pool in pools)

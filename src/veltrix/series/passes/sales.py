@@ -231,7 +231,7 @@ class PassSaleOperations:
             path = f"/v1/events/{sale.id}"
             body = await self._sync.build_patch(sale, settings, settings, ticket_type)
             await self._requests.send(
-                context, "PATCH", path, body, key="add", series=SeriesMembership(params.series)
+                context, "PATCH", path, body, item_key="add", series=SeriesMembership(params.series)
             )
         return None
 
@@ -252,7 +252,7 @@ class PassSaleOperations:
             candidate = slug if not attempt else f"{slug}-{attempt + 1}"
             try:
                 response = await self._requests.send(
-                    context, "POST", "/v1/events", body | {"slug": candidate}, key=f"make-{attempt}",
+                    context, "POST", "/v1/events", body | {"slug": candidate}, item_key=f"make-{attempt}",
                     series=SeriesMembership(series_id),
                 )  # fmt: skip
             except Problem as problem:
@@ -264,7 +264,7 @@ class PassSaleOperations:
             branding = StoredBranding(same_as=series_id)
             await self._brandings.save(context.organizer, event, branding)
             if settings.on_sale:
-                await self._requests.send(context, "POST", f"/v1/events/{event}/open", key="open")
+                await self._requests.send(context, "POST", f"/v1/events/{event}/open", item_key="open")
             return event
         raise Problem("slug_taken")
 

@@ -76,7 +76,7 @@ def checkout_map(
     group_leaders = group_start_indexes(
         spec, (ticket_type.key for _, ticket_type, _ in _seated_tickets(spec, occupancy.hall, values))
     )
-    seats = occupancy.choose(pools, [values.get(field) for field in titles], firsts=group_leaders)
+    seats = occupancy.choose(pools, [values.get(field) for field in titles], group_ids=group_leaders)
     tickets = list(map(MapTicket, titles, titles.values(), seats))
     return SeatMap(occupancy.hall, occupancy.taken, tickets, values.get("hall_part", ""), language)
 

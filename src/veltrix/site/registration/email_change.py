@@ -346,7 +346,9 @@ class EmailChangeOperations:
         )
         return _SentMail(
             email,
-            await self._mailer.send(event.organizer, email, "", mail, deduplication_key, by=person.email),
+            await self._mailer.send(
+                event.organizer, email, "", mail, deduplication_key, requested_by=person.email
+            ),
         )
 
     def _link_if_confirmed(self, token: _ConfirmationToken, registration: Registration) -> str | None:

@@ -80,7 +80,7 @@ class TicketFinder:
         return list(self._current_events)
 
     async def find(
-        self, organizer: str, emails: Sequence[str], others: Sequence[tuple[str, str]] = ()
+        self, organizer: str, emails: Sequence[str], extra_hashes: Sequence[tuple[str, str]] = ()
     ) -> list[TicketMatch]:
         """Return the registrations of the canonical addresses `emails`.
 
@@ -90,7 +90,7 @@ class TicketFinder:
             await self._refresh_current_events()
             events = self._current_events.get(organizer, ())
             email_hashes = [(event, hashes.person(email)) for event, hashes in events for email in emails]
-            people = list(dict.fromkeys([*email_hashes, *others]))
+            people = list(dict.fromkeys([*email_hashes, *extra_hashes]))
             matches = list[TicketMatch]()
             for start in range(0, len(people), _CONCURRENT_QUERIES):
                 lookups = [
