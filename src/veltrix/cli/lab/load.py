@@ -146,7 +146,7 @@ def load(  # noqa: PLR0913 - one parameter per CLI option
     """
     options = _options(
         url=urls[0] if urls else "",
-        also=tuple(urls[1:] if urls else ()),
+        other_urls=tuple(urls[1:] if urls else ()),
         api_key=_read_api_key(api_key, api_key_file),
         registrants=registrants,
         concurrency=concurrency,

@@ -563,7 +563,7 @@ class BulkActions:
                     key = plan.registration if is_first else f"{plan.registration}-{number}"
                     version = plan.version if is_first and not _ignores_version(context.params) else None
                     response = await self._api_client.send(
-                        context, "POST", path, body, key=key, version=version
+                        context, "POST", path, body, item_key=key, version=version
                     )
                     if (
                         context.params.action is Action.APPROVE

@@ -132,7 +132,7 @@ class TicketDiscontinuation:
             return None
         path = f"/v1/events/{context.event}/messages"
         message = {"to": recipient_filter, "texts": texts, "send": {"when": "now"}}
-        created = await self._api_client.send(context, "POST", path, message, key="message")
+        created = await self._api_client.send(context, "POST", path, message, item_key="message")
         view = await self._api_client.send(context, "GET", f"{path}/{created['message']['id']}")
         # Recipients are selected during sending, so the tickets must not change until the message is sent.
         if view["message"]["status"] not in _FINAL_MESSAGE_STATUSES:
@@ -156,7 +156,7 @@ class TicketDiscontinuation:
             version, key = event["version"], f"off-sale-{attempt}-{event['version']}"
             body = {"categories": ticket_types}
             try:
-                await self._api_client.send(context, "PATCH", path, body, key=key, version=version)
+                await self._api_client.send(context, "PATCH", path, body, item_key=key, version=version)
             except Problem as problem:
                 if problem.status not in (409, 412):  # somebody else changed the event
                     raise
