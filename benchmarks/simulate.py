@@ -45,6 +45,7 @@ _PARTS: Final = (
     ("veltrix/lab/simulator/plans", "the clients"),
     ("veltrix/lab/simulator/observer", "witness and checks"),
     ("veltrix/lab/simulator/checks", "witness and checks"),
+    ("veltrix/lab/simulator/read_checks", "witness and checks"),
     ("veltrix/lab/invariants", "witness and checks"),
     ("veltrix/ops/audit", "witness and checks"),
     ("veltrix/lab/simulator", "other simulation"),

@@ -25,7 +25,7 @@ from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.answer_files import AnswerFileStore
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import (

@@ -166,6 +166,10 @@ class _Stores:
             *(journal, coordinator, samples),
         )
 
+    async def prepare_vault(self, config: Config) -> None:
+        await DataDirectory.of(config).remember_master_key(self.vault)
+        await self.vault.scrub()  # wipes traces of destroyed keys that a crash may have left
+
     async def append_all(self, partition: int, records: Sequence[Record]) -> Appended:
         """Append some records to the log, and return the position of the first one."""
         appended = await self.log.append_all(partition, records)
@@ -229,8 +233,7 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         watch_storage(metrics, config)
         tracer = tracer_of(config, "embedded", clock, entropy, metrics, stack)
         stores = await _Stores.open(stack, config, clock)
-        await DataDirectory.of(config).remember_master_key(stores.vault)
-        await stores.vault.scrub()  # wipes traces of destroyed keys that a crash may have left
+        await stores.prepare_vault(config)
         log = with_generation_offsets(stores.log)  # keeps offsets rising after a lost log was replaced
         inboxes: dict[str, MemoryReplies] = {}  # receive the replies to commands, by process name
         feed, replies = MemoryFeed(), MemoryReplies(peers=inboxes)

@@ -106,19 +106,26 @@ NewLog = Annotated[bool, typer.Option("--new-log", help="The log is lost: contin
 NewKeys = Annotated[
     bool, typer.Option("--new-keys", help="vault.db or master.key is lost: continue with new ones.")
 ]
+FromBackup = Annotated[
+    Path | None,
+    typer.Option("--from", metavar="DIR", help="Copy this backup into the empty data directory first."),
+]
+BackupKeys = Annotated[
+    Path | None, typer.Option("--keys", metavar="DIR", help="Where the backup's vault.db and master.key are.")
+]
+HeldNoticesOption = Annotated[
+    HeldNoticeAction | None, typer.Option("--held-notices", help="Only show, send or drop held notices.")
+]
+CheckOnly = Annotated[
+    bool, typer.Option("--check", help="Only show what is still open, and the verdict. The services may run.")
+]
 
 
 def restore(  # noqa: PLR0913, PLR0917 - one for each option
     file: ConfigFile = None,
     data: DataDirectory = None,
-    backup: Annotated[
-        Path | None,
-        typer.Option("--from", metavar="DIR", help="Copy this backup into the empty data directory first."),
-    ] = None,
-    keys: Annotated[
-        Path | None,
-        typer.Option("--keys", metavar="DIR", help="Where the backup's vault.db and master.key are."),
-    ] = None,
+    backup: FromBackup = None,
+    keys: BackupKeys = None,
     replica: FromReplica = False,
     at: RestoreTime = None,
     master_key: MasterKey = None,
@@ -127,14 +134,8 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     trial: Trial = False,
     new_log: NewLog = False,
     new_keys: NewKeys = False,
-    held: Annotated[
-        HeldNoticeAction | None,
-        typer.Option("--held-notices", help="Only show, send or drop held notices."),
-    ] = None,
-    check: Annotated[
-        bool,
-        typer.Option("--check", help="Only show what is still open, and the verdict. The services may run."),
-    ] = False,
+    held: HeldNoticesOption = None,
+    check: CheckOnly = False,
     as_json: Json = False,
 ) -> None:
     """Put a backup back, and make the stores consistent. The services must be stopped.

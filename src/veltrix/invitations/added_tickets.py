@@ -14,12 +14,8 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain.commands import AddTicket
 from veltrix.domain.outcomes import Refusal
-from veltrix.registrations.actions import (
-    RegistrationAccess,
-    RegistrationOperations,
-    change_operation,
-    check_access_code,
-)
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations, change_operation, check_access_code
 from veltrix.registrations.invitation_links import InvitationLinks
 from veltrix.schemas.registration_responses import Changed
 from veltrix.web.authorization import Audience

@@ -63,7 +63,7 @@ from veltrix.organizers.privacy.export_schemas import PersonInvoice
 from veltrix.ports.access import ApiKey
 from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.schemas.leitweg_ids import parse_leitweg_id
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import Buyer, RegisterBody, check_buyer

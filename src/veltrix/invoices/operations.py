@@ -33,7 +33,8 @@ from veltrix.ports.isolation import Isolation
 from veltrix.ports.queries import Queries
 from veltrix.printing.typesetting import PDF, pdf_response
 from veltrix.records.brandings import BrandingStore
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.registration_requests import Buyer
 from veltrix.web.authorization import Audience
 from veltrix.web.disconnects import cancel_on_disconnect

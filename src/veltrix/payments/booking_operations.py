@@ -33,7 +33,8 @@ from veltrix.payments.operations import (
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.series.bookings.booking_actions import BookingActions, SharedPayment, all_cancelled
 from veltrix.web.authorization import Audience

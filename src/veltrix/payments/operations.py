@@ -28,7 +28,8 @@ from veltrix.domain.statement import PaymentLine, Statement, statement_of
 from veltrix.formatting.formats import local_day
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.registration_requests import TicketNumber, check_line
 from veltrix.schemas.registration_responses import Changed
 from veltrix.web.operations import ORGANIZER, REGISTRATION_CHANGE_ERRORS, Idempotency, Operation

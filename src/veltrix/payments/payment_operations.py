@@ -16,7 +16,8 @@ from veltrix.payments.online.records import RefundReason, Stage
 from veltrix.payments.operations import check_refunded_ticket
 from veltrix.ports.access import Scope
 from veltrix.ports.payment_provider import RefundState
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.operations import ORGANIZER, REGISTRATION_CHANGE_ERRORS, REGISTRATION_READ_ERRORS, Operation
 from veltrix.web.problems import FieldFault, MoneyParam, Problem, invalid_body

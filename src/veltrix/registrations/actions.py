@@ -9,7 +9,6 @@ fields, `seat` is a ticket number, `category` a ticket type and `box` encrypted 
 from __future__ import annotations
 
 import hmac
-from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Annotated
 
@@ -19,7 +18,7 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.buyers import previous_holders
 from veltrix.commands.consistent_reads import ConsistentReads
-from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import OrderInvoices, SeriesReader
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
@@ -27,11 +26,9 @@ from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     Cancel,
-    ChangeAnswers,
     ChooseAddOn,
     Command,
     ConfirmHold,
-    Decline,
     Envelope,
     ExtendHold,
     Move,
@@ -42,7 +39,6 @@ from veltrix.domain.commands import (
 from veltrix.domain.credentials import TICKET_LINK_PREFIX, Link
 from veltrix.domain.identifiers import REGISTRATION, created_ms_of, is_id
 from veltrix.domain.languages import tag_of
-from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import has_full_refund_offer
 from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.orders.holder_versions import earlier_versions
@@ -51,13 +47,14 @@ from veltrix.domain.outcomes import ENTRY_REFUSALS, UNPAID_REFUSALS, Refusal
 from veltrix.domain.rules.transfers import splits_off
 from veltrix.domain.rules_versions import Since
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
-from veltrix.encoding.requested_files import RequestedFile, missing_answers
+from veltrix.encoding.requested_files import missing_answers
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.formatting.venues import join_url_for
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.registration import Ports
 from veltrix.records.notes import NoteStore
 from veltrix.records.restores import RestoreStore
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import (
     Answers,
@@ -157,63 +154,6 @@ class ExtendBody(msgspec.Struct, forbid_unknown_fields=True):
 
 class ReleaseBody(msgspec.Struct, forbid_unknown_fields=True):
     """Release a hold."""
-
-
-@dataclass(slots=True)
-class RegistrationAccess:
-    """The registration that a request is about, its cached event, and the caller's access rights.
-
-    `link` and `holder` (the link's holder version) are None for organizers. `seat` is set if the link covers
-    only one ticket. `location` is the URL to poll if the decision would reveal more than the caller may see.
-    `as_contact` is false if the caller acts for an attendee who offered their ticket for transfer.
-    `former_holder` is set for a previous holder's order link, which requires `Audience.FORMER_HOLDER`.
-    """
-
-    registration: Registration
-    cached_event: CachedEvent
-    holder: int | None = None
-    link: str | None = None
-    seat: int | None = None
-    location: str = ""
-    as_contact: bool = True
-    former_holder: FormerHolder | None = None
-
-    @property
-    def order(self) -> str:
-        """The id of the order whose payments and invoices are shown; by default the current holder's."""
-        return order_of(self.registration) if self.former_holder is None else self.former_holder.order
-
-    @property
-    def person(self) -> str:
-        """The keyed hash of the link holder's address: the contact's, or that of a single ticket's attendee.
-
-        Empty for a single ticket that was transferred before rules version 4, which did not store the hash.
-        """
-        if self.seat is None:
-            return self.registration.person
-        (ticket,) = (candidate for candidate in self.registration.seats if candidate.number == self.seat)
-        return "" if ticket.person is UNSET else ticket.person
-
-    @property
-    def is_unclaimed(self) -> bool:
-        """Whether the link is for a single ticket whose attendee has not entered their name yet."""
-        return any(
-            ticket.number == self.seat and ticket.box is None and ticket.active
-            for ticket in self.registration.seats
-        )
-
-    def may_read(self, file: RequestedFile) -> bool:
-        return self.link is None or file.guest_seat == self.seat
-
-    def add_preconditions(self, envelope: Envelope) -> None:
-        """Add the link's holder version and ticket number to a command, for the decider to check.
-
-        A change of personal data replaces all of that data, so it also requires the registration's version.
-        """
-        envelope.holder, envelope.seat = self.holder, self.seat
-        body = envelope.body
-        if isinstance(body, ChangeAnswers | Decline) or (isinstance(body, Transfer) and body.corrects):
-            envelope.version = self.registration.version
 
 
 def check_access_code(access: RegistrationAccess, category: str) -> None:

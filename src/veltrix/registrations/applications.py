@@ -19,7 +19,8 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.encoding.encryption import NONCE_BYTES, encrypt_person
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.ports.vault import Vault
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, change_operation
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations, change_operation
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.schemas.registration_responses import Changed
 from veltrix.web.authorization import Audience

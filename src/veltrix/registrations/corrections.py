@@ -37,7 +37,8 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.records.answer_files import AnswerFileStore
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.registrations.consents import record_permissions
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import (

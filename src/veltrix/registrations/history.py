@@ -72,7 +72,7 @@ from veltrix.records.audit_log import CHECK_IN, UNDO_CHECK_IN, AuditLog, AuditLo
 from veltrix.records.notes import NoteChange, NoteStore
 from veltrix.records.refund_accounts import EnteredAccount, RefundAccountStore
 from veltrix.records.store import Record
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.operations import ORGANIZER, REGISTRATION_READ_ERRORS, Operation
 

@@ -17,7 +17,8 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.system import Clock
 from veltrix.records.actors import ActorDirectory
 from veltrix.records.notes import Note, NoteChange, NoteStore, with_tags
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.registration_requests import check_line
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.headers import etag

@@ -13,7 +13,8 @@ from msgspec import Meta
 from veltrix.domain import limits
 from veltrix.domain.commands import ChangeSeats
 from veltrix.domain.outcomes import Refusal
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, change_operation
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations, change_operation
 from veltrix.schemas.registration_requests import SeatKey, TicketNumber
 from veltrix.schemas.registration_responses import Changed
 from veltrix.web.authorization import Audience

@@ -30,7 +30,8 @@ from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, TransferBody
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations, TransferBody
 from veltrix.schemas.events import EventOut, event_out
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import TicketNumber

@@ -145,8 +145,7 @@ def load(  # noqa: PLR0913 - one parameter per CLI option
     on a fixed schedule, and latency counts from the scheduled time.
     """
     options = _options(
-        url=urls[0] if urls else "",
-        other_urls=tuple(urls[1:] if urls else ()),
+        **_target_options(urls or [""], patience),
         api_key=_read_api_key(api_key, api_key_file),
         registrants=registrants,
         concurrency=concurrency,
@@ -156,7 +155,6 @@ def load(  # noqa: PLR0913 - one parameter per CLI option
         seed=seed,
         timeout_s=timeout,
         wait_s=wait,
-        patience_s=(_CLUSTER_PATIENCE_S if len(urls or ()) > 1 else 0.0) if patience is None else patience,
         spools=tuple(spool or ()),
         capacity=capacity,
         waitlist=waitlist or None,
@@ -170,6 +168,13 @@ def load(  # noqa: PLR0913 - one parameter per CLI option
         payment=payment, events=events, over_s=over, typing_s=typing, reloads=reloads, proxy=proxy
     )
     raise typer.Exit(_run_browsers(options, extra, mix or []) if browsers else _run_api(options, extra))
+
+
+def _target_options(urls: list[str], patience_s: float | None) -> dict[str, Any]:
+    """Return the options that depend on the URLs. Several URLs mean a cluster."""
+    if patience_s is None:
+        patience_s = _CLUSTER_PATIENCE_S if len(urls) > 1 else 0.0
+    return {"url": urls[0], "other_urls": tuple(urls[1:]), "patience_s": patience_s}
 
 
 def _without_none(**values: Any) -> dict[str, Any]:

@@ -171,8 +171,13 @@ async def _rehearse_under_load(
     report_status("auditing")
     audit_report = await asyncio.to_thread(audit, cluster)
     result = _evaluate(fault, context, timeline, reports, browser_reports, audit_report)
-    if buyers is None:
-        return result
+    return result if buyers is None else _with_payments(result, buyers, timeline, money_violations)
+
+
+def _with_payments(
+    result: Result, buyers: Buyers, timeline: RehearsalTimeline, money_violations: Sequence[str]
+) -> Result:
+    """Add the outcome of the buyers' payments to a result."""
     return replace(
         result,
         buyers=len(buyers.all),
@@ -245,6 +250,17 @@ async def _wait_until_ready(cluster: LocalCluster, *, after_fault: bool = False)
         await asyncio.sleep(_READY_RETRY_S)  # allow another metrics sample of the recovered nodes
 
 
+def _sum_findings(reports: Sequence[LoadReport]) -> tuple[dict[str, int], list[str]]:
+    """Return the number of violations of each check, and examples of them."""
+    violation_counts = dict.fromkeys(CHECKS, 0)
+    examples: list[str] = []
+    for report in reports:
+        for finding in report.findings:
+            violation_counts[finding.check] += finding.breaches
+            examples += [f"{finding.check}: {text}" for text in finding.examples]
+    return violation_counts, examples
+
+
 def _evaluate(
     fault: Fault,
     context: FaultContext,
@@ -262,14 +278,9 @@ def _evaluate(
     offset_stalls_s = [
         context.offsets.longest_pause_s(partition, from_s, until_s) for partition in context.partitions
     ]
-    violation_counts = dict.fromkeys(CHECKS, 0)
-    examples: list[str] = []
+    violation_counts, examples = _sum_findings([*reports, *(report.orders for report in browser_reports)])
     visits = [visit for report in browser_reports for visit in report.visits]
     violation_counts[NO_TICKET_CHECK] = sum(visit.result is not Seen.TICKET for visit in visits)
-    for report in [*reports, *(report.orders for report in browser_reports)]:
-        for finding in report.findings:
-            violation_counts[finding.check] += finding.breaches
-            examples += [f"{finding.check}: {text}" for text in finding.examples]
     last_decision_s = max(
         (done_s for history in histories for _, done_s in decision_times(history)), default=from_s
     )

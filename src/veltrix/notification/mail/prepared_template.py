@@ -265,14 +265,7 @@ class PreparedTemplate:
         self.has_link = variant.transferred or (
             layout.link and (details.has_ticket_link or not variant.is_attendee)
         )
-        values = self._values(variant, details) | self._draw_values(variant) | self._change_values(variant)
-        values |= branding_values(branding, sender.base_url, with_cover=layout.cover)
-        values["is_donation"] = variant.is_donation
-        values["brand"] = clean(branding.name)
-        values["all_tickets"] = f"{sender.base_url}/tickets" if self.has_link else ""
-        ticketed = variant.status is _CONFIRMED and not values["gone"] and not variant.transferred
-        values["has_wallet"] = sender.wallet and self.has_link and ticketed and not variant.is_donation
-        self.values = values
+        self.values = values = self._all_values(variant, details, branding)
         if custom is None:
             self._text = texts.mail(variant.kind, self.language, values | self._card_values(variant))
         else:
@@ -291,10 +284,19 @@ class PreparedTemplate:
             return DayInvites(event, days, self._locale, method, organizer, base_url, self._join_url)
         return Invite(event, self._locale, method, organizer, f"{base_url}/e/{event.id}", self._join_url)
 
+    def _all_values(self, variant: Variant, details: Details, branding: Branding) -> dict[str, object]:
+        """Return the values that both built-in and custom texts can use."""
+        values = self._values(variant, details) | self._draw_values(variant) | self._change_values(variant)
+        values |= branding_values(branding, self._sender.base_url, with_cover=self.layout.cover)
+        values["is_donation"] = variant.is_donation
+        values["brand"] = clean(branding.name)
+        values["all_tickets"] = f"{self._sender.base_url}/tickets" if self.has_link else ""
+        ticketed = variant.status is _CONFIRMED and not values["gone"] and not variant.transferred
+        values["has_wallet"] = self._sender.wallet and self.has_link and ticketed and not variant.is_donation
+        return values
+
     def _values(self, variant: Variant, details: Details) -> dict[str, object]:
         spec = self._shown_spec
-        when = spec.starts_ms(), spec.ends_ms(), spec.time_zone
-        starts, ends = format_iso_local(when[0], spec.time_zone), format_iso_local(when[1], spec.time_zone)
         holds = spec.holds
         held = variant.status is RegistrationStatus.HELD
         return self._day_values(variant) | {
@@ -303,12 +305,7 @@ class PreparedTemplate:
             "join_url": self._join_url,
             "pays_later_online": variant.pays_later_online,
             "has_new_join_url": variant.has_new_join_url,
-            "when": format_time_span(*when, self.language),
-            "zone": zone_label(*when),
-            "date": starts[:10],
-            "time": starts[11:16],
-            "end_date": ends[:10],
-            "end_time": ends[11:16],
+            **self._time_values(),
             "single": variant.is_attendee,
             "amount_label": variant.amount_label,
             "has_codes": self.layout.codes,
@@ -351,6 +348,19 @@ class PreparedTemplate:
             "may_take_other": spec.series is not None
             and not variant.is_attendee
             and variant.status in ACTIVE,
+        }
+
+    def _time_values(self) -> dict[str, object]:
+        spec = self._shown_spec
+        when = spec.starts_ms(), spec.ends_ms(), spec.time_zone
+        starts, ends = format_iso_local(when[0], spec.time_zone), format_iso_local(when[1], spec.time_zone)
+        return {
+            "when": format_time_span(*when, self.language),
+            "zone": zone_label(*when),
+            "date": starts[:10],
+            "time": starts[11:16],
+            "end_date": ends[:10],
+            "end_time": ends[11:16],
         }
 
     def _day_values(self, variant: Variant) -> dict[str, object]:

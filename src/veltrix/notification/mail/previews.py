@@ -218,25 +218,16 @@ class TemplatePreviews:
             deadline_ms=shown_event.spec.starts_ms() - limits.DAY_MS,
             tickets=[
                 TicketLine(
-                    1,
-                    1,
+                    number,
+                    number,
                     ticket_type.key,
                     ticket_type.price_minor,
                     ticket_type.currency,
                     "",
-                    "",
+                    attendee,
                     _SAMPLE_TICKET_CODE,
-                ),
-                TicketLine(
-                    2,
-                    2,
-                    ticket_type.key,
-                    ticket_type.price_minor,
-                    ticket_type.currency,
-                    "",
-                    "Robin",
-                    _SAMPLE_TICKET_CODE,
-                ),
+                )
+                for number, attendee in enumerate(("", "Robin"), start=1)
             ],
             calendar_entry=Entry(
                 _SAMPLE_REGISTRATION_ID,

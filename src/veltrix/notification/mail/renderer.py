@@ -165,29 +165,23 @@ class Renderer:
         template = self._template(event, variant, custom, self.brandings.find(notice.organizer, notice.event))
         if balance and balance.statement.total_minor and registration.status in SEATED and shows_tickets:
             balance = balance._replace(terms=template.refund_terms(registration, balance, notice.created_ms))
-        deadline_ms = registration.pay_by_ms if template.layout.deadline else None
-        if kind is NoticeKind.WITHDRAWN:  # the mail states when the withdrawal was received
-            deadline_ms = notice.created_ms
+        earlier = data.earlier_registration
+        own_ticket = tickets[0][1] if is_attendee else None
+        has_calendar_entry = template.invite or event.spec.programme
         personal = PersonalValues(
             notice=notice.id,
             created_ms=notice.created_ms,
             name=person.name,
             email=recipient,
             registration=notice.registration,
-            link=self._main_url(data, tickets[0][1] if is_attendee else None, template),
-            deadline_ms=deadline_ms or 0,
+            link=self._main_url(data, own_ticket, template),
+            deadline_ms=_deadline_ms(data, kind, template) or 0,
             tickets=lines,
-            calendar_entry=self._calendar_entry(
-                data, tickets[0][1].number if is_attendee else None, recipient
-            )
-            if template.invite or event.spec.programme
-            else None,
+            calendar_entry=self._calendar_entry(data, own_ticket, recipient) if has_calendar_entry else None,
             schedule=schedule if template.calendar_method else _changed_slot(data, kind),
             unsubscribe=self._unsubscribe_url(notice, person.email),
             giver_name=data.names.get(data.giver_key_id, "") if data.giver_key_id else "",
-            earlier_registration_url=""
-            if data.earlier_registration is None
-            else self._registration_url(data.earlier_registration),
+            earlier_registration_url="" if earlier is None else self._registration_url(earlier),
             balance=balance,
             decline_note=person.decline_note,
             entry_id=entry_id(registration.id) if registration.entry else "",
@@ -335,15 +329,21 @@ class Renderer:
             seat=registration.seat_of(ticket) if is_visible else None,
         )
 
-    def _calendar_entry(self, data: NoticeData, ticket_number: int | None, recipient: str) -> Entry:
+    def _calendar_entry(self, data: NoticeData, ticket: Ticket | None, recipient: str) -> Entry:
         # Adding the skipped ticket numbers keeps the sequence rising after a restore; see `calendar.py`.
         uid = data.registration.id
         sequence = data.seq + data.skipped_ticket_numbers
-        if ticket_number is not None:
-            uid = f"{uid}-{ticket_number}"  # not the contact's entry: both may be in one calendar
+        if ticket is not None:
+            uid = f"{uid}-{ticket.number}"  # not the contact's entry: both may be in one calendar
         else:
             uid, sequence = data.person.calendar_uid_and_sequence(uid, sequence)
         return Entry(uid, sequence, data.notice.created_ms, data.person.name, recipient)
+
+
+def _deadline_ms(data: NoticeData, kind: NoticeKind, template: PreparedTemplate) -> int | None:
+    if kind is NoticeKind.WITHDRAWN:  # the mail states when the withdrawal was received
+        return data.notice.created_ms
+    return data.registration.pay_by_ms if template.layout.deadline else None
 
 
 def _missing_files(

@@ -54,7 +54,7 @@ from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.attendee_lookup import email_matcher, find_registrations
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import email_spellings

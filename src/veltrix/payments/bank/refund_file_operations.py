@@ -38,7 +38,7 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.records.refund_accounts import BankAccount
 from veltrix.records.store import Record
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.schemas.payment_methods import IbanIn, is_sepa
 from veltrix.schemas.registration_requests import check_line
 from veltrix.schemas.registration_responses import format_timestamp

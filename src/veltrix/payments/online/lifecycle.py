@@ -12,7 +12,6 @@ from copy import deepcopy
 from functools import partial
 from typing import Final
 
-from msgspec import UNSET
 from msgspec.structs import replace
 
 from veltrix.commands.event_cache import EventCache
@@ -25,11 +24,9 @@ from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import (
-    SEATED,
     Registration,
 )
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.statement import statement_of
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicRefund
 from veltrix.encoding.public_facts import public_registration
 from veltrix.jobs.due_work import DueWork, Retries, is_due_or_leased
@@ -40,6 +37,7 @@ from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.payments.online.books.disputes import Disputes
 from veltrix.payments.online.books.reversals import reverse_test_payment
 from veltrix.payments.online.books.statements import ProviderStatements
+from veltrix.payments.online.checkout_validity import CheckoutValidity
 from veltrix.payments.online.failed_refunds import FailedRefunds
 from veltrix.payments.online.holdings import PaymentShare, holding_of
 from veltrix.payments.online.payer_mails import PayerRefundMails
@@ -128,6 +126,7 @@ class OnlinePayments:
         self._unaccounted = UnaccountedStore(ports.documents, ports.queries, links.signer, ports.entropy)
         submit, clock = purchases.submit, ports.clock
         takeover = RefundTakeover(ports.queries, clock, submit, purchases.can_decide, self._unaccounted)
+        self._validity = CheckoutValidity(clock, event_cache, accounts, purchases)
         self._disputes = Disputes(gateway, submit, webhooks)
         self.statements = ProviderStatements(
             ports, links.signer, event_cache, accounts, retries, self.wait_for_throttle
@@ -267,7 +266,7 @@ class OnlinePayments:
     async def is_outdated(self, record: Record[PaymentRecord]) -> bool:
         """Whether the checkout still has a `url` although it must no longer be paid."""
         value = record.value
-        return bool(value.url) and not await self._is_payable(
+        return bool(value.url) and not await self._validity.is_payable(
             record, await self.purchases.load_registrations(value)
         )
 
@@ -554,7 +553,7 @@ class OnlinePayments:
             if record.value.stage is Stage.CLOSED:  # the next attempt may reuse the id
                 await self.records.remove(record.document.organizer, record.id)
             return record
-        if not await self._is_payable(record, held):  # the order changed while it was queued
+        if not await self._validity.is_payable(record, held):  # the order changed while it was queued
             return await self._close(record)
         value = deepcopy(record.value)
         if value.closes_ms < now_ms + _MIN_CHECKOUT_LIFETIME_MS:  # the provider rejects so short a deadline
@@ -626,7 +625,7 @@ class OnlinePayments:
         await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
         if (latest := await self._latest(record)).value.stage is not Stage.OPEN:
             return latest
-        must_close = not value.is_abandoned and not await self._is_payable(record, registrations)
+        must_close = not value.is_abandoned and not await self._validity.is_payable(record, registrations)
         if must_close:
             status = await provider.close(account.credentials, value.provider_id)
         else:
@@ -635,7 +634,7 @@ class OnlinePayments:
             is_recorded = any(
                 order.account and record.id in order.account.test_payments for order in registrations
             )
-            if not is_recorded and await self._is_obsolete_test(record):
+            if not is_recorded and await self._validity.is_obsolete_test(record):
                 return await self._close(record)
             return await self._mark_paid(record, registrations, status)
         if status.state is ProviderPaymentState.CLOSED:
@@ -769,38 +768,6 @@ class OnlinePayments:
         expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * _DAY_MS
         changed = await self.records.change(record, value, due_ms=0, expires_ms=expires_ms)
         return changed or await self._latest(record)
-
-    async def _is_obsolete_test(self, record: Record[PaymentRecord]) -> bool:
-        """Whether the checkout takes test money although the organizer now has a live key."""
-        if not record.value.is_test:
-            return False
-        account = await self.accounts.current_account(record.document.organizer)
-        return account is not None and not account.test
-
-    async def _is_payable(self, record: Record[PaymentRecord], registrations: Sequence[Registration]) -> bool:
-        """Whether the checkout may still be completed."""
-        if await self._is_obsolete_test(record):
-            return False
-        if not all([await self._is_payable_for(record, registration) for registration in registrations]):
-            return False
-        transferred = record.value.transferred
-        return not transferred or transferred == await self.purchases.transferred_due(registrations[0])
-
-    async def _is_payable_for(self, record: Record[PaymentRecord], registration: Registration) -> bool:
-        """Whether the checkout belongs to the current holder, matches the amount due and has not expired."""
-        if not record.value.belongs_to_current_holder(registration):
-            return False
-        opened, ends_ms = open_checkout_of(registration), registration.hold_deadline_ms
-        if opened is None or opened.id != record.id or registration.status not in SEATED:
-            return False
-        if opened.closing_until_ms is not UNSET or (
-            ends_ms is not None and ends_ms <= self._ports.clock.now_ms()
-        ):
-            return False
-        event = (await self._event_cache.latest(registration.event)).event
-        if event.status is EventStatus.CANCELLED:
-            return False
-        return statement_of(event, registration).due_minor == opened.amount_minor
 
     async def _store(
         self, record: Record[PaymentRecord], value: PaymentRecord, due_ms: int

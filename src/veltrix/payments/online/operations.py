@@ -38,7 +38,8 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.registration_requests import TicketNumber
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.authorization import Audience

@@ -35,7 +35,8 @@ from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.access_codes import Instant
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import parse_instant

@@ -15,7 +15,7 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.domain.identifiers import EVENT
 from veltrix.domain.orders.registration import Registration
 from veltrix.ports.access import Scope
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.series.occupancy import occupancy_of
 from veltrix.series.rebooking.offers import Rebookings
 from veltrix.web.authorization import Audience

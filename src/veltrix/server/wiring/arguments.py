@@ -7,7 +7,8 @@ from functools import partial
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain.events.event import Event
 from veltrix.events.operations import load_own_event
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import Loader
 

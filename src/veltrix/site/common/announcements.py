@@ -21,7 +21,7 @@ from veltrix.messaging.pinned_messages import PinnedMessages
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.notification.previews import Previews
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.site.common.event_summary import event_venue
 from veltrix.web.links import Links
 

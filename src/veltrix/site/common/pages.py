@@ -42,7 +42,8 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.countries import country_options
 from veltrix.schemas.email_typos import DOMAINS
 from veltrix.site.common.forms import faults_by_field, read_form

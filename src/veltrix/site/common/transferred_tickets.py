@@ -24,7 +24,7 @@ from veltrix.domain.rules.bridge.accounts import is_first_buyer, previous_order
 from veltrix.domain.statement import orders_statement
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.queries import Queries
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.site.common.payment_view import PaymentView, bank_transfer_view, payment_view
 
 

@@ -32,7 +32,7 @@ from veltrix.domain.money.pricing import (
     AppliedCode,
     Quote,
 )
-from veltrix.domain.orders.registration import Source
+from veltrix.domain.orders.registration import Registration, Source
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.formatting.formatter import Formatter
@@ -283,13 +283,8 @@ class EventPages:
         """Submit a complete form, or show it again if price or availability differ from what the buyer
         saw.
         """
-        own_order = request.last_order
-        if (
-            own_order is not None
-            and is_reservation(own_order)
-            and has_code(own_order)
-            and not values.get("code")
-        ):
+        reservation = _own_reservation(request)
+        if reservation is not None and has_code(reservation) and not values.get("code"):
             return self._render(request, view, values, status=409, notice="reserved_code", step=_TICKETS)
         fmt, notice = self._pages.formatter(request), ""
         shown_minor = _shown_total_minor(view, values, tickets, code.applied, fmt)
@@ -438,12 +433,11 @@ class EventPages:
             if has_ordered and await self._reservations.is_key_spent(cached_event, values):
                 values["key"] = next_idempotency_key(values["key"])
                 continue
-            own_order = request.last_order
-            if own_order is not None and is_reservation(own_order) and not await self._is_repeated(envelope):
+            if (reservation := _own_reservation(request)) and not await self._is_repeated(envelope):
                 if changed:
                     return None
-                if not await self._reservations.release(request, own_order, cached_event):
-                    link = self._links.signer.link(own_order.id, own_order.holder)
+                if not await self._reservations.release(request, reservation, cached_event):
+                    link = self._links.signer.link(reservation.id, reservation.holder)
                     return self._pages.redirect(request, f"/r/{link}/paid")
                 request.last_order, values["again"] = None, "yes"
                 if await self._ports.queries.decision(envelope.id) is not None:
@@ -643,6 +637,12 @@ class EventPages:
         chosen = {value for name, value in values.items() if re.fullmatch(r"s[0-9]+\.category", name)}
         translated_spec = self._pages.translated(request, event).spec
         return describe_changes(seen, terms, translated_spec, chosen, self._pages.formatter(request))
+
+
+def _own_reservation(request: HttpRequest) -> Registration | None:
+    """Return this browser's last order if it is a reservation."""
+    order = request.last_order
+    return order if order is not None and is_reservation(order) else None
 
 
 def _has_changed_price_step(current: Quote, tickets: Sequence[str]) -> bool:

@@ -36,7 +36,7 @@ from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.records import Stage
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import QUANTITY_PREFIX
 from veltrix.site.common.slot_fields import slot_fields_of

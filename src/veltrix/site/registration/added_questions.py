@@ -22,7 +22,8 @@ from veltrix.encoding.requested_files import answer_sets, is_answered
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 from veltrix.records.answer_files import AnswerFileStore
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.registrations.corrections import ChangeBody, CorrectionOperations, SeatChange
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import check_answers, check_limits, check_texts

@@ -11,7 +11,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.formatting.email_addresses import same_email
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.ports.vault import Vault
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.corrections import CorrectionOperations
 from veltrix.schemas.email_typos import suggest_email_correction
 from veltrix.schemas.personal_data import decrypt_registrations

@@ -5,7 +5,8 @@ from __future__ import annotations
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain.credentials import Signer
 from veltrix.payments.online.records import Stage
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.site.common.pages import SECURITY_HEADERS, Pages, awaits_online_payment
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.site.event.reservations import Reservations

@@ -8,7 +8,7 @@ from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.rules.changing import party_size
 from veltrix.domain.rules_versions import Fix
 from veltrix.ports.queries import Queries
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.registrations.invitation_links import InvitationLinks
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import Pages

@@ -10,7 +10,8 @@ from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.statement import statement_of
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.ports.queries import Queries
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.site.common.pages import Pages
 from veltrix.site.registration.pay_page import PayPages
 from veltrix.web.authorization import Audience

@@ -20,7 +20,8 @@ from veltrix.domain.events.questions import skipped_questions
 from veltrix.formatting.email_addresses import same_email
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.registrations.corrections import ChangeBody, CorrectionOperations, SeatChange
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.event_view import event_view

@@ -37,7 +37,8 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.registration import Ports
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.registrations.corrections import ChangeBody, ContactChange, CorrectionOperations
 from veltrix.schemas.email_typos import suggest_email_correction
 from veltrix.schemas.personal_data import decrypt_registrations

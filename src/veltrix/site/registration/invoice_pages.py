@@ -18,7 +18,8 @@ from veltrix.invoices.content import ADDRESS_FIELDS, InvoiceParty, InvoiceTexts,
 from veltrix.invoices.e_invoice import has_electronic
 from veltrix.invoices.issuer import BuyerForm
 from veltrix.invoices.issuing import InvoiceService
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.countries import country_options
 from veltrix.schemas.registration_requests import BUYER_FIELDS, Buyer
 from veltrix.site.common.forms import is_decided

@@ -26,7 +26,8 @@ from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason, Suppress
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.forms import read_form
 from veltrix.site.common.pages import Pages

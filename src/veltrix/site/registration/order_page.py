@@ -15,7 +15,7 @@ from veltrix.domain.events.event import Event
 from veltrix.domain.money.unpaid import needs_mail_code, was_asked_to_confirm
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.seat_labels import ticket_seats_label
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.site.common.cover_images import event_cover
 from veltrix.site.common.draw_view import EntryView
 from veltrix.site.common.payment_view import BankTransferView, PaymentView, RefundPreview

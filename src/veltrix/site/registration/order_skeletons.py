@@ -24,7 +24,7 @@ from veltrix.domain.orders.registration import AddOn, Origin, Registration, Tick
 from veltrix.domain.statement import holder_statement
 from veltrix.encoding.encryption import Consent, Person
 from veltrix.formatting.seat_labels import ticket_seats_label
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.site.common.payment_view import BankTransferView, with_transfer_code
 from veltrix.site.common.registration_view import (
     RegistrationPageView,

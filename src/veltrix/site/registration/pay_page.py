@@ -17,7 +17,8 @@ from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import ProviderPaymentState
 from veltrix.ports.system import Clock
 from veltrix.records.store import Record
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.site.common.forms import is_decided, read_form
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS, Pages
 from veltrix.site.common.shared_renderings import Placeholders

@@ -18,7 +18,7 @@ from veltrix.domain.statement import order_statement
 from veltrix.formatting.formats import mask_iban
 from veltrix.formatting.formatter import Formatter
 from veltrix.payments.bank.refund_accounts import RefundAccounts, RefundAccountView, transfer_lines
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.site.common.transferred_tickets import OrderPart
 
 

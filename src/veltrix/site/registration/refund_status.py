@@ -10,7 +10,7 @@ from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.statement import PaymentLine, has_payments, holder_statement, statement_of
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.records.store import RecordStore
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.web.requests import HttpRequest
 
 

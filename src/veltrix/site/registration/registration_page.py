@@ -42,7 +42,8 @@ from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.email_typos import suggest_email_correction
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.site.common.announcements import HolderAnnouncements
@@ -364,9 +365,7 @@ class RegistrationRenderer:
             **parts,
             "page": page,
             "schedules": schedules,
-            "has_missed_slots": action == "register"
-            and registration.status in SEATED
-            and bool(addons_without_slot(registration)),
+            "has_missed_slots": action == "register" and _has_missed_slots(registration),
             "dialogs": page.dialogs,
             "done": action,
             "awaits_mail": action in _MAILING_ACTIONS and mail_problem is DeliveryProblem.NONE,
@@ -571,6 +570,10 @@ class RegistrationPages:
         return text["done_addon"].format(
             addon=ticket_kind_label(spec, ticket.kind, self._pages.formatter(request))
         )
+
+
+def _has_missed_slots(registration: Registration) -> bool:
+    return registration.status in SEATED and bool(addons_without_slot(registration))
 
 
 def _invoice_summary(part: Mapping[str, Any] | None) -> dict[str, Any] | None:

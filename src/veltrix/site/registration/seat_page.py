@@ -7,7 +7,8 @@ from veltrix.domain.seats.hall import hall_of
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.kit.seat_maps import MapTicket, SeatMap
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import can_change
 from veltrix.web.authorization import Audience

@@ -27,7 +27,8 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.slot_labels import slot_place, slot_time, ticket_kind_label
 from veltrix.ports.queries import EventView, PoolView, Queries
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import RegistrationPageView, can_change
 from veltrix.site.common.slot_fields import WAITLIST_SUFFIX

@@ -25,7 +25,8 @@ from veltrix.domain.statement import unpaid_minor
 from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, TransferBody
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations, TransferBody
 from veltrix.registrations.transfer_offers import TransferOfferOperations
 from veltrix.schemas.registration_requests import check_answers, check_contact, check_limits
 from veltrix.site.common.event_view import event_view

@@ -28,7 +28,7 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.seat_labels import ticket_seats_label
 from veltrix.payments.online.purchases import Purchases
 from veltrix.ports.system import Clock
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.series.bookings.bank_transfer import bank_transfer_view
 from veltrix.series.bookings.refund_terms import BookedSpec, occurrence_refund_terms
 from veltrix.site.common.pages import Pages

@@ -46,7 +46,8 @@ from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import Contact, check_contact
 from veltrix.series.occupancy import free_seats_for

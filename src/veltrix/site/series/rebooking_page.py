@@ -19,7 +19,8 @@ from veltrix.domain.statement import if_decided, statement_of
 from veltrix.formatting.slot_labels import slot_label
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.vault import Vault
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.series.occupancy import occupancy_of
 from veltrix.series.rebooking.offers import Rebookings, entry_times
 from veltrix.series.rebooking.replacement import due_again_minor

@@ -12,7 +12,8 @@ from veltrix.domain import limits
 from veltrix.domain.passes import pass_terms_of
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.ports.queries import EventView
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.registration_requests import TimedAddOnIn
 from veltrix.series.occupancy import ticket_types_at
 from veltrix.series.passes.operations import PassOperations

@@ -22,7 +22,8 @@ from veltrix.ports.notification.notices import NoticeFilter
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.registration_requests import Email, email_spellings
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import read_form

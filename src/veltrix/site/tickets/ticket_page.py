@@ -14,7 +14,7 @@ from veltrix.domain.slots.spanning import extended_to_last_slot
 from veltrix.formatting.formats import format_iso_local
 from veltrix.formatting.venues import is_joined_by_link, join_url_for
 from veltrix.ports.system import Clock
-from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.access import RegistrationAccess
 from veltrix.site.common.announcements import HolderAnnouncements
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import Pages

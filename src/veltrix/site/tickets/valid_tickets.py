@@ -11,7 +11,8 @@ from veltrix.domain.slots.schedule import ScheduleEntry, party_schedule
 from veltrix.encoding.encryption import Person
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.access import RegistrationAccess
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import RegistrationPageView, RegistrationViewBuilder, TicketView

@@ -15,13 +15,9 @@ from veltrix.commands.event_cache import PUBLIC_CREDENTIAL, REGISTER_ROUTE
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.lab.invariants.ledger import PartitionRecords
-from veltrix.lab.simulator.checks import (
-    lost_acknowledgements,
-    wrong_receipts,
-    wrong_registration_reads,
-    wrong_seat_counts,
-)
+from veltrix.lab.simulator.checks import lost_acknowledgements
 from veltrix.lab.simulator.exchanges import Exchange, arrivals_by_partition
+from veltrix.lab.simulator.read_checks import wrong_receipts, wrong_registration_reads, wrong_seat_counts
 
 IDEMPOTENCY_KEY = "key-0000000000000000000001"
 

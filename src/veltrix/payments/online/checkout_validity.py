@@ -1,0 +1,59 @@
+"""Decides whether a checkout may still be paid, as orders, events and provider accounts change."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import UNSET
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain.events.event import EventStatus
+from veltrix.domain.orders.registration import SEATED, Registration
+from veltrix.domain.statement import statement_of
+from veltrix.payments.online.accounts import AccountStore
+from veltrix.payments.online.purchases import Purchases, open_checkout_of
+from veltrix.payments.online.records import PaymentRecord
+from veltrix.ports.system import Clock
+from veltrix.records.store import Record
+
+
+class CheckoutValidity:
+    """Compares a checkout with the current state of what it pays for."""
+
+    def __init__(
+        self, clock: Clock, event_cache: EventCache, accounts: AccountStore, purchases: Purchases
+    ) -> None:
+        self._clock = clock
+        self._event_cache = event_cache
+        self._accounts = accounts
+        self._purchases = purchases
+
+    async def is_obsolete_test(self, record: Record[PaymentRecord]) -> bool:
+        """Whether the checkout takes test money although the organizer now has a live key."""
+        if not record.value.is_test:
+            return False
+        account = await self._accounts.current_account(record.document.organizer)
+        return account is not None and not account.test
+
+    async def is_payable(self, record: Record[PaymentRecord], registrations: Sequence[Registration]) -> bool:
+        """Whether the checkout may still be completed."""
+        if await self.is_obsolete_test(record):
+            return False
+        if not all([await self._is_payable_for(record, registration) for registration in registrations]):
+            return False
+        transferred = record.value.transferred
+        return not transferred or transferred == await self._purchases.transferred_due(registrations[0])
+
+    async def _is_payable_for(self, record: Record[PaymentRecord], registration: Registration) -> bool:
+        """Whether the checkout belongs to the current holder, matches the amount due and has not expired."""
+        if not record.value.belongs_to_current_holder(registration):
+            return False
+        opened, ends_ms = open_checkout_of(registration), registration.hold_deadline_ms
+        if opened is None or opened.id != record.id or registration.status not in SEATED:
+            return False
+        if opened.closing_until_ms is not UNSET or (ends_ms is not None and ends_ms <= self._clock.now_ms()):
+            return False
+        event = (await self._event_cache.latest(registration.event)).event
+        if event.status is EventStatus.CANCELLED:
+            return False
+        return statement_of(event, registration).due_minor == opened.amount_minor
