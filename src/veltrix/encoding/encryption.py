@@ -80,7 +80,7 @@ class Person(msgspec.Struct, omit_defaults=True):
     `of_contact`: the ticket was transferred to this person by the contact of its registration, not by its
     attendee. After a rebooking, `instead_of` is the original occurrence and `entry` the calendar entry that
     moves to this one. `decline_note` is what the organizer wrote when declining the application.
-    `combined` is the hash of a mailbox that exceeded its mail limit and got one combined mail instead.
+    `combined` is the hash of a mailbox that was beyond its limit, and got a combined mail instead.
     """
 
     name: str

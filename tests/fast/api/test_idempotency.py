@@ -26,7 +26,7 @@ IMPORT_OPERATION = "importRegistrations"
 
 
 def mutating_operations(platform):
-    routes = platform.service.app.paths.endpoints
+    routes = platform.service.app.paths.routes
     return {
         operation.name: operation
         for route in routes

@@ -143,7 +143,7 @@ def operations(platform: Platform) -> list[Operation]:
     """Return all operations, with reads first because writes may remove data that could leak."""
     all_operations = [
         operation
-        for endpoint in platform.service.app.paths.endpoints
+        for endpoint in platform.service.app.paths.routes
         for operation in endpoint.operations.values()
     ]
     return sorted(

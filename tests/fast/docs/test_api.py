@@ -24,7 +24,7 @@ async def test_generated_reference_pages_are_up_to_date(request):
     async with running_console() as (platform, _, _browser):
         operations = [
             operation
-            for endpoint in platform.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.routes
             for operation in endpoint.operations.values()
             if operation.documented
         ]
@@ -39,7 +39,7 @@ async def test_scope_columns_match_the_declared_access():
     async with running_console() as (platform, _, _browser):
         declared = {
             (operation.method, operation.path): scope_label(operation)
-            for endpoint in platform.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.routes
             for operation in endpoint.operations.values()
             if operation.documented and not operation.always_served
         }

@@ -94,7 +94,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
         values = {"event": event, "organizer": "acme", "slug": slug}
         templates = [
             operation.path
-            for route in platform.service.app.paths.endpoints
+            for route in platform.service.app.paths.routes
             for operation in route.operations.values()
             if operation.method == "GET" and not operation.path.endswith("stream")
         ]

@@ -33,7 +33,7 @@ def test_every_changing_operation_is_simulated_or_has_a_reason():
     lab/simulator/errands.toml. Any other needs a reason in `SKIPPED_OPERATIONS`."""
     changing = {
         operation.name
-        for route in api_router().endpoints
+        for route in api_router().routes
         for operation in route.operations.values()
         if operation.documented
         and operation.method not in ("GET", "OPTIONS")

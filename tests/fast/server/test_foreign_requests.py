@@ -115,7 +115,7 @@ async def test_unsupported_patch_type_returns_415_with_accept_patch(content_type
 
 async def test_every_route_supports_options_and_head():
     async with running_platform(deciding=False) as platform:
-        for endpoint in platform.service.app.paths.endpoints:
+        for endpoint in platform.service.app.paths.routes:
             path = endpoint.path.replace("{", "").replace("}", "")
             response = await platform.public.options(path)
             assert response.status_code == 204

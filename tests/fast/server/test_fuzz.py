@@ -45,7 +45,7 @@ class FuzzTarget:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 10_000}])
         created = (await platform.register(event)).json()
         routes = []
-        for endpoint in platform.service.app.paths.endpoints:
+        for endpoint in platform.service.app.paths.routes:
             path = (
                 endpoint.path.replace("{event}", event)
                 .replace("{ref}", created["link"])

@@ -39,7 +39,7 @@ async def test_description_lists_exactly_the_documented_routes():
         described_paths = (await fetch_openapi(platform))["paths"]
         served = {
             (endpoint.path, method)
-            for endpoint in platform.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.routes
             for method, operation in endpoint.operations.items()
             if operation.documented
         }
@@ -73,9 +73,7 @@ async def test_every_operation_has_a_unique_id_a_summary_and_consistent_response
 
 def test_every_api_problem_code_is_documented_by_some_operation():
     operations = [
-        route_operation
-        for endpoint in APP.paths.endpoints
-        for route_operation in endpoint.operations.values()
+        route_operation for endpoint in APP.paths.routes for route_operation in endpoint.operations.values()
     ]
     from veltrix.server.openapi import problem_codes
 
@@ -97,9 +95,7 @@ def test_every_api_problem_code_is_documented_by_some_operation():
 
 async def test_request_examples_match_their_types():
     operations = [
-        route_operation
-        for endpoint in APP.paths.endpoints
-        for route_operation in endpoint.operations.values()
+        route_operation for endpoint in APP.paths.routes for route_operation in endpoint.operations.values()
     ]
     bodies = [shape for operation in operations for shape in operation.body if shape.type is not None]
     assert bodies

@@ -32,7 +32,7 @@ _UNLIMITED = fast_settings(rate_per_address_per_s=1e9, rate_burst_per_address=1e
 
 def api_operations(platform: Platform) -> dict[str, Operation]:
     """The router's documented operations, by name."""
-    routes = platform.service.app.paths.endpoints
+    routes = platform.service.app.paths.routes
     operations = (operation for route in routes for operation in route.operations.values())
     return {operation.name: operation for operation in operations if operation.documented}
 

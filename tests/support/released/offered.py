@@ -54,7 +54,7 @@ async def _api_description_and_pages() -> tuple[Any, list[str]]:
         description = (await platform.public.get("/openapi.json")).json()
         return description, [
             f"page {endpoint.path}"
-            for endpoint in platform.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.routes
             if endpoint.path not in description["paths"] and "GET" in endpoint.operations
         ]
 

@@ -8,7 +8,7 @@ from tests.support.console.browsing import mails
 
 async def wait_for_ticket_mails(platform):
     """Wait for the background tasks that send the requested mails."""
-    for endpoint in platform.service.app.paths.endpoints:
+    for endpoint in platform.service.app.paths.routes:
         for operation in endpoint.operations.values():
             if operation.name == "sendMyTickets":
                 # The handler is a bound method of the object that keeps the background tasks.

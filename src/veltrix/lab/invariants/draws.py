@@ -183,7 +183,7 @@ def check_result_notices(facts: Sequence[NumberedFact], notices: Iterable[Notice
     """Check that every entrant who is not erased gets exactly one notice of their result."""
     sent: Counter[tuple[int, int, str]] = Counter()
     for notice in notices:
-        # Delayed notices are stored under the partition number `FOLLOW_UPS - partition`.
+        # Delayed notices are stored under the partition number `FOLLOW_UP_PARTITION_BASE - partition`.
         partition = (
             FOLLOW_UP_PARTITION_BASE - notice.partition if notice.is_delayed_result else notice.partition
         )

@@ -1,8 +1,8 @@
 """Checks that a test run sent each notification exactly as often as it should.
 
 A fact (a stored state change) causes one notice (a queued message) for each recipient and channel. Delayed
-notices and reminders are stored under the negative partition number `FOLLOW_UPS - partition`. A process
-claims a notice with a lease and a fencing token (`fence`), sends it, and records the result.
+notices and reminders are stored under the negative partition number `FOLLOW_UP_PARTITION_BASE - partition`. A
+process claims a notice with a lease and a fencing token (`fence`), sends it, and records the result.
 """
 
 from __future__ import annotations

@@ -35,7 +35,7 @@ async def test_passkeys_are_limited_and_private_to_each_member():
         owner, manager = await sign_ins.members.members("acme")
         (pages,) = {
             inspect.unwrap(operation.handler).__self__
-            for endpoint in platform.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.routes
             for operation in endpoint.operations.values()
             if operation.name == "console_account"
         }

@@ -25,7 +25,7 @@ BODY_BY_OPERATION = {
 def authenticated_operations(platform):
     return [
         operation
-        for endpoint in platform.service.app.paths.endpoints
+        for endpoint in platform.service.app.paths.routes
         for operation in endpoint.operations.values()
         if operation.scope is not None and not operation.page
     ]

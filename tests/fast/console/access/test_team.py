@@ -32,7 +32,7 @@ def pending_mail_tasks(platform):
     """Return the background tasks that send sign-in mails, reached through the route's handler."""
     (sign_in_pages,) = {
         inspect.unwrap(operation.handler).__self__
-        for endpoint in platform.service.app.paths.endpoints
+        for endpoint in platform.service.app.paths.routes
         for operation in endpoint.operations.values()
         if operation.name == "console_signInMail"
     }
@@ -167,7 +167,7 @@ async def test_members_of_a_single_event_can_open_its_pages(role):
         (member,) = await sign_ins.members.members("acme")
         pages = {
             operation.path
-            for endpoint in platform.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.routes
             for operation in endpoint.operations.values()
             if operation.method == "GET" and operation.path.startswith("/console/events/{event}")
         }

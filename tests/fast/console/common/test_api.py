@@ -56,7 +56,7 @@ async def test_every_response_type_can_be_decoded():
     async with running_console() as (platform, _, _):
         shapes = [
             shape
-            for endpoint in platform.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.routes
             for operation in endpoint.operations.values()
             for shape in operation.answers.values()
             if shape is not None and shape.type is not None

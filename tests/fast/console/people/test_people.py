@@ -247,7 +247,7 @@ async def test_every_audit_operation_and_history_fact_has_a_label():
     async with running_console() as (platform, _, sign_in):
         audited_operations = {
             operation.name
-            for endpoint in platform.service.app.paths.endpoints
+            for endpoint in platform.service.app.paths.routes
             for operation in endpoint.operations.values()
             if operation.handler.__qualname__.startswith("AuditLog.wrap_operation")
         }

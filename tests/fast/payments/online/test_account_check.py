@@ -95,7 +95,7 @@ async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provid
             shop.double.sell_in_other_shop({"id": "ada@example.org", "Ada": 1})
         shop.double.pay_out("EUR")
         before = (
-            list(shop.double.moved),
+            list(shop.double.balance_transactions),
             await shop.get("/v1/journal"),
             await shop.get("/v1/journal/provider"),
         )
@@ -103,7 +103,7 @@ async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provid
         report = await shop.post(f"{CHECK_PATH}/continue")
         assert (report["state"], reasons_by_unpassed_step(report)) == ("passed", {})
         assert (
-            shop.double.moved,
+            shop.double.balance_transactions,
             await shop.get("/v1/journal"),
             await shop.get("/v1/journal/provider"),
         ) == before
@@ -123,7 +123,7 @@ async def test_a_test_key_goes_through_payment_refund_dispute_and_balance(provid
         await save_account_with_methods(shop)
         report = await follow_instructions(shop)
         assert (reasons_by_unpassed_step(report), report["steps"][-1]["name"]) == ({}, "test_balance")
-        assert [transaction.kind for transaction in shop.double.moved] == [
+        assert [transaction.kind for transaction in shop.double.balance_transactions] == [
             "charge",
             "refund",
             "charge",

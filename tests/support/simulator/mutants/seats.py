@@ -58,6 +58,6 @@ MUTANTS = (
         "a party is seated one by one",
         "a party sits together if it can",
         "sits apart without need",
-        Patch(_OCCUPANCY, ".copy(), len(tickets)", ".copy(), 1"),
+        Patch(_OCCUPANCY, "size = len(tickets)", "size = 1"),
     ),
 )

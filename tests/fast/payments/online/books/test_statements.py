@@ -30,7 +30,7 @@ async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees
     async with restorable_shop(provider) as shop:
         double = shop.double
         double.record_transaction("charge", double.units(10_000))
-        double.moved[0].at_s, double.page_size = 1, 2
+        double.balance_transactions[0].at_s, double.page_size = 1, 2
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         await shop.cancel(ada)
         double.dispute(bo.page)
@@ -187,7 +187,7 @@ async def test_reserve_is_not_booked_as_a_fee():
     """Mollie withholds the reserve from a payment and releases it in the next month."""
     async with restorable_shop("mollie") as shop:
         await shop.buy("Ada")
-        shop.double.moved[0].reserve = Decimal(10)
+        shop.double.balance_transactions[0].reserve = Decimal(10)
         await shop.skip_days(30)
         shop.double.record_transaction("reserve_release", Decimal(10))
         assert balance(await shop.books(MARCH)) == {
@@ -205,7 +205,7 @@ async def test_paypal_at_mollie_bypasses_the_balance():
     async with restorable_shop("mollie") as shop:
         shop.double.pay((await shop.check_out(await shop.order("Ada", 2))).page, "paypal")
         await shop.buy("Bo")
-        shop.double.moved.clear()
+        shop.double.balance_transactions.clear()
         assert balance(await shop.books(MARCH)) == {"Payments": 75, "Bypassed": -50, "Difference": -25}
 
 
