@@ -204,7 +204,7 @@ class Double:
         """Process the requests that `Fault.SLOW` delayed."""
         with self.lock:
             for request in self._delayed_requests:
-                self._responses_by_key[request.key] = request.sent, self._process(request)
+                self._responses_by_key[request.idempotency_key] = request.sent, self._process(request)
             self._delayed_requests.clear()
 
     def forget_keys(self):
@@ -304,28 +304,28 @@ class Double:
             if self._is_rate_limited(request):
                 self.rate_limited_count += 1
                 return 429, {}
-            if request.key in self._responses_by_key:
-                sent, response = self._responses_by_key[request.key]
+            if request.idempotency_key in self._responses_by_key:
+                sent, response = self._responses_by_key[request.idempotency_key]
                 return response if sent == request.sent else (400, {"error": {"code": "idempotency_error"}})
             fault = self.faults.popleft() if self.faults and request.method != "GET" else None
             if fault is Fault.BUSY:
                 return 429, {}
             if fault is Fault.SLOW:
                 self._delayed_requests.append(request)
-                self._responses_by_key[request.key] = request.sent, (409, {})
+                self._responses_by_key[request.idempotency_key] = request.sent, (409, {})
                 return None
             self.on_step(request, "before")
             response = self._process(request)
             self.on_step(request, "after")
             if fault is Fault.FAILED:
                 response = 500, {}
-            if request.key and response[0] != 400:  # a refused request may be corrected
-                self._responses_by_key[request.key] = request.sent, response
+            if request.idempotency_key and response[0] != 400:  # a refused request may be corrected
+                self._responses_by_key[request.idempotency_key] = request.sent, response
             return None if fault is Fault.LOST else response
 
     def _process(self, request):
         try:
-            return 200, self.run_in_thread(request)
+            return 200, self.do(request)
         except Refused as refused:
             return refused.args
 
