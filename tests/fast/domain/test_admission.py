@@ -78,6 +78,7 @@ class Festival:
                 make_ticket_type("all", price_minor=9000),
                 make_ticket_type("first", price_minor=4000, valid_days=("day-1",)),
                 make_ticket_type("timed", price_minor=4000),
+                make_ticket_type("chosen", price_minor=12_000, minimum_minor=1000),
                 make_ticket_type("tour", "extras", price_minor=500, addon_to=()),
                 make_ticket_type("meal", "extras", price_minor=700, addon_to=()),
             ),
@@ -415,6 +416,20 @@ def test_a_ticket_whose_stated_amount_is_the_usual_price_counts_for_a_later_disc
     order = festival.order("first", actor=Actor.ORGANIZER, paid=True, prices=(4000,))
     festival.submit(commands.AddTicket(order, "first"))
     assert festival.granted_tickets(order) == [("first", 4000), ("first", 2000)]
+
+
+@pytest.mark.parametrize("prorated", [False, True])
+def test_an_added_ticket_with_a_chosen_price_does_not_pay_for_a_refunded_day(prorated):
+    """Such a type has no price for late joiners that would leave the day out."""
+    assert by_added_ticket(["chosen"], first_day_is_cancelled, prorated=prorated) == [("chosen", 8000)]
+
+
+@pytest.mark.parametrize(("rules", "price_minor"), [(12, 4500), (13, 9000)])
+def test_an_upgrade_to_a_type_that_does_not_count_forfeits_the_quantity_discount(rules, price_minor):
+    festival = Festival(rules=rules, quantity_discounts=SECOND_AT_HALF_PRICE)
+    order = festival.order("all", "all")
+    festival.submit(commands.Move(order, seat=1, category="chosen"), Actor.REGISTRANT)
+    assert festival.granted_tickets(order) == [("chosen", 12_000), ("all", price_minor)]
 
 
 def random_command(random, festival):

@@ -111,7 +111,7 @@ class Model:
         )
         is_full = sale.quota < len(items) and self._cell.way not in (*WAYS_KEEPING_SEATS, Way.CHANGE_OF_TYPE)
         is_full |= self._needs_next_step and Rule.NEXT_PRICE_STEP not in self._differences
-        price_has_risen = _price(sale.ticket_type) > _price(self._cell.before.ticket_type)
+        price_has_risen = _lowest_price(sale.ticket_type) > _lowest_price(self._cell.before.ticket_type)
         if has_ended or is_full or (price_has_risen and Rule.NO_MORE_EXPENSIVE_DATE in self._differences):
             return True
         needs_code = any("discount" not in code for code in sale.event.get("access_codes", ()))
@@ -254,3 +254,8 @@ class Model:
 
 def _price(category: Json) -> int:
     return category["price"]["amount_minor"]
+
+
+def _lowest_price(category: Json) -> int:
+    """Return the least that a buyer must pay. If buyers choose the price, the listed one is a suggestion."""
+    return category.get("minimum_minor", _price(category))

@@ -75,6 +75,12 @@ def less_refunded_days(event: Event, registration: Registration, ticket: Ticket)
     days = _settled_days(event, registration)
     if not days or ticket.addon is not UNSET:
         return ticket
+    ticket_type = event.spec.ticket_type(ticket.category)
+    if ticket.late_join and ticket_type and ticket_type.minimum_minor is not None:
+        # A price that buyers choose is not prorated, so it still includes the days refunded before joining.
+        earlier_days = [day for day in days if day.key not in ticket.late_join.days]
+        order_days = bought_days(event.spec, registration, replace(ticket, late_join=UNSET))
+        ticket = replace(ticket, price_minor=_deduct_day_shares(ticket, order_days, earlier_days))
     return replace(
         ticket, price_minor=_deduct_day_shares(ticket, bought_days(event.spec, registration, ticket), days)
     )

@@ -199,6 +199,17 @@ def reprice_after_change(
     return replace(before, seats=_with_lower_prices(before.seats, deductions))
 
 
+def reprice_after_upgrade(event: Event, before: Registration, after: Registration, number: int) -> None:
+    """Charge the other tickets for the discount that they lose when this one gets a more expensive type."""
+    old_prices, new_prices = (prices_in_group(event.spec, order, order.seats) for order in (before, after))
+    lost_minor = sum(
+        max(0, new_prices[other].charged_minor - price.charged_minor)
+        for other, price in old_prices.items()
+        if other != number and other in new_prices
+    )
+    _raise_prices(event, after, {number: lost_minor})
+
+
 def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]) -> dict[int, int]:
     """Charge the remaining tickets for their lost discount, up to the value of the returned tickets.
 

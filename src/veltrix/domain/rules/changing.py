@@ -23,6 +23,7 @@ from veltrix.domain.money.fees import charge_downgrade_fee
 from veltrix.domain.money.repricing import (
     add_priced_ticket,
     reprice_after_change,
+    reprice_after_upgrade,
     reprice_ticket,
     share_quantity_discount,
 )
@@ -80,6 +81,8 @@ def move(context: Context, body: Move) -> StepResult:
     if context.by_registrant and old_ticket and new_ticket and old_ticket.category != new_ticket.category:
         before = reprice_after_change(context.event, registration, after, old_ticket, new_ticket)
         charge_downgrade_fee(context.event, before, after, body.seat, context.now_ms)
+        if new_ticket.price_minor > old_ticket.price_minor and context.has(Fix.UNIFORM_SALE_CHECKS):
+            reprice_after_upgrade(context.event, registration, after, body.seat)
     if (
         old_ticket
         and new_ticket
