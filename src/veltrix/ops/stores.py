@@ -117,11 +117,11 @@ async def _journal_and_documents(config: Config, stack: AsyncExitStack) -> tuple
         return SqlJournal(tables), SqlDocuments(tables)
     store: JournalStore = MemoryJournal()
     documents: Documents = MemoryDocuments()
-    if (path := config.data.directory / "journal.db").is_file():
-        store = SqlJournal(sqlite.JournalFile.for_reading(path))
+    if journal_file := sqlite.JournalFile.for_reading_if_created(config.data.directory / "journal.db"):
+        store = SqlJournal(journal_file)
         stack.push_async_callback(store.close)
-    if (path := config.data.directory / "documents.db").is_file():
-        documents = SqlDocuments(sqlite.DocumentsFile.for_reading(path))
+    if documents_file := sqlite.DocumentsFile.for_reading_if_created(config.data.directory / "documents.db"):
+        documents = SqlDocuments(documents_file)
         stack.push_async_callback(documents.close)
     return store, documents
 

@@ -78,8 +78,8 @@ async def _open_audit(config: Config, stack: AsyncExitStack, vault: Vault) -> Va
     else:
         ledger = await SqliteLedger.open(config.data.directory / "ledger.db", read_only=True)
         stack.push_async_callback(ledger.close)
-        if (path := config.data.directory / "documents.db").is_file():
-            documents = SqlDocuments(DocumentsFile.for_reading(path))
+        if documents_file := DocumentsFile.for_reading_if_created(config.data.directory / "documents.db"):
+            documents = SqlDocuments(documents_file)
             stack.push_async_callback(documents.close)
     signer = None
     if os.access(config.secrets.master_key_file, os.R_OK):

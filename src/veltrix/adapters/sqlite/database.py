@@ -199,7 +199,7 @@ class Database:
 
     def _create(self, connection: sqlite3.Connection) -> None:
         if self.read_only:
-            raise _EmptyFile(f"{self.path} is empty; start Veltrix on this data directory first")
+            raise EmptyFile(f"{self.path} is empty; start Veltrix on this data directory first")
         connection.execute("PRAGMA journal_mode = WAL").fetchone()
         connection.executescript(f"""
             BEGIN IMMEDIATE;
@@ -219,7 +219,7 @@ class Database:
         return f"{self.path} is not a Veltrix {self.kind.name}; move it away, or use another data directory"
 
 
-class _EmptyFile(Unavailable):
+class EmptyFile(Unavailable):
     """The file has no tables, because the process that created it was killed."""
 
 
@@ -229,7 +229,7 @@ def query_file(path: Path, kind: DatabaseKind, table: str, query: str) -> list[t
         return []
     try:
         connection = Database(path, kind, read_only=True).connect()
-    except _EmptyFile:
+    except EmptyFile:
         return []
     try:
         if not connection.execute("SELECT 1 FROM sqlite_master WHERE name = ?", (table,)).fetchone():

@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 from typing import ClassVar, Self
 
-from veltrix.adapters.sqlite.database import Database, DatabaseKind, Synchronous
+from veltrix.adapters.sqlite.database import Database, DatabaseKind, EmptyFile, Synchronous
 from veltrix.adapters.sqlite.snapshots import Snapshots
 from veltrix.adapters.sqlite.writer import Writer
 
@@ -29,6 +29,14 @@ class FileStore:
     def for_reading(cls, path: Path) -> Self:
         """Open an existing store without changing it; raises as `open` does."""
         return cls(Database(path, cls.kind, read_only=True))
+
+    @classmethod
+    def for_reading_if_created(cls, path: Path) -> Self | None:
+        """Open a store read-only, or return None if its file is missing or its creation was interrupted."""
+        try:
+            return cls.for_reading(path) if path.is_file() else None
+        except EmptyFile:
+            return None
 
     async def close(self) -> None:
         """Wait for a running commit, then close."""
