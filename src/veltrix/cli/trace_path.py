@@ -173,8 +173,7 @@ def with_elapsed_times(steps: Sequence[Step]) -> list[tuple[Step, int | None]]:
     for step in steps:
         if step.name == "planned":
             previous_ms = notices_start_ms = previous_ms if notices_start_ms is None else notices_start_ms
-        has_both_times = step.at_ms is not None and previous_ms is not None
-        pairs.append((step, step.at_ms - previous_ms if has_both_times else None))  # type: ignore[operator]
+        pairs.append((step, None if step.at_ms is None or previous_ms is None else step.at_ms - previous_ms))
         previous_ms = step.at_ms if step.at_ms is not None else previous_ms
     return pairs
 

@@ -44,7 +44,7 @@ def parsed_rows(rows):
 def imported_people(rows):
     """Return the name, e-mail address and ticket count of each importable row."""
     parsed = parsed_rows(rows)
-    bodies = [json.loads(bytes(row.body)) for row in parsed if not row.skip_reason and not row.faults]
+    bodies = [json.loads(bytes(row.body)) for row in parsed if not row.left_out and not row.faults]
     return [(body["contact"]["name"], body["contact"]["email"], len(body["seats"])) for body in bodies]
 
 
@@ -141,7 +141,7 @@ def test_cancellation_and_payment_columns_are_recognized_in_any_wording(seed):
         rows = [["Chortag 2027", *[""] * 5]] * random.randint(0, 1) + list(
             map(list, zip(*columns, strict=True))
         )
-        outcomes = ["left out" if row.skip_reason else row.arrangement for row in parsed_rows(rows)]
+        outcomes = ["left out" if row.left_out else row.arrangement for row in parsed_rows(rows)]
         assert outcomes == ["paid_elsewhere", None, "left out", "left out"], rows
 
 

@@ -238,7 +238,7 @@ async def test_row_not_decided_in_time_is_reported_with_a_url_to_poll():
 
 async def test_one_organizer_cannot_occupy_all_import_slots():
     """Of three concurrent imports, one organizer may run two. Stopping the processor keeps them running."""
-    async with running_platform(fast_settings(imports_at_once=3, wait_default_s=30.0)) as platform:
+    async with running_platform(fast_settings(concurrent_imports_max=3, wait_default_s=30.0)) as platform:
         other = platform.client(await platform.new_key("write", organizer="other"))
         own_event = await platform.open_event(**THREE_SEATS)
         other_event = (await other.post("/v1/events", json=EVENT)).json()["id"]

@@ -60,7 +60,7 @@ def test_levels_below_the_configured_one_are_not_written(stream):
 
 
 def test_repeated_failure_warns_once_and_backs_off_until_recovery(stream):
-    """`trouble()` tracks a recurring failure, and returns retry delays that double from 0.05 s up to 2 s."""
+    """`backoff()` tracks a recurring failure, and returns retry delays that double from 0.05 s up to 2 s."""
     failure_tracker = logs.get_logger("notification").backoff(
         "planning_interrupted", min_delay_s=0.05, max_delay_s=2.0
     )

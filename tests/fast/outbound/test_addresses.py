@@ -42,7 +42,7 @@ def test_addresses_that_ipaddress_considers_special_are_refused(address):
     unmapped = getattr(address, "ipv4_mapped", None) or address
     special = (
         unmapped.is_private, unmapped.is_loopback, unmapped.is_link_local, unmapped.is_multicast,
-        unmapped.is_reserved_for_draw, unmapped.is_unspecified,
+        unmapped.is_reserved, unmapped.is_unspecified,
     )  # fmt: skip
     if any(special):
         assert DEFAULT_POLICY.refusal(str(address)) is not None

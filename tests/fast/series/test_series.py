@@ -178,7 +178,7 @@ async def test_generator_failures_neither_skip_nor_duplicate_an_occurrence(monke
 
         async def send_then_fail_once(running, method, path, *args, **options):
             response = await original_send(running, method, path, *args, **options)
-            if (request_key := options.get("once", method)) not in failed_requests and method != "GET":
+            if (request_key := options.get("dedup_key", method)) not in failed_requests and method != "GET":
                 failed_requests.add(request_key)
                 raise Problem("unavailable")
             return response

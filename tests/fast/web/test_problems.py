@@ -686,7 +686,7 @@ async def event_busy(platform):
 
 async def imports_busy(platform):
     event = await platform.open_event()
-    platform.service.reconfigure(fast_settings(imports_at_once=0))
+    platform.service.reconfigure(fast_settings(concurrent_imports_max=0))
     headers = {"content-type": "application/x-ndjson"}
     return await platform.organizer.post(f"/v1/events/{event}/imports", content=b"", headers=headers)
 

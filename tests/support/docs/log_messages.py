@@ -11,7 +11,7 @@ from tests.support.paths import ROOT
 LEVELS = {
     "info": "info",
     "warning": "warning",
-    "trouble": "warning",
+    "backoff": "warning",
     "error": "error",
     "exception": "error",
 }

@@ -94,8 +94,8 @@ MUTANTS = (
         250,
         Patch(
             "veltrix.payments.bank.refund_accounts",
-            'return contact or await self._buyer(registration, "")',
-            'return await self._buyer(registration, "")',
+            'return contact or await self._buyer(registration, order="")',
+            'return await self._buyer(registration, order="")',
         ),
     ),
     MoneyMutant(

@@ -57,8 +57,8 @@ async def assert_delivered(harness, receiver, flaky, fact_count):
         (0, n + 1) for n in range(fact_count)
     ]
     assert receiver.invalid_signatures == 0
-    assert set(flaky.taken) == {delivery.notice.id for delivery in deliveries}
-    duplicates = sum(count - 1 for count in flaky.taken.values())
+    assert set(flaky.processed) == {delivery.notice.id for delivery in deliveries}
+    duplicates = sum(count - 1 for count in flaky.processed.values())
     assert duplicates <= await harness.count_unknown()
     received = {fact["id"]: fact["type"] for fact in receiver.facts()}
     assert sorted(received) == [f"0-{n + 1}" for n in range(fact_count)]

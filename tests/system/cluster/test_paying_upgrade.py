@@ -168,7 +168,7 @@ async def replace_processes(cluster, shop, processes, environment):
     for process in processes:
         successors += await cluster.start(process.kind, **environment)
         if process.kind == "registration":
-            shop.url = successors[-1].watch
+            shop.url = successors[-1].base_url
         assert await process.end() == 0
     await shop.wait_for_purchases()
     await shop.fail_a_refund()

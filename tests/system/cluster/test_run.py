@@ -141,32 +141,32 @@ async def test_notices_are_resent_after_workers_are_killed_before_acknowledgemen
 async def test_api_processes_share_event_changes_and_idempotency_keys(cluster):
     api_a, api_b, _ = await cluster.start("registration", "registration", "processing")
     key = await cluster.key()
-    event = await open_event(api_a.watch, key)
-    (first,) = await register(api_a.watch, event, [1])
-    (retry,) = await register(api_b.watch, event, [1])
+    event = await open_event(api_a.base_url, key)
+    (first,) = await register(api_a.base_url, event, [1])
+    (retry,) = await register(api_b.base_url, event, [1])
     assert (first.status_code, retry.status_code) == (201, 201)
     assert retry.json()["registration"]["id"] == first.json()["registration"]["id"]
     assert retry.headers["idempotent-replayed"] == "true"
     async with httpx.AsyncClient(trust_env=False, timeout=30) as client:
         headers = {"authorization": f"Bearer {key}"}
-        closed = await client.post(f"{api_b.watch}/v1/events/{event}/close", headers=headers)
+        closed = await client.post(f"{api_b.base_url}/v1/events/{event}/close", headers=headers)
         assert closed.status_code == 200, closed.text
-        fetched = await client.get(f"{api_a.watch}/v1/events/{event}")
+        fetched = await client.get(f"{api_a.base_url}/v1/events/{event}")
         assert fetched.json()["status"] == "closed"
-    (late,) = await register(api_a.watch, event, [2])
+    (late,) = await register(api_a.base_url, event, [2])
     assert late.status_code == 409, late.text
     await assert_audit_passes(cluster, commands=5)  # create, open, close and two registrations
 
 
 async def test_seat_stream_shows_a_sale_from_another_process_with_its_offset(cluster):
     api_a, api_b, _ = await cluster.start("registration", "registration", "processing")
-    event = await open_event(api_a.watch, await cluster.key())
-    watching = httpx.AsyncClient(base_url=api_b.watch, trust_env=False, timeout=START_TIMEOUT_S)
+    event = await open_event(api_a.base_url, await cluster.key())
+    watching = httpx.AsyncClient(base_url=api_b.base_url, trust_env=False, timeout=START_TIMEOUT_S)
     async with watching as client, client.stream("GET", f"/v1/events/{event}/seats/stream") as response:
         lines = response.aiter_lines()
         updates = (json.loads(line[5:]) async for line in lines if line.startswith("data:"))
         assert [pool["taken"] for pool in (await anext(updates))["pools"]] == [0]
-        (registered,) = await register(api_a.watch, event, [1])
+        (registered,) = await register(api_a.base_url, event, [1])
         seats = await anext(updates)
     assert [pool["taken"] for pool in seats["pools"]] == [1]
     decision = registered.json()["decision"]

@@ -23,7 +23,7 @@ TYPES = {"object": dict, "array": list, "string": str, "integer": int, "boolean"
 
 @pytest.fixture
 def stripe_mock_path(engine_tools):
-    path = engine_tools.own / "bin/stripe-mock"
+    path = engine_tools.engines_directory / "bin/stripe-mock"
     if not path.exists():
         unavailable("Stripe's mock is missing (make engines builds it)")
     return path

@@ -60,7 +60,7 @@ find /var/lib/veltrix ! -user veltrix | sed 's/^/not of the service: /'
 
 def install_pebble(system, engine_tools):
     """Install Pebble, a test ACME server like Let's Encrypt, and configure Caddy to use it."""
-    program = engine_tools.own / "bin" / "pebble"
+    program = engine_tools.engines_directory / "bin" / "pebble"
     if not program.exists():
         unavailable("certificates: Pebble is missing (make engines builds it)")
     folder = system / "root" / "authority"

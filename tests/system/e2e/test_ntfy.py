@@ -20,7 +20,7 @@ from veltrix.observability.prometheus import Target
 @pytest.fixture
 def topic(engine_tools, tmp_path):
     """The URL of a topic on a local ntfy server."""
-    program = engine_tools.own / "bin/ntfy"
+    program = engine_tools.engines_directory / "bin/ntfy"
     config = tmp_path / "ntfy.yml"
     address = f"127.0.0.1:{free_port()}"
     if not program.exists():

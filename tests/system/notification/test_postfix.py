@@ -14,7 +14,7 @@ from veltrix.domain import limits
 
 @pytest.fixture(scope="module")
 def mail_host(engine_tools):
-    with running_mail_host(engine_tools.own) as started:
+    with running_mail_host(engine_tools.engines_directory) as started:
         yield started
 
 
