@@ -92,6 +92,8 @@ class Platform:
     async def start(self) -> None:
         """Start notification, then processing, then registration: each needs the ones started before it."""
         watch_bounds(self.metrics, self.processing.bounded())  # gauges for sizes and their limits
+        # First repeat erasures of personal data, which restoring an older vault may have undone. If some are
+        # still undecided in the log, the check starts processing itself, and returns True.
         is_processing_started = await self.erasure_check.complete_erasures()
         await self.notification.start()
         if not is_processing_started:
@@ -106,7 +108,7 @@ class Platform:
             return ""
         return await SignIns(
             ports.members, ports.signer, ports.clock, ports.entropy, series_reader=None
-        ).create_link("")
+        ).create_link(member="")
 
     async def stop(self) -> None:
         """Stop in the reverse order: answer open requests, decide accepted commands, finish deliveries."""
@@ -134,6 +136,7 @@ class _Stores:
     journal: SqlJournal
     coordinator: SqliteCoordinator
     samples: SqliteSamples
+    """A separate connection to the ledger, for spot checks of its consistency."""
 
     @classmethod
     async def open(cls, stack: AsyncExitStack, config: Config, clock: SystemClock) -> _Stores:

@@ -1,7 +1,8 @@
-"""Tracks when waitlisted tickets lapse: when their days or their time slot are over or cancelled.
+"""Tracks when tickets lapse, which means that their days or their time slot are over or cancelled.
 
-The rules use this to remove unusable tickets from the waitlist. `Registration.active_items` holds an order's
-tickets and add-ons, and a ticket's `kind` combines its type and time slot.
+For example, somebody who still waits for a festival's Friday ticket on Saturday is removed from the waitlist.
+The time depends on the sales channel, because organizers may still issue tickets for a past day. An order's
+tickets and add-ons are stored in `order.seats`.
 """
 
 from __future__ import annotations
@@ -26,11 +27,16 @@ class Lapses:
     def __init__(self, spec: EventSpec) -> None:
         self._spec = spec
         self.are_possible = spec.has_own_schedules
+        """Whether any ticket can lapse, which requires day tickets or time slots."""
         self._until_ms: dict[tuple[str, SalesChannel, bool], int] = {}
         self._queue: list[_QueueEntry] | None = None
         """A heap that is built on demand, and may have outdated entries."""
 
     def offered_until_ms(self, kind: str, channel: SalesChannel, *, all_day: bool = False) -> int:
+        """Return when tickets of a `kind` (a ticket type with its time slot, if any) lapse.
+
+        With `all_day`, a time slot lasts until the end of its day.
+        """
         if (key := (kind, channel, all_day)) not in self._until_ms:
             self._until_ms[key] = offered_until_ms(self._spec, kind, channel, all_day=all_day)
         return self._until_ms[key]
@@ -46,6 +52,7 @@ class Lapses:
             ticket = next(other for other in order.seats if other.number == item.addon.ticket)
             return until_ms if item.slot else self.offered_until_ms(ticket.kind, channel, all_day=True)
         ticket_type = self._spec.ticket_type(item.category)
+        # `valid_days` is None for "all days", and empty for "only the booked slots".
         if item.slot or ticket_type is None or ticket_type.valid_days != ():
             return until_ms
         appointments_ms = (
@@ -64,9 +71,10 @@ class Lapses:
         }
 
     def watch(self, order: Registration, waiting_parties: int) -> None:
-        """Queue an order's new version.
+        """Queue an order's new version. `waiting_parties` is the number of orders on the waitlist.
 
-        If most queue entries are stale, drop the queue so that it is rebuilt.
+        Entries for older versions stay in the queue. Once they are the majority, the queue is dropped, and
+        `first_lapsed` rebuilds it.
         """
         if self._queue is not None and (entry := self._queue_entry(order)):
             heappush(self._queue, entry)

@@ -1,4 +1,8 @@
-"""Converts a file with a seating plan to the text of an event's `hall`."""
+"""Converts an uploaded seating plan to Veltrix's text format, which an event stores as `hall`.
+
+In that format, the line `= Stalls` starts a section. The line `A: [front] 1 2w` is row A with seat 1 and
+wheelchair space 2, both sold from the capacity pool "front". A row whose name starts with `#` is a table.
+"""
 
 from __future__ import annotations
 
@@ -79,11 +83,11 @@ class SeatingPlanOperations:
     )
     async def read(self, request: HttpRequest, query: Query) -> SeatingPlanOut:
         fields = query.get("columns", "").split(",")
-        chosen = {column_letters(index): field for index, field in enumerate(fields) if field}
-        if not set(chosen.values()).issubset(SEAT_FIELDS):
+        field_by_column = {column_letters(index): field for index, field in enumerate(fields) if field}
+        if not set(field_by_column.values()).issubset(SEAT_FIELDS):
             raise invalid_query("columns", "wrong_value", expected=", ".join(SEAT_FIELDS))
         raw = await request.body(self._settings.current.import_max_bytes, limits.UPLOAD_TIMEOUT_S)
-        plan = await read_plan_file(self._isolation, raw, chosen)
+        plan = await read_plan_file(self._isolation, raw, field_by_column)
         if not (rows := plan.rows):
             raise UnreadablePlan(
                 plan.columns, *(FieldFault("", fault.code, fault.params) for fault in plan.faults)
@@ -107,6 +111,7 @@ def _fault(error: HallError, row: FileRow) -> FieldFault:
     line = max(
         (seat.line for seat in row.seats if error.value in seat.text.split()), default=row.seats[-1].line
     )
+    # Name the row instead if the generated line is malformed ("hall_line"), or the file's line is unknown.
     if error.code == "hall_line" or not line:
         return FieldFault(
             "", "plan_row", {"row": error.row or error.value.removesuffix(":"), "most": limits.ROW_CELLS_MAX}
@@ -125,7 +130,7 @@ def _lines(rows: list[FileRow]) -> Iterator[str]:
 
 
 def _with_kind(seat: FileSeat) -> str:
-    """Return the seat's text, adding the wheelchair suffix `w` if its price area is for wheelchairs."""
+    """Return the seat's text. In a price area for wheelchairs, "1 2" becomes "1w 2w"."""
     return re.sub(r"(?<=\d)(?=[ ,]|$)", "w", seat.text) if WHEELCHAIR.fullmatch(seat.area) else seat.text
 
 

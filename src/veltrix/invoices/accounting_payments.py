@@ -29,12 +29,10 @@ class CashEntry(NamedTuple):
     """A journal entry for money that was actually received or paid out."""
 
     row: JournalRow
+    """The entry together with its registration, currency and position in the journal."""
     entry: Entry
     origin: FactPosition
-    """The fact that added the payment or refund.
-
-    It has the reference even if the registration no longer does.
-    """
+    """The fact that recorded the payment or refund, from which its `CashDetails` are read."""
 
 
 class CashDetails(NamedTuple):
@@ -72,21 +70,24 @@ class CashLine:
 
 def cash_lines(entries: Iterable[tuple[CashEntry, CashDetails]]) -> list[CashLine]:
     """Merge entries into lines, sorted by day. A payment that was reversed within the month is omitted."""
-    by_id: dict[tuple[EntryKind, str, str], CashLine] = {}
+    lines_by_id: dict[tuple[EntryKind, str, str], CashLine] = {}
     payments: dict[str, CashLine] = {}
     for (row, entry, _), details in sorted(entries, key=lambda pair: _sort_key(pair[0].row)):
         amount_minor = CASH_SIGNS[entry.kind] * entry.amount_minor
         share = CashLine(row, entry, details, amount_minor, [entry.order], {row.registration})
+        # A reversal joins the line of the payment that it undoes. Any other share joins the line with the
+        # same kind, id and day, or starts that line.
         line = payments.get(entry.payment) if entry.kind is EntryKind.REVERSAL else None
-        line = line or by_id.setdefault((entry.kind, entry.refund or entry.payment, entry.day), share)
+        line = line or lines_by_id.setdefault((entry.kind, entry.refund or entry.payment, entry.day), share)
         if line is not share:
             line.absorb(share)
         if entry.kind is EntryKind.PAYMENT:
             payments[entry.payment] = line
-    return _join_shares(line for line in by_id.values() if line.amount_minor)
+    return _join_shares(line for line in lines_by_id.values() if line.amount_minor)
 
 
 def _sort_key(row: JournalRow) -> tuple[str, int, int, int, int]:
+    """Sort by the day of the entry (`row.row`), and then by position in the journal."""
     return row.row.day, row.at_ms, row.partition, row.seq, row.index
 
 

@@ -1,9 +1,11 @@
 """Issues and reads the invoices of orders, for the API and the checkout.
 
 Issuing collects names and addresses (`InvoiceTexts`), encrypts them, and submits the command that assigns the
-invoice number. An order can span several registrations; its `Bill` names the billing registration, which
-stores the invoices. A caller is either the organizer, or a buyer who uses the secret link to their
-registration (`access.link`). In stored and public names, `seats` are tickets and `practice` is test mode.
+invoice number.
+
+An order can span several registrations, its "parts", such as one for each date of a course. Its `Bill`
+combines them, and only the billing registration (`bill.registration`) stores invoices. A caller is either a
+buyer with the secret link to their registration, or the organizer, whose `access.link` is None.
 """
 
 from __future__ import annotations
@@ -130,11 +132,11 @@ class InvoiceService:
         return [] if await self._has_stale_address(registration, bill) else [bill]
 
     async def _has_stale_address(self, registration: Registration, bill: Bill) -> bool:
-        """Return whether the buyer's e-mail address was corrected in the billing registration but not yet
-        here.
+        """Return whether a correction of the buyer's e-mail address has yet to reach `registration`.
 
         The link to `registration` may then have been mailed to a stranger.
         """
+        # `corrected` has one entry for each correction of the address.
         if len(registration.corrected or ()) >= len(bill.registration.corrected or ()):
             return False
         local_buyer = await self._buyer_in(registration, bill)
@@ -146,16 +148,22 @@ class InvoiceService:
         )
 
     async def _buyer_in(self, registration: Registration, bill: Bill) -> Person | None:
-        """Return the buyer, or None if erased. The holder is used if no buyer was recorded."""
+        """Decrypt the buyer's personal data (`box`), or the holder's if no buyer was recorded.
+
+        Return None if the person was erased.
+        """
         contact = await find_buyer(self._ports.queries, registration, bill.order)
-        event, payload = (
+        event_id, encrypted_person = (
             (contact.registration.event, contact.box) if contact else (registration.event, registration.box)
         )
-        (person,) = await decrypt_payloads(self._ports.vault, event, [payload])
+        (person,) = await decrypt_payloads(self._ports.vault, event_id, [encrypted_person])
         return person
 
     async def documents(self, bill: Bill) -> list[OrderDocument]:
-        """The order's invoices and credit notes, the oldest first."""
+        """Return the order's invoices and credit notes, the oldest first.
+
+        An order paid in test mode has only an unnumbered sample invoice.
+        """
         if (sample := bill.sample_invoice()) is not None:
             return [
                 OrderDocument(
@@ -163,17 +171,21 @@ class InvoiceService:
                 )
             ]
         stored = [(bill.parts.billing, invoice) for invoice in bill.documents]
+        # Older releases split an invoice when a ticket was transferred. The recipient's registration then
+        # stores its share, marked as `received`, and any later corrections of that share.
         stored += bills_legacy.split_off_corrections(bill.order, bill.parts)
         registrations = {part.registration.id: part.registration for part, _ in stored}
         texts = await read_texts(self._ports.vault, list(registrations.values()))
-        by_number = {
+        texts_by_number = {
             invoice.number: content
             for registration, contents in zip(registrations.values(), texts, strict=True)
             for invoice, content in zip(registration.invoices or (), contents, strict=True)
             if not invoice.received or registration is bill.registration
         }
         return [
-            OrderDocument(invoice, by_number[invoice.number], part.registration, part.cached_event.event)
+            OrderDocument(
+                invoice, texts_by_number[invoice.number], part.registration, part.cached_event.event
+            )
             for part, invoice in sorted(stored, key=lambda document: document[1].number)
         ]
 

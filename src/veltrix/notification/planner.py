@@ -62,7 +62,12 @@ _ATTRIBUTE_KEY_KIND: Final = KIND_OF[AttributeKey]
 
 @dataclass(slots=True)
 class NoticeMaker:
-    """Creates the notices for a fact, and caches the fact for the dispatcher."""
+    """Creates the notices for a fact, and caches the fact for the dispatcher.
+
+    A recipient can have only one notice per fact, channel and partition. Further notices about the same fact
+    therefore get an artificial partition number, from `follow_up_partition` or `change_partition`. A notice's
+    `key_id` names the key that encrypts the recipient's personal data (`registration.box` for the buyer).
+    """
 
     notices: Notices
     recent: RecentFacts
@@ -111,15 +116,16 @@ class NoticeMaker:
         return notice
 
     def delay(self, notice: Notice, due_ms: int) -> None:
-        """Turn a notice into a follow-up that is due at `due_ms`, even after a restart."""
-        self.recent.take(notice.id)
+        """Postpone a notice that is not stored yet until `due_ms`."""
+        self.recent.take(notice.id)  # drops the cached fact
         notice.partition = follow_up_partition(notice.partition)
-        notice.created_ms = due_ms
+        notice.created_ms = due_ms  # a new notice is due at its creation time
 
     def payment_reminders(self, numbered: NumberedFact, due_ms: int) -> Iterator[Notice]:
-        """Yield a payment reminder to the contact for each channel, due at `due_ms`.
+        """Yield a payment reminder to the buyer for each channel, due at `due_ms`.
 
-        Later facts about the same hold produce the same notice id, so the reminder is stored only once.
+        The notice id contains the number of the hold (the unpaid reservation) instead of the fact's number,
+        so several facts about one hold cause only one reminder.
         """
         fact = numbered.fact
         registration = numbered.fact.registration
@@ -149,10 +155,16 @@ class NoticeMaker:
     def for_endpoints(
         self, numbered: NumberedFact, subscriptions: Sequence[Subscription]
     ) -> Iterator[Notice]:
-        """A notice for each subscription. It has no key, because webhooks contain no personal data."""
+        """Yield a webhook notice for each subscription.
+
+        Webhooks contain no personal data, and need no key.
+
+        A subscription is to the fact itself (change number 0), or to one of the changes derived from the
+        fact, such as an issued invoice.
+        """
         fact = numbered.fact
-        for endpoint, kind, position in subscriptions:
-            partition = change_partition(numbered.partition, position)
+        for endpoint, kind, change_number in subscriptions:
+            partition = change_partition(numbered.partition, change_number)
             notice = Notice(
                 id=notice_id(partition, numbered.seq, endpoint.id, WEBHOOK, numbered.log_time_ms),
                 organizer=fact.organizer,

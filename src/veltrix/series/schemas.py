@@ -25,7 +25,7 @@ LocalTime = Annotated[str, Meta(max_length=40, examples=["2031-03-18T19:00"])]
 _Day = Annotated[str, Meta(max_length=limits.SERIES_RULE_MAX_CHARS, examples=["2031-04-15"])]
 _Times = Annotated[list[LocalTime], Meta(max_length=limits.SERIES_DATES_MAX)]
 _Rule = Annotated[str, Meta(max_length=limits.SERIES_RULE_MAX_CHARS, examples=["FREQ=WEEKLY;COUNT=10"])]
-_Hours = Annotated[int, Meta(ge=0, le=limits.RETURNING_UNTIL_MAX_H)]
+_Hours = Annotated[int, Meta(ge=0, le=limits.RETURNING_UNTIL_MAX_H)]  # before the start; at most a year
 
 
 class SeriesSettings(msgspec.Struct, forbid_unknown_fields=True):
@@ -44,8 +44,11 @@ class SeriesSettings(msgspec.Struct, forbid_unknown_fields=True):
     without: Annotated[list[_Day], Meta(max_length=limits.SERIES_DATES_MAX)] = []
     open: bool = False
     changeable_until: _Hours | None = None
+    # When to warn the organizer that a date has too few bookings.
     warn: Warn | None = None
+    # Makes the series a course, which buyers book and cancel only as a whole.
     only_together: bool = False
+    # The readable name in the URL of the series' public page.
     slug: Annotated[str, Meta(max_length=limits.SLUG_MAX_CHARS)] | None = None
 
 

@@ -64,7 +64,12 @@ DRAW = Draw(closes_ms=noon_ms("04-28"), commitment=protocol.commitment(SECRET, N
 
 
 class Festival:
-    """A festival on 1, 8 and 15 May. The tickets `first` and `timed` and the add-on `tour` are for 1 May."""
+    """A festival on 1, 8 and 15 May, with these ticket types:
+
+    - `all` is valid on all days, `first` on 1 May, and `timed` for an entry time on 1 May.
+    - `chosen` is valid on all days, and its buyers choose the price.
+    - `tour` (on 1 May) and `meal` are add-ons, which `addon_to=()` allows with any ticket.
+    """
 
     def __init__(self, capacity=9, rules=limits.NEWEST_RULES, *, slots=True, **settings):
         rows = [
@@ -97,6 +102,7 @@ class Festival:
         self.partition.now_ms = noon_ms(day)
 
     def submit(self, command, actor=Actor.ORGANIZER):
+        """Submit a command. A registrant acts as the order's first holder, its original buyer."""
         return self.partition.submit(
             command, self.event, actor=actor, holder=1 if actor is Actor.REGISTRANT else None
         )

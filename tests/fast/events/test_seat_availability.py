@@ -22,7 +22,12 @@ async def platform():
 
 
 async def test_buyer_of_taken_seats_gets_the_nearest_free_ones_and_can_change_them(platform):
-    """Bo moves ticket 3 to seat C/8 and keeps its code. `taken` is then a bitmap of A/1, A/2, A/4 and C/8."""
+    """Ada has tickets 1 and 2, and Bo has tickets 3 and 4.
+
+    Bo moves ticket 3 to seat C/8 and keeps its code.
+
+    `taken` is then a bitmap of A/1, A/2, A/4 and C/8, with one byte for each row of eight seats.
+    """
     event = await platform.open_event(**THEATRE)
     await platform.register(event, party("Ada", "A/1", "A/2"))
     created = (await platform.register(event, party("Bo", "A/1", "A/2"))).json()
@@ -50,9 +55,10 @@ async def test_unknown_requested_seat_is_rejected_at_its_field(platform):
 
 
 async def test_a_changed_plan_sets_capacities_but_keeps_sold_seats(platform):
-    """The plan's text ends with the sold seat C/8, so appending "x" invalidates that seat and " 9" adds one.
+    """`HALL` ends with "A-C: 1-8", which is three rows of eight seats.
 
-    The removed area "box" remains with a capacity of zero.
+    The suffix "x" would block these seats, including the sold one. Appending " 9" makes three rows of nine.
+    The removed pool "box" remains with a capacity of zero.
     """
     event = await platform.open_event(hall=HALL + "\n[box]\nD: 1-2")
     await platform.register(event, party("Ada", "C/8"))

@@ -29,7 +29,7 @@ def image_bytes(image, image_format, **options):
 def reencode(content, encode=encode_picture):
     """Return the re-encoded image, which follows a status line in the encoder's output."""
     output = BytesIO()
-    encode(BytesIO(content), output, "")
+    encode(BytesIO(content), output, "")  # the encoders do not use their third argument, a folder
     head, _, image = output.getvalue().partition(b"\n")
     assert image, head
     return Image.open(BytesIO(image))
@@ -40,6 +40,7 @@ def display_p3():
     profile = bytearray(ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes())
     primaries = (0.5151, 0.2412, -0.0011), (0.2920, 0.6922, 0.0419), (0.1571, 0.0666, 0.7841)
     for tag, primary in zip((b"rXYZ", b"gXYZ", b"bXYZ"), primaries, strict=True):
+        # A tag's name is followed by the offset of its data: 8 header bytes and three fixed-point values.
         (offset,) = struct.unpack_from(">I", profile, profile.index(tag) + 4)
         struct.pack_into(">3i", profile, offset + 8, *(round(value * 65_536) for value in primary))
     return bytes(profile)
@@ -47,10 +48,14 @@ def display_p3():
 
 def press_profile():
     """Return a CMYK profile that maps full cyan to a grey of lightness 50."""
+    # One Lab colour for each of the 16 combinations of no or full C, M, Y and K. Cyan is the highest bit.
     grid = b"".join(bytes((128 if corner & 8 else 255, 128, 128)) for corner in range(16))
-    identity = struct.pack(">9i", *(65_536 * (cell % 4 == 0) for cell in range(9)))
-    curve = bytes(range(256))
+    identity = struct.pack(">9i", *(65_536 * (cell % 4 == 0) for cell in range(9)))  # a 3 by 3 matrix
+    curve = bytes(range(256))  # leaves a channel unchanged
+    # An 8-bit ICC lookup table with 4 input channels, 3 output channels and 2 grid points per input.
     table = b"mft1" + bytes(4) + bytes((4, 3, 2, 0)) + identity + curve * 4 + grid + curve * 3
+    # A printer profile of ICC version 2.1. The table starts at byte 144, after the 128-byte header and a
+    # directory with the single tag "A2B0" (device colours to Lab).
     header = struct.pack(">I4xI", 144 + len(table), 0x0210_0000) + b"prtrCMYKLab " + bytes(12) + b"acsp"
     return header.ljust(128, b"\0") + struct.pack(">I4sII", 1, b"A2B0", 144, len(table)) + table
 

@@ -65,20 +65,18 @@ async def test_people_register_during_an_upgrade(
     tmp_path, old_release_env, kafka_broker, postgres_server, etcd_server
 ):
     """Nobody is lost, registered twice or left without a mail, the audit passes, and PostgreSQL has the
-    settings that the release stored in etcd."""
+    settings that the old release stored in etcd."""
     cluster = Cluster(
         tmp_path, kafka_broker, postgres_server, etcd_server, f"upgrade_{tmp_path.name[-8:].lower()}"
     )
     superuser = {"VELTRIX_POSTGRES_USER": cluster.superuser}
     # Earlier releases lack this command, and exit with a usage error.
-    assert (await cluster.run("vault", "scrub", "--help", **old_release_env))[0] == 2, (
-        "expected an earlier release"
-    )
+    code, _, _ = await cluster.run("vault", "scrub", "--help", **old_release_env)
+    assert code == 2, "expected an earlier release"
     code, _, err = await cluster.run("cluster", "prepare", **superuser, **old_release_env)
     assert code == 0, err
-    assert (await cluster.run("cluster", "settings", "set", "processing.batch_max=77", **old_release_env))[
-        0
-    ] == 0
+    code, _, _ = await cluster.run("cluster", "settings", "set", "processing.batch_max=77", **old_release_env)
+    assert code == 0
     try:
         old_processes = await cluster.start(
             "processing", "processing", "ticker", "notification", "registration", **old_release_env
@@ -96,7 +94,7 @@ async def test_people_register_during_an_upgrade(
             await crowd.wait_for_registrations()
             old_processes += await cluster.start(
                 "ticker", **old_release_env
-            )  # the release still starts on the new schema
+            )  # the old release still starts on the new schema
             for process in old_processes:
                 (successor,) = await cluster.start(process.kind)
                 if successor.kind == "registration":
@@ -115,9 +113,8 @@ async def test_people_register_during_an_upgrade(
         await assert_audit_passes(cluster, commands=len(crowd.registered))
         # With an empty etcd, the old setting can only come from its copy in PostgreSQL.
         empty_etcd = {"VELTRIX_ETCD_PREFIX": f"/{uuid4().hex}"}
-        assert (
-            "batch_max=77"
-            in (await cluster.run("cluster", "settings", "set", "logging.level=", **empty_etcd))[1]
-        )
+        # Resetting an unrelated setting prints the settings that remain.
+        _, output, _ = await cluster.run("cluster", "settings", "set", "logging.level=", **empty_etcd)
+        assert "batch_max=77" in output
     finally:
         await cluster.close()

@@ -57,6 +57,8 @@ JOIN ledger.partitions p ON p.partition = e.partition
 """The query for an event and its counts. It is one statement, so that all counts are from one snapshot."""
 _HEAD: Final = f"SELECT {HEAD_COLUMNS} FROM ledger.partitions WHERE partition = $1"
 _NEXT_OFFSET: Final = "SELECT next_offset FROM ledger.partitions WHERE partition = $1"
+# Up to $4 of an organizer's facts, from number $3 on. Only decisions have a column for the organizer. A
+# decision with `first_seq` 7 and `facts` 3 has produced the facts 7, 8 and 9.
 _FACTS_OF_ORGANIZER: Final = """
 SELECT (SELECT data FROM ledger.facts WHERE partition = $2 AND seq = wanted)
 FROM (
@@ -67,10 +69,12 @@ FROM (
 ORDER BY wanted LIMIT $4
 """
 _FACTS: Final = "SELECT data FROM ledger.facts WHERE partition = $1 AND seq > $2 ORDER BY seq LIMIT $3"
+# When the command at log offset $2 was committed, and when fact number $3 was published.
 _TIMES: Final = """
 SELECT (SELECT committed_ms FROM ledger.decisions WHERE partition = $1 AND "offset" = $2),
     (SELECT at_ms FROM ledger.published WHERE partition = $1 AND seq >= $3 ORDER BY seq LIMIT 1)
 """
+# A command's decision, with the fact that is its direct result (`own_seq`), if any.
 _DECISION: Final = f"""
 SELECT {DECISION_COLUMNS}, f.data FROM ledger.decisions d
 LEFT JOIN ledger.facts f ON f.partition = d.partition AND f.seq = d.own_seq
@@ -80,6 +84,7 @@ _REGISTRATION_PAGE: Final = f"""
 SELECT snapshot FROM ledger.registrations
 WHERE event = $1 AND arrival > $2 AND {_NOT_DELETED} ORDER BY arrival LIMIT $3
 """
+# Events whose draw (ticket lottery) is unfinished. `spec` holds JSON as bytes, and is searched for a marker.
 _PENDING_DRAWS: Final = f"""
 SELECT {EVENT_COLUMNS} FROM ledger.events e JOIN ledger.counters c ON c.event = e.id
 WHERE e.status IN ('open', 'closed') AND position('{PENDING_DRAW}'::bytea IN e.spec) > 0 ORDER BY e.id
@@ -88,6 +93,7 @@ _PAGE_OF_STATUS: Final = """
 SELECT snapshot FROM ledger.registrations
 WHERE event = $1 AND arrival > $2 AND status = ANY ($4::text[]) ORDER BY arrival LIMIT $3
 """
+# Uses the decisions' index on `person`. A decision's `subject` is the id of the registration concerned.
 _REGISTRATIONS_OF_PERSON: Final = f"""
 SELECT r.snapshot
 FROM (SELECT DISTINCT subject FROM ledger.decisions WHERE person = $2 AND {ASSIGNS_HOLDER}) d
@@ -115,7 +121,9 @@ SELECT {DECISION_COLUMNS}, f.data FROM ledger.decisions d
 LEFT JOIN ledger.facts f ON f.partition = d.partition AND f.seq = d.own_seq
 WHERE d.person = $1 AND d.event = $2 AND d."offset" > $3 ORDER BY d."offset" LIMIT $4
 """
+# Each taken seat with the number of its ticket.
 TAKEN_SEATS: Final = "SELECT spot, seat FROM ledger.spots WHERE event = $1"
+# Pairs each given registration (a) with an earlier active one (e) of the same person and event.
 _EARLIER_REGISTRATIONS: Final = f"""
 SELECT a.id, e.id
 FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[]) AS a (id, event, person, arrival)

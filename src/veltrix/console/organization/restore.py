@@ -22,15 +22,18 @@ class RestorePages:
 
     @console_page("GET", "/restore", "restorePage", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
+        """List the paused sales, and the paused draws with their numbers of entrants."""
         restore = await visitor.api.read(RestoreOut, "/v1/restore")
-        listed = await visitor.api.read(EventPage, "/v1/events", limit=1)
-        draws = await _events(visitor, restore.paused_draws)
+        # Times are shown in the time zone of one of the organizer's events.
+        any_event = await visitor.api.read(EventPage, "/v1/events", limit=1)
+        draw_events = await _events(visitor, restore.paused_draws)
         return visitor.page(
             "restore.html",
             restore=restore,
-            zone=next((event.time_zone for event in listed.items), "UTC"),
+            zone=next((event.time_zone for event in any_event.items), "UTC"),
             sales=await _events(visitor, restore.paused_sales),
-            draws=[(event, await count_recipients(visitor, event, ["entered"])) for event in draws],
+            draws=[(event, await count_recipients(visitor, event, ["entered"])) for event in draw_events],
+            # Payments and refunds at the payment provider that the restored data does not explain.
             unaccounted=await count_unaccounted(visitor),
         )
 

@@ -40,12 +40,14 @@ class Alert:
 async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
     """Return an order's alerts, the most important first."""
     contact = order.view.contact
-    words = visitor.text["asks"]
+    words = visitor.text["asks"]  # the translated texts of alerts
     if contact is None:
         return []
     alerts = list(_MoneyAlerts(visitor, order, order.payment).all()) if order.payment else []
     if order.registration.status in ("applied", "declined") and can_decide_applications(order.event):
         alerts.append(await _application_alert(visitor, order))
+    # The organizer must refund a cancelled ticket that was paid outside Veltrix. Only a ticket with a special
+    # payment `arrangement` can be one, so other orders skip the search.
     pending = {"registrations": order.registration.id, "pending": "refund_elsewhere"}
     if (
         any(ticket.arrangement for ticket in order.registration.seats)
@@ -65,6 +67,7 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
     # Check whether a mail to the contact has bounced.
     if (await search_orders(visitor, {"registrations": own_id, "mail": "returned"}, limit=1)).total:
         correct = [Action(words["correct"], order.dialog("edit"))] if order.can_change else []
+        # If the address does work, the organizer can take it off the list of blocked addresses.
         unblock = Action(
             words["works"], f"/console/suppressions?{urlencode({'find': contact.email})}", dialog=False
         )
@@ -72,6 +75,7 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
         alerts.insert(0, Alert(words["returned"], text, [*correct, unblock], "bad"))
     if not contact.email:
         return alerts
+    # Point out other orders with the same e-mail address, which may be accidental duplicates.
     matches = await search_orders(
         visitor, {"q": contact.email, **default_selection(order.event)}, _DUPLICATES_SEARCHED
     )
@@ -87,19 +91,15 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
             if len(duplicate_ids) == 1
             else f"{people_path}?{urlencode({'q': contact.email})}"
         )
-        alerts.append(
-            Alert(
-                words["twice"],
-                "",
-                [Action(words["look"].format(count=len(duplicate_ids)), href, dialog=False)],
-            )
-        )
+        show_duplicates = Action(words["look"].format(count=len(duplicate_ids)), href, dialog=False)
+        alerts.append(Alert(words["twice"], text="", actions=[show_duplicates]))
     return alerts
 
 
 async def _application_alert(visitor: Visitor, order: Order) -> Alert:
     words = visitor.text["applications"]
     seats = await read_seats(visitor, order.event)
+    # An approval would give the applicant "seats" or a place on the "waitlist", or fail if both are "full".
     outlook = outlook_of(order.event, seats, order.registration)
     approve = Action(
         words["approve" if outlook == "seats" else "approve_waitlist"], post={"action": "approve"}

@@ -1,9 +1,11 @@
 """Computes the cancellation fee of a course, a series whose occurrences are sold only together.
 
-Each occurrence has its own registration. The fee is computed across all of them, rounded once and limited to
-the amount paid. Payments cover the earliest occurrences first, so after a partial payment the paid
-occurrences also bear the fees of the unpaid occurrences. A ticket's `kept_minor` is its fee, and
-`promised_minor` the refund promised for it.
+Each occurrence has its own registration, and payments cover the earliest occurrences first. Suppose that two
+evenings cost 40 each, the fee is 25 %, and the buyer has paid 40. The second evening has no money for its fee
+of 10, so the first evening bears the whole fee of 20.
+
+`Registration.seats` holds the tickets. `kept_minor` is a fee already charged, `promised_minor` a guaranteed
+refund, and `spendable_minor()` the money paid that is available for prices and fees.
 """
 
 from __future__ import annotations
@@ -25,10 +27,12 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     The result is empty if the terms set no fee, or if each registration has paid its own fee and these fees
     add up to the total.
     """
+    # By registration id: the fee, the money paid beyond the fee, and the unpaid part of the fee.
     fees, surplus, shortfall = dict[str, int](), dict[str, int](), dict[str, int]()
-    prices = Counter[tuple[int, str]]()
-    refunds = Counter[tuple[int, str]]()
-    per_ticket_refunds_minor = 0
+    # Running totals by (refund percentage, currency).
+    price_totals = Counter[tuple[int, str]]()
+    refund_totals = Counter[tuple[int, str]]()
+    per_ticket_refunds_minor = 0  # the total refund if each ticket were rounded separately
     for spec, registration in occurrences:
         percent = cancellation_refund_percent(spec, registration, now_ms)
         priced_tickets = _priced_tickets(registration)
@@ -37,11 +41,13 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
         price_minor = sum(ticket.price_minor for ticket in priced_tickets)
         currency = registration.seats[0].currency
         # Round the running total instead of each share, so that rounding errors do not add up.
-        prices[percent, currency] += price_minor
+        price_totals[percent, currency] += price_minor
         refund_share_minor = (
-            refund_minor(prices[percent, currency], percent, currency) - refunds[percent, currency]
+            refund_minor(price_totals[percent, currency], percent, currency)
+            - refund_totals[percent, currency]
         )
-        refunds[percent, currency] += refund_share_minor
+        refund_totals[percent, currency] += refund_share_minor
+        # Refunds made in the payment provider's dashboard count towards each ticket's refund.
         if any(ticket.refunded_minor for ticket in priced_tickets):
             refund_share_minor = sum(ticket_refund_minor(ticket, percent) for ticket in priced_tickets)
         per_ticket_refunds_minor += sum(
@@ -53,15 +59,15 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
             max(0, paid_minor - fee_minor),
             max(0, fee_minor - paid_minor),
         )
-    if not any(shortfall.values()) and per_ticket_refunds_minor == refunds.total():
+    if not any(shortfall.values()) and per_ticket_refunds_minor == refund_totals.total():
         return {}
-    # Move fees from occurrences whose payments do not cover them to occurrences with money to spare.
+    # Raise the fees of occurrences with a surplus, and lower those with a shortfall by the same total.
     moved_minor = min(sum(surplus.values()), sum(shortfall.values()))
-    for sign, available in ((1, surplus), (-1, shortfall)):
+    for sign, amounts in ((1, surplus), (-1, shortfall)):
         remaining_minor = moved_minor
-        for registration_id, available_minor in available.items():
-            fees[registration_id] += sign * min(remaining_minor, available_minor)
-            remaining_minor -= min(remaining_minor, available_minor)
+        for registration_id, amount_minor in amounts.items():
+            fees[registration_id] += sign * min(remaining_minor, amount_minor)
+            remaining_minor -= min(remaining_minor, amount_minor)
     return fees
 
 

@@ -1,12 +1,13 @@
 """Reduces ticket prices when a day of a multi-day event is cancelled with a refund.
 
 A ticket's price is divided equally among the days bought: if eight evenings cost 180, each refunded evening
-takes 22.50 off. Add-ons keep their price and add no days. `allocation.settle` then determines who gets a
-refund or owes less.
+takes 22.50 off. Add-ons keep their price. This module only lowers the prices of the tickets
+(`Registration.seats`); `allocation.settle` then determines who gets money back or owes less.
 
-A background job sends a `RefundDay` command for each order. Pending reductions are also applied before any
-other command about the order, so no rule depends on the job's progress. Tickets that are added or changed
-later are reduced for the same days. `before` and `after` are a registration's old and new version.
+A day's reduction is "pending" for an order until the day is listed in its `payment.refunded_days`. A
+background job applies it by sending a `RefundDay` command for each order. Any other command about the order
+applies it first, so no rule depends on the job's progress. `before` and `after` are a registration's old and
+new version.
 """
 
 from __future__ import annotations
@@ -52,11 +53,15 @@ def is_cancelled_midway(event: Event) -> bool:
 
 
 def has_day_refund(registration: Registration, day: Day) -> bool:
+    """Whether the day's share was already taken off the registration's prices."""
     return registration.payment is not UNSET and day.key in (registration.payment.refunded_days or ())
 
 
 def has_reduction_notice(spec: EventSpec, day: Day, registration: Registration) -> bool:
-    """Whether `RefundDay` has notified, or will notify, the holder of the cancelled day."""
+    """Whether a `RefundDay` command has told, or will tell, the holder about this day's reduction.
+
+    No notice is sent for `deducted_days`, which only reduced a ticket that was added or changed later.
+    """
     if registration.payment is UNSET or day.key in (registration.payment.deducted_days or ()):
         return False
     return has_day_refund(registration, day) or bool(pending_reductions(spec, day, registration))
@@ -71,13 +76,14 @@ def apply_reduction(ticket: Ticket, reductions: dict[int, int]) -> Ticket:
 
 
 def less_refunded_days(event: Event, registration: Registration, ticket: Ticket) -> Ticket:
-    """Reduce a ticket that was just given its type's full price by the days already refunded to its order."""
+    """Return a newly added or changed ticket, with its price reduced by the order's refunded days."""
     days = _settled_days(event, registration)
     if not days or ticket.addon is not UNSET:
         return ticket
     ticket_type = event.spec.ticket_type(ticket.category)
     if ticket.late_join and ticket_type and ticket_type.minimum_minor is not None:
-        # A price that buyers choose is not prorated, so it still includes the days refunded before joining.
+        # A late joiner normally pays only for the remaining days (`late_join.days`). A pay-what-you-want
+        # price, which has a minimum, is not prorated, so it still includes the days refunded before joining.
         earlier_days = [day for day in days if day.key not in ticket.late_join.days]
         order_days = bought_days(event.spec, registration, replace(ticket, late_join=UNSET))
         ticket = replace(ticket, price_minor=_deduct_day_shares(ticket, order_days, earlier_days))
@@ -89,16 +95,19 @@ def less_refunded_days(event: Event, registration: Registration, ticket: Ticket)
 def record_refunded_days(
     event: Event, before: Registration, after: Registration, *, as_deducted: bool
 ) -> None:
-    """Record in `after` the days that `less_refunded_days` deducted for the first time.
+    """Mark the days that `less_refunded_days` took off a ticket as refunded, so that none is taken off twice.
 
-    With `as_deducted`, also record that no `RefundDay` notice was sent for these days.
+    This matters if the order had no ticket for such a day before. `as_deducted` also records that no notice
+    was sent for these days; it is False only under older versions of the rules.
     """
-    keys = [day.key for day in _settled_days(event, before) if pending_reductions(event.spec, day, after)]
-    if keys and after.payment is not UNSET:
-        after.payment = replace(after.payment, refunded_days=(*(after.payment.refunded_days or ()), *keys))
+    day_keys = [day.key for day in _settled_days(event, before) if pending_reductions(event.spec, day, after)]
+    if day_keys and after.payment is not UNSET:
+        after.payment = replace(
+            after.payment, refunded_days=(*(after.payment.refunded_days or ()), *day_keys)
+        )
         if as_deducted:
             after.payment = replace(
-                after.payment, deducted_days=(*(after.payment.deducted_days or ()), *keys)
+                after.payment, deducted_days=(*(after.payment.deducted_days or ()), *day_keys)
             )
 
 
@@ -111,7 +120,10 @@ def pending_days(event: Event, registration: Registration) -> list[Day]:
 
 
 def _settled_days(event: Event, registration: Registration) -> list[Day]:
-    """Return the refunded days that are already deducted from the order's prices, or do not affect them."""
+    """Return the refunded days for which no `RefundDay` command will change this order.
+
+    Either the reduction was already applied, or none of the order's prices includes the day.
+    """
     return [
         day
         for day in event.spec.days
@@ -121,6 +133,7 @@ def _settled_days(event: Event, registration: Registration) -> list[Day]:
 
 
 def _is_pending(day: Day, registration: Registration) -> bool:
+    """Whether the order was bought before the day was cancelled with a refund, and is not yet reduced."""
     if day.refund is None or registration.payment is UNSET or registration.status not in ACTIVE:
         return False
     return not has_day_refund(registration, day) and bought_ms(registration) <= day.refund.before_ms
@@ -153,10 +166,10 @@ def price_excluding_days(
     return _deduct_day_shares(ticket, [day for day in bought if not has_day_refund(registration, day)], days)
 
 
-def _deduct_day_shares(ticket: Ticket, priced: list[Day], days: Iterable[Day]) -> int:
-    """The price of a ticket for the `priced` days, less the shares of `days`."""
+def _deduct_day_shares(ticket: Ticket, priced_days: list[Day], days: Iterable[Day]) -> int:
+    """Return the ticket's price, which covers `priced_days`, less the shares of `days`."""
     price_minor = ticket.price_minor
-    keys = {day.key for day in priced}
+    keys = {day.key for day in priced_days}
     for day in days:
         if day.key in keys:
             price_minor -= part_minor(price_minor, 1, len(keys), ticket.currency)

@@ -1,6 +1,8 @@
-"""Extends an event's times to cover its slots, and keeps slot numbers stable when a row of slots grows.
+"""Adjusts an event when the organizer adds time slots: the event's times grow to cover the slots, and
+existing slots keep their numbers.
 
-A row is a sequence of consecutive time slots of one programme item.
+A row is a programme item's consecutive slots, such as tours at 10:00, 10:30 and 11:00. `spec` holds the
+event's new settings, and `before` its previous settings.
 """
 
 from __future__ import annotations
@@ -40,12 +42,13 @@ def extended_to_last_slot(spec: EventSpec) -> EventSpec:
 
 
 def _last_end(spec: EventSpec, period: Day | EventSpec, day: str | None) -> str:
-    last_ms = at_ms = max((slot.ends_ms for slot in outer_slots(spec, day)), default=0)
+    """Return the local time at which `period` or its last slot ends, whichever is later."""
+    last_slot_end_ms = candidate_ms = max((slot.ends_ms for slot in outer_slots(spec, day)), default=0)
     ends_local = period.ends_local
     # A local time cannot name the hour that repeats when clocks go back, so that hour is skipped.
-    while end_ms(period.starts_local, ends_local, spec.time_zone) < last_ms:
-        ends_local = local_time(at_ms, spec.time_zone)
-        at_ms += _MINUTE_MS
+    while end_ms(period.starts_local, ends_local, spec.time_zone) < last_slot_end_ms:
+        ends_local = local_time(candidate_ms, spec.time_zone)
+        candidate_ms += _MINUTE_MS
     return ends_local
 
 
@@ -54,9 +57,9 @@ def has_only_slots(spec: EventSpec) -> bool:
     timed = spec.timed_ticket_types
     return all(
         ticket_type.key in timed
-        or ticket_type.valid_days == ()
-        or ticket_type.addon_to is not None
-        or not ticket_type.admits
+        or ticket_type.valid_days == ()  # valid on no whole day, only for booked slots
+        or ticket_type.addon_to is not None  # an add-on
+        or not ticket_type.admits  # a donation
         for ticket_type in spec.categories
     )
 
@@ -67,38 +70,41 @@ def with_earlier_start(before: EventSpec, spec: EventSpec) -> EventSpec:
     Other events keep their start, because an early slot, such as a set-up shift, does not change when
     visitors come. So do the occurrences of a series, whose starts the series sets.
     """
-    old_ms, new_ms = (
+    old_earliest_ms, new_earliest_ms = (
         min([spec.starts_ms(), *(slot.starts_ms for slot in outer_slots(version, day=None))])
         for version in (before, spec)
     )
     if (
-        new_ms >= old_ms
+        new_earliest_ms >= old_earliest_ms
         or spec.series
         or spec.starts_local != before.starts_local
         or not has_only_slots(spec)
     ):
         return spec
-    return replace(spec, starts_local=local_time(new_ms, spec.time_zone))
+    return replace(spec, starts_local=local_time(new_earliest_ms, spec.time_zone))
 
 
 def with_stable_slot_numbers(before: EventSpec, spec: EventSpec) -> EventSpec:
-    """Keep the numbers of existing slots when earlier slots are added to a row.
+    """Keep the numbers of existing slots when earlier slots are added to a row, because tickets refer to
+    them.
 
-    If the row no longer has all its previous times, it counts as moved instead.
+    If 9:30 is added before 10:00 and 10:30, the slots are numbered 3, 1, 2. If the row no longer has all its
+    previous times, it counts as moved instead, and the numbers move with it.
     """
-    old_first_slots = reference_slots(before)
+    old_first_slots = reference_slots(before)  # slot number 1 of each row, by the row's key
 
     def renumbered(item: ProgrammeItem) -> ProgrammeItem:
         if (row := item.slots) is None or (old_slot := old_first_slots.get(row.key)) is None:
             return item
         row = replace(row, numbering=old_slot.row.numbering)
         (new_slot,) = item_slots(spec, replace(item, slots=row), numbers=(1,))
+        # Without renumbering, slot 1 would now start this many slot lengths earlier.
         added_count, rest_ms = divmod(
             old_slot.starts_ms - new_slot.starts_ms, new_slot.ends_ms - new_slot.starts_ms
         )
         if (
-            0 < added_count <= row.count - old_slot.row.count
-            and not rest_ms
+            0 < added_count <= row.count - old_slot.row.count  # the row starts earlier but ends no earlier
+            and not rest_ms  # the new times line up with the old times
             and row.minutes == old_slot.row.minutes
         ):
             next_number = old_slot.row.count + 1

@@ -85,6 +85,7 @@ async def execute(
     target = Target.of(options.url)
     targets = [target, *(Target.of(url) for url in options.other_urls)]
     tag = options.run_tag or secrets.token_hex(_TAG_BYTES)
+    # `patience_s` is how long the client keeps retrying.
     http = HttpClient(target, options.api_key, options.timeout_s, tuple(targets[1:]), options.patience_s)
     try:
         load_event = await load_event_of(options, target, http, tag)
@@ -98,12 +99,12 @@ async def execute(
         await http.close()
     attempts = attempts_of(run.scripts)
     history = History(load_event.rules, attempts, ledger, pools)
-    progress.reached(2)
+    progress.reached(2)  # the "checking" phase has three steps: fetch decisions, read the ledger, compare
     findings = check(history)
     if read_errors:
         findings = (*findings, Finding.of("unread", read_errors))
     progress.reached(3)
-    if options.spools:
+    if options.spools:  # the directories to which the server writes its mails
         mail_problems = await wait_for_mails(history, options.spools, progress, options.mail_timeout_s)
         findings = (*findings, Finding.of("untold", mail_problems))
     return LoadReport(
@@ -152,6 +153,7 @@ class _Run:
         self.reopened = self.retries = self.polls = 0
         self.cpu_s = 0.0
         self.reduction_note = ""
+        """The reduced number of connections and the reason, if a system limit made the run smaller."""
 
 
 async def _run(
@@ -247,7 +249,7 @@ async def _read_final_state(
     """Fetch missing decisions, then read the ledger and the matching pools."""
     progress.phase("checking", total=3)
     await _fetch_pending_decisions(options, http.target, scripts)
-    progress.reached(1)
+    progress.reached(1)  # `execute` reports the other two steps
     if options.api_key is None:
         return None, None
     event = load_event.rules.event

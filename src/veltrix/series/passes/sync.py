@@ -1,9 +1,11 @@
-"""Keeps the event that sells a series' passes (tickets for several visits) in sync with the occurrences.
+"""Keeps the passes (tickets for several visits) of a series in sync with its occurrences.
 
-That event, the "sale", inherits the occurrences' VAT, payment methods, questions and access codes, and is
-open while occurrences are on sale. `Series.card` is the sale's event id, and `Series.card_model` holds the
-settings of the last sync. A field of the sale that differs from those settings was edited by the organizer,
-and is left alone. In event bodies, `categories` are ticket types and `card` holds a pass's terms.
+Passes are sold through a separate event, the "sale". It inherits the occurrences' VAT, payment methods,
+questions and access codes, and is open while occurrences are on sale. A field of the sale that has changed
+since the last sync was edited by the organizer, and is left alone.
+
+Stored names call a pass a "card": `Series.card` is the sale's event id, `Series.card_model` holds the
+settings of the last sync, and a ticket type's `card` holds the terms of a pass.
 """
 
 from __future__ import annotations
@@ -74,6 +76,7 @@ class PassSaleSync:
         self._jobs = jobs
         self._store = store
         self._requests = requests
+        # Stored jobs refer to the sync by this name.
         self.job_kind = JobKind("series-card-likeness", PassSyncParams, NoProgress, self.step)
 
     async def languages(self, organizer: str, event_languages: Sequence[str] | None) -> tuple[str, ...]:
@@ -86,31 +89,37 @@ class PassSaleSync:
         return written_languages(branding.languages, event_languages or ())
 
     async def current_settings(self, organizer: str, series: Series) -> PassSaleSettings:
-        """The settings that passes should inherit now. If occurrences are opened one by one, they come from
-        the next published occurrence, because the template lacks what the organizer filled in when opening
-        it."""
+        """Return the settings that passes should inherit now.
+
+        If new occurrences go on sale automatically (`series.open`), the settings come from the series'
+        template. Otherwise they come from the next published occurrence, which has what the organizer filled
+        in when opening it.
+        """
         occurrences = active_occurrences(series, self._clock.now_ms())
         is_endless = not is_finite(series.calendar, series.zone)
-        source = series.template
+        occurrence_body = series.template
         on_sale = series.open and (is_endless or bool(occurrences))
         for occurrence in () if series.open else occurrences:
             view = await self._queries.event(occurrence.event) if occurrence.event else None
             if view is not None and view.event.status in PUBLISHED_STATUSES:
+                # `hashes` holds the event's key, which decrypts the texts of its access codes.
                 hashes = (await self._event_cache.find(view.event.id)).hashes
-                event_body = msgspec.to_builtins(event_out(view.event, "", full=True, hashes=hashes))
-                source = copy_request_body(event_body)
+                event_body = msgspec.to_builtins(event_out(view.event, url="", full=True, hashes=hashes))
+                occurrence_body = copy_request_body(event_body)
                 on_sale = True
                 break
         last_start = "" if is_endless else max((occurrence.starts for occurrence in series.dates), default="")
         # Passes exist only for admission tickets, not for add-ons or donations (which admit nobody).
         tickets = {
             ticket_type["key"]: {name: ticket_type[name] for name in _TAX_FIELDS}
-            for ticket_type in source["categories"]
+            for ticket_type in occurrence_body["categories"]
             if ticket_type.get("addon_to") is None and ticket_type.get("admits") != 0
         }
-        languages = await self.languages(organizer, source.get("languages"))
-        settings = PassSaleSettings(_inherited_fields(source, languages), tickets, last_start, on_sale)
-        _inherit_codes(settings, source)
+        languages = await self.languages(organizer, occurrence_body.get("languages"))
+        settings = PassSaleSettings(
+            _inherited_fields(occurrence_body, languages), tickets, last_start, on_sale
+        )
+        _inherit_codes(settings, occurrence_body)
         # Round-trip through JSON, so that the result is comparable with the stored settings.
         return msgspec.json.decode(msgspec.json.encode(settings), type=PassSaleSettings)
 
@@ -127,6 +136,7 @@ class PassSaleSync:
             return
         digest = blake2b(msgspec.json.encode(settings), digest_size=8).hexdigest()
         api_key = series_api_key(record.document.organizer, record.id)
+        # `card_changes` counts the syncs, so that a return to earlier settings also starts a job.
         idempotency_key = f"{series.card_changes} {digest}"
         await self._jobs.start(api_key, self.job_kind, PassSyncParams(record.id), dedup_key=idempotency_key)
 
@@ -143,6 +153,7 @@ class PassSaleSync:
             path = f"/v1/events/{series.card}"
             of_series = SeriesMembership(series_id, SeriesAnnouncement.CHANGE)
             for name, value in patch.items():  # separately, so that a refused field does not block the others
+                # Without an explicit `full_refund_until`, the API may offer buyers a refund for the change.
                 await self._send_ignoring_refusal(
                     context, "PATCH", path, {name: value, "full_refund_until": None}, of_series
                 )

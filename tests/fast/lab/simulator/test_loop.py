@@ -1,8 +1,7 @@
-"""Tests for the simulator's deterministic asyncio event loop: virtual time, scheduling order, crashes and
-pauses.
+"""Tests the simulator's deterministic asyncio event loop: virtual time, scheduling, crashes and pauses.
 
-One loop runs many simulated processes. `loop.begin(host)` starts a process, `loop.spawn()` runs a task in it,
-and `loop.later()` schedules a callback in it.
+One loop runs many simulated processes. `loop.start_process(host)` starts a process, `loop.spawn()` runs a
+task in it, and `loop.schedule_after()` schedules a callback in it.
 """
 
 from __future__ import annotations

@@ -103,9 +103,8 @@ async def test_concurrent_migrations_create_the_schema_once(empty_database: Post
 async def test_database_with_an_unknown_migration_is_refused(server: PostgresServer):
     database = settings_of(server, OWNER, VAULT)
     async with superuser(server, VAULT) as admin:
-        original_version = await admin.fetchval(
-            "UPDATE migrations.versions SET version_num = 'v9999' RETURNING 'v0001'"
-        )
+        original_version = "v0001"  # the vault's baseline schema
+        await admin.execute("UPDATE migrations.versions SET version_num = 'v9999'")
         with pytest.raises(Mismatch, match="v9999"):
             await migrate(database, vault=True)
         await admin.execute("UPDATE migrations.versions SET version_num = $1", original_version)

@@ -1,6 +1,10 @@
-"""Assigns reserved seats just before a fact is applied, so that no other rule needs the seating plan.
+"""Gives tickets their reserved seats, at events with a seating plan.
 
-`Ticket.spot` holds the key of a ticket's seat, and `Registration.active_items` holds the tickets.
+The other business rules only count places in pools (capacities such as "stalls"). Seats are assigned just
+before a rule's change to a registration is applied, so those rules never need the plan.
+
+The stored names differ: `Registration.seats` holds the tickets, `Ticket.spot` is a seat such as "Stalls/A/3",
+and `Ticket.wished_spot` is the requested seat if the ticket got another one.
 """
 
 from __future__ import annotations
@@ -24,11 +28,10 @@ def record_requested_seats(
 
 
 def assign_seats(event: EventState, before: Registration | None, after: Registration) -> None:
-    """Assign adjacent seats to the tickets that need one.
+    """Assign adjacent seats to the tickets that need one in `after`, the registration's new version.
 
-    A ticket keeps its seat while its pool is unchanged.
-
-    Kept seats come from `before`, because a rule may build several facts before the first one is applied.
+    A ticket keeps its seat while its pool is unchanged. That seat is read from `before`, the current version,
+    because a rule may have built `after` when the seat was not yet assigned.
     """
     if after.status not in SEATED:
         return
@@ -42,7 +45,7 @@ def assign_seats(event: EventState, before: Registration | None, after: Registra
     for ticket in after.tickets():
         pool = occupancy.hall.pool_of(spec.ticket_type(ticket.category)) if occupancy else None
         previous = previously_seated.get(ticket.number)
-        if occupancy is None or pool is None:
+        if occupancy is None or pool is None:  # this ticket type has no reserved seats
             if ticket.spot:
                 changed[ticket.number] = replace(ticket, spot=UNSET, wished_spot=UNSET)
         elif previous and previous.spot and occupancy.hall.offers(previous.spot, pool):
@@ -53,11 +56,16 @@ def assign_seats(event: EventState, before: Registration | None, after: Registra
             unseated.append(ticket)
             pools.append(pool)
     if occupancy and unseated:
+        # If a ticket has changed its pool, `spot` is its old seat and not a request.
         requested_seats = [
             None if ticket.number in previously_seated else ticket.spot or None for ticket in unseated
         ]
+        # The members of a group ticket sit together. Their `part_of` is the group's first ticket number.
         seats = occupancy.choose(
-            pools, requested_seats, kept_seats, [ticket.part_of or ticket.number for ticket in unseated]
+            pools,
+            requested_seats,
+            near=kept_seats,
+            group_ids=[ticket.part_of or ticket.number for ticket in unseated],
         )
         for ticket, requested, seat in zip(unseated, requested_seats, seats, strict=True):
             changed[ticket.number] = replace(
