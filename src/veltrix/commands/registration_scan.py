@@ -30,4 +30,4 @@ async def scan_registrations(
                 yield unseen
         view = await queries.event(selection.event)
         if view is None or view.event.draw is None or view.event.draw.revealed_ms is None:
-            return
+            return  # the draw's result is not known yet, so nothing has been renumbered

@@ -126,6 +126,8 @@ class DoorSaleOperations:
         problems=("unknown_event", "unknown_registration"),
     )
     async def read(self, request: HttpRequest, cached_event: CachedEvent, sale: str) -> DoorSaleOut:
+        # A buyer without an e-mail address gets tickets only at the box office. After a rebooking, the
+        # selling device is unknown, so any device may print them (see `_rights`).
         return await self._sale_out(request, cached_event, await self._find(cached_event, sale))
 
     @Operation(

@@ -90,7 +90,7 @@ async def test_lost_row_is_detected_and_logged_with_its_registration():
 async def test_missing_entry_is_detected_when_the_next_row_is_checked():
     sale = CheckedSale()
     registration = sale.sell()
-    sale.ledger.all[-1].fact.entries = ()
+    sale.ledger.all[-1].fact.entries = ()  # the payment's fact loses its money movements
     sale.pay(registration, 1_000)
     assert await sale.run_checks() == [0, 1]
 
@@ -103,7 +103,8 @@ async def test_money_in_transit_is_balanced():
     sale = CheckedSale()
     old = sale.sell()
     new = sale.register("std")
-    sale.submit(LeaveOccurrence(old, sale.partition.registration(old).person, new, (1,)), actor=Actor.SYSTEM)
+    leave_old_date = LeaveOccurrence(old, sale.partition.registration(old).person, to=new, seats=(1,))
+    sale.submit(leave_old_date, actor=Actor.SYSTEM)
     assert await sale.run_checks() == [2, 0]
 
 
@@ -118,7 +119,9 @@ async def test_check_is_retried_after_an_outage_and_skipped_after_a_journal_rese
     assert await sale.run_checks() == [1, 0]
     sale.sell()
     await sale.journal.catch_up()
-    assert await sale.store.reset(0, (await sale.store.cursors())[0])
+    partition = 0
+    cursor = (await sale.store.cursors())[partition]
+    assert await sale.store.reset(partition, cursor)
     await sale.balance.check_next()
     assert await sale.run_checks() == [3, 0]
 

@@ -52,6 +52,7 @@ SECRET = "5e" * 32
 DRAW = Draw(NOW_MS + 3_600_000, beacon=False, commitment=protocol.commitment(SECRET, None))
 PAY_ONLINE = PaymentTerms(online=OnlinePayment(minutes=30))
 PAY_BY_TRANSFER = PaymentTerms(transfer=BankTransfer("Friends of Autumn", "DE02120300000000202051", days=14))
+IBAN_START = "DE02"
 
 
 async def create_draw(**changes):
@@ -107,17 +108,18 @@ async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_on
     """Ada's verified address is corrected to Bo's, and then to Cy's, who becomes the entry's third holder."""
     harness, event_id = await create_draw()
     entry = await enter_and_verify(harness, event_id, "Ada")
-    await new_mails(harness)
-    for name in "Bo", "Cy":
+    sent_before = len(await new_mails(harness))
+    # Both kinds of correction are tested: with `follows`, one applies in any status of the registration.
+    for name, follows in ("Bo", False), ("Cy", True):
         encrypted_person = await harness.encrypt_person(event_id, Person(name, address_of(name)))
         await harness.submit(
             Transfer(
-                entry.id, person_of(name), encrypted_person, corrects=True, follows=name == "Cy", mailbox=name
+                entry.id, person_of(name), encrypted_person, corrects=True, follows=follows, mailbox=name
             ),
             event_id,
         )
         await new_mails(harness)
-    mails = [parse_mail(mail.content) for mail in harness.mails()[2:]]
+    mails = [parse_mail(mail.content) for mail in harness.mails()[sent_before:]]
     ada, bo, cy = sorted(mails, key=lambda mail: mail.message["to"].addresses[0].addr_spec)
     assert address_of("Ada") in ada.message["to"]
     assert "once the new address is confirmed" in " ".join(ada.text.split()) and "/r/" not in ada.text
@@ -132,12 +134,12 @@ async def test_the_receipt_has_entry_id_and_commitment():
     entry_id = protocol.entry_id((await enter_and_verify(harness, event_id, "Ada")).id)
     _, receipt = await new_mails(harness)
     assert all(part in receipt for part in (entry_id, protocol.short_entry(entry_id), DRAW.commitment))
-    assert "DE02" not in receipt and "To pay" not in receipt
+    assert IBAN_START not in receipt and "To pay" not in receipt
 
 
 @pytest.mark.parametrize(
     ("payment", "expected_text"),
-    [(None, "Ticket code"), (PAY_ONLINE, "Please pay"), (PAY_BY_TRANSFER, "DE02")],
+    [(None, "Ticket code"), (PAY_ONLINE, "Please pay"), (PAY_BY_TRANSFER, IBAN_START)],
 )
 async def test_winner_mail_goes_first_and_waitlist_results_are_delayed(payment, expected_text):
     harness, event_id = await create_draw(payment=payment)

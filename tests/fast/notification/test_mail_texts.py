@@ -75,12 +75,13 @@ def test_every_mail_kind_renders_completely_in_english_and_german(kind, person):
         assert title in body
         assert when in body
         assert ("Alte Brauerei" if german else "Old Brewery") in body
+        # No placeholder or internal value remains. U+E000 and U+E001 enclose personal placeholders.
         assert not re.search(r"[{}\ue000\ue001]|None|undefined|reg_|UTC", body)
     assert "http" not in parsed.visible_text
     if kind.spec.layout.link and kind is not NoticeKind.TICKET:  # a guest gets no link to the order
         assert ORDER_LINK in parsed.text
         code = (
-            f"?code={SIGNER.mail_code(REGISTRATION, holder=1, person='a' * 32)}"
+            f"?code={SIGNER.mail_code(REGISTRATION, holder=1, person=registration().person)}"
             if kind is NoticeKind.UNVERIFIED
             else ""
         )
@@ -124,7 +125,8 @@ def test_confirmation_embeds_a_qr_code_per_ticket():
         ticket_qr_code("https://tickets.example", notice_data(NoticeKind.CONFIRMED).event.id, ticket).png()
         for ticket in TICKET_CODES
     ]
-    assert all(f"{'cd' * 16}@tickets.example>" in content_id for content_id in parsed.pictures)
+    notice_id = notice_data(NoticeKind.CONFIRMED).notice.id.removeprefix("ntc_")
+    assert all(f"{notice_id}@tickets.example>" in content_id for content_id in parsed.pictures)
 
 
 @pytest.mark.parametrize("kind", [NoticeKind.HELD, NoticeKind.WAITLISTED, NoticeKind.CANCELLED])
@@ -141,11 +143,13 @@ def test_envelope_sender_has_a_signed_notice_id_if_a_bounce_address_is_set():
     assert plain.sender == "no-reply@tickets.example"
     tagged = Renderer(replace(SENDER, bounces="bounces@tickets.example"), SIGNER, TEXTS).mail(data)
     local, _, domain = tagged.sender.partition("@")
-    assert (local[:8], domain) == ("bounces+", "tickets.example")
-    assert len(local) <= 64
-    assert SIGNER.read_bounce(local[8:]) == data.notice.id
-    assert SIGNER.read_bounce(local[8:].upper()) == data.notice.id
-    assert SIGNER.read_bounce(local[8:-1] + ("a" if local[-1] != "a" else "b")) is None
+    mailbox, _, token = local.partition("+")
+    assert (mailbox, domain) == ("bounces", "tickets.example")
+    assert len(local) <= 64  # SMTP's limit for a local part
+    assert SIGNER.read_bounce(token) == data.notice.id
+    assert SIGNER.read_bounce(token.upper()) == data.notice.id
+    altered_token = token[:-1] + ("a" if token[-1] != "a" else "b")
+    assert SIGNER.read_bounce(altered_token) is None
 
 
 def test_confirmation_has_tickets_prices_total_and_calendar_invitation():

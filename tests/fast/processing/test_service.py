@@ -4,7 +4,7 @@ The service decides the commands in each partition of the log, commits to the le
 the resulting facts to the feed. A "grant" is the coordinator's permission to own a partition, and its "term"
 fences off earlier owners.
 
-The in-memory harness records metrics in `signals` and published sequence numbers in `feed.published_seqs`.
+The in-memory harness records metrics in `metrics` and published sequence numbers in `feed.published_seqs`.
 Creating and opening the event are two facts, so n registrations give n + 2. Even a `garbage` record gets a
 decision and a reply.
 """
@@ -68,7 +68,7 @@ async def test_service_decides_publishes_and_replies_on_every_partition():
     await harness.wait_until_decided(last)
     await harness.metrics.until(lambda: len(harness.feed.published_seqs) == 5)
     await stop_promptly(service)
-    assert len(harness.received_replies) == 3 + 5
+    assert len(harness.received_replies) == 3 + 5  # the garbage records and the event's commands
     assert harness.cluster.owners == {}
 
 
@@ -81,7 +81,7 @@ async def test_stop_publishes_all_decided_facts():
     assert harness.feed.published_seqs == list(range(1, 53))
     head = await harness.ledger.head(0)
     assert head is not None
-    assert head.relayed_seq == 52
+    assert head.relayed_seq == 52  # the ledger remembers the last published fact
 
 
 async def test_stop_interrupts_an_idle_read(monkeypatch: pytest.MonkeyPatch):

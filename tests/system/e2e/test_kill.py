@@ -19,6 +19,7 @@ import pytest
 from tests.support.e2e.running import ServerProcess, key_of, person, until
 
 HTTP_PROCESSES = "VELTRIX_HTTP_PROCESSES"
+"""The variable for the number of HTTP worker processes. With 0, the whole server is one process."""
 ROUNDS = int(os.environ.get("VELTRIX_TEST_KILLS", "6"))
 CLIENTS = 24
 
@@ -68,7 +69,7 @@ class Crowd:
                 self.decisions[number] = response.json()
 
 
-@pytest.mark.alike
+@pytest.mark.alike  # the second case runs only with --full
 @pytest.mark.parametrize(
     "platform", [{HTTP_PROCESSES: "2"}, {HTTP_PROCESSES: "0"}], indirect=True, ids=["several", "one"]
 )

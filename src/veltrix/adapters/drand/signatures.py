@@ -1,4 +1,8 @@
-"""Verifies rounds of drand's scheme `bls-unchained-g1-rfc9380`: signatures on G1 of BLS12-381, keys on G2."""
+"""Verifies signatures of drand, the public randomness beacon that helps to seed ticket lotteries.
+
+The beacon publishes a BLS signature of each round's number. In its scheme `bls-unchained-g1-rfc9380`,
+signatures are points in the group G1 of the curve BLS12-381, and public keys are points in G2.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +22,15 @@ def message_point(round_number: int) -> G1Point:
 def is_valid_signature(public_key: str, round_number: int, signature: str) -> bool:
     """Verify a round's signature.
 
-    Only the canonical encoding is valid, since others would change the seed.
+    Only the canonical encoding is valid, since others would change the lottery's seed.
     """
     try:
         key = G2Point.from_compressed_bytes(bytes.fromhex(public_key))  # checks the subgroup too
-        point = G1Point.from_compressed_bytes(bytes.fromhex(signature))
+        signature_point = G1Point.from_compressed_bytes(bytes.fromhex(signature))
         message = message_point(round_number)
     except (ValueError, OverflowError):
         return False
-    if point == G1Point.identity() or point.to_compressed_bytes().hex() != signature:
+    if signature_point == G1Point.identity() or signature_point.to_compressed_bytes().hex() != signature:
         return False
-    return GT.pairing_check([point, -message], [G2Point(), key])
+    # The BLS equation: e(signature, generator) == e(message, key). `G2Point()` is the generator.
+    return GT.pairing_check([signature_point, -message], [G2Point(), key])

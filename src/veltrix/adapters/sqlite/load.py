@@ -1,8 +1,8 @@
 """Loads the state that is needed to decide a batch of commands, with one query for each kind of row.
 
-`RequiredKeys` lists what to load, and `Loaded` receives it. `seats` are tickets, `person` is a keyed hash
-that identifies a person, `arrival` orders registrations by request, and entries are the registrations in a
-lottery draw.
+`RequiredKeys` lists what to load, and `LoadedState` receives it. A decision is the stored outcome of a
+command. In the tables, `seats` are tickets, `person` is a keyed hash that identifies a person, `arrival`
+orders registrations by request, and `snapshot` is a whole serialized registration.
 """
 
 from __future__ import annotations
@@ -30,6 +30,11 @@ from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import EventState, Person, Pool, RequiredKeys
 from veltrix.ports.ledger import ADDON_WAITING, LoadedState
 
+# The next two queries search the index of decisions, which is written in blocks (see `decision_index.py`).
+# Their parameters are JSON arrays:
+#   ?1  the command ids or people to look up
+#   ?2  the blocks to search
+#   ?3  the ids of matching decisions that are not indexed yet
 _FIRST_DECISIONS: Final = f"""
 SELECT {DECISION_COLUMNS} FROM decisions
 WHERE id IN ({by_commands_query("SELECT value AS lookup_key FROM json_each(?1)", "?2", "?3")})
@@ -50,6 +55,7 @@ _WAITLISTED: Final = """
 SELECT arrival, snapshot FROM registrations
 WHERE event = ? AND status = 'waitlisted' AND arrival > ? ORDER BY arrival LIMIT ?
 """
+# The registrations that take part in a ticket lottery.
 _DRAW_ENTRIES: Final = """
 SELECT arrival, snapshot FROM registrations
 WHERE event = ? AND status NOT IN ('unverified', 'refused') AND arrival > ? ORDER BY arrival LIMIT ?

@@ -18,6 +18,7 @@ class Sale(msgspec.Struct):
     """A sale at the door or, with `undo`, its reversal."""
 
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
+    """The phone's id for this request, by which a retry is recognized."""
     category: Annotated[str, Meta(max_length=64)]
     """The key of the ticket type."""
     paid: bool = False
@@ -27,6 +28,7 @@ class Sale(msgspec.Struct):
     undo: bool = False
     count: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
     steps: Annotated[tuple[str, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType = UNSET
+    """The type of each ticket if the sale spans price steps, such as ("early", "regular")."""
 
 
 def sale_settings(spec: EventSpec, now_ms: int, free: dict[str, int]) -> dict[str, Any]:
@@ -49,11 +51,12 @@ def _offer(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: dict[str
     """Describe a ticket type on sale. `seats` lists each ticket's price for the largest possible order."""
     requested_keys = [ticket_type.key] * spec.seats_per_registration
     # A large order may exhaust one price step, such as early bird, and continue at the next.
-    steps = ticket_types_across_steps(spec, requested_keys, now_ms, free)
+    stepped_keys = ticket_types_across_steps(spec, requested_keys, now_ms, free)
     remaining = Counter(free)
     tickets = []
-    keys = steps if steps[0] == requested_keys[0] else requested_keys
-    for key, price_minor in zip(keys, marginal_prices(spec, keys, None, now_ms), strict=True):
+    # If even the first ticket would get a later step, keep the requested type, which this offer is about.
+    keys = stepped_keys if stepped_keys[0] == requested_keys[0] else requested_keys
+    for key, price_minor in zip(keys, marginal_prices(spec, keys, applied=None, now_ms=now_ms), strict=True):
         pools = (spec.ticket_type(key) or ticket_type).pools
         remaining.subtract(pools)
         if any(remaining[pool] < 0 for pool in pools):

@@ -1,6 +1,7 @@
-"""Computes the start times of a row of consecutive time slots from the day and times in the slot form.
+"""Converts the console's form for a row of consecutive time slots into start times and API fields.
 
-A time after midnight can belong to the previous programme day; `next_date` marks this case.
+For example, day 1 from 10:00 until 12:00 with 30 minutes per slot gives four slots. The day is one of the
+event's listed days or, if the event lists none, a number counted from its first date.
 """
 
 from __future__ import annotations
@@ -38,25 +39,34 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     `previous_start` is the local start time of the row being edited, if any.
     """
     start_time, end_time = _parse_time_field(form, "time"), _parse_time_field(form, "until")
-    day = next((day for day in event.days if day.key == form.text("day")), None)
-    day_start, day_end = map(datetime.fromisoformat, ((day or event).starts_at, (day or event).ends_at))
+    listed_day = next((candidate for candidate in event.days if candidate.key == form.text("day")), None)
+    day_start, day_end = map(
+        datetime.fromisoformat, ((listed_day or event).starts_at, (listed_day or event).ends_at)
+    )
     first_date = date.fromisoformat(event.starts_at[:10])
     day_number = (
-        (day_start.date() - first_date).days + 1 if day else require_number(form.integer("day") or 1, "day")
+        (day_start.date() - first_date).days + 1
+        if listed_day
+        else require_number(form.integer("day") or 1, "day")
     )
     day_number = min(max(1, day_number), limits.PROGRAMME_DAYS_MAX)
     slot_start = datetime.combine(
-        day_start.date() if day else first_date + (day_number - 1) * _DAY, start_time
+        day_start.date() if listed_day else first_date + (day_number - 1) * _DAY, start_time
     )
-    default_next_date = is_night(f"{start_time:%H:%M}", day_start.isoformat())
+    # Unless `next_date` says otherwise, the API takes a time before both 05:00 and the day's start to mean
+    # the following night. So that field is sent only if this assumption is wrong.
+    assumed_after_midnight = is_night(f"{start_time:%H:%M}", day_start.isoformat())
     # Slots after midnight fall on the next calendar date: at an event from Friday 20:00 to Saturday 04:00,
     # "Friday, 01:00" means Saturday 01:00.
     is_overnight = slot_start < day_start and slot_start + _DAY < day_end < day_start + _DAY
-    was_after_midnight = bool(day) and previous_start[:10] == f"{(slot_start + _DAY).date()}"
-    next_date = is_overnight or (
-        default_next_date and (slot_start.date() == first_date or was_after_midnight)
+    # The assumption also holds on the event's first date, and for an edited row that was already at night.
+    was_after_midnight = bool(listed_day) and previous_start[:10] == f"{(slot_start + _DAY).date()}"
+    is_after_midnight = is_overnight or (
+        assumed_after_midnight and (slot_start.date() == first_date or was_after_midnight)
     )
-    period = resolve_period(slot_start.date() + next_date * _DAY, start_time, end_time, event.time_zone)
+    period = resolve_period(
+        slot_start.date() + is_after_midnight * _DAY, start_time, end_time, event.time_zone
+    )
     if period.minutes <= 0:
         raise invalid_body(FieldFault("/time", "skipped_time"))
     minutes = require_number(form.integer("minutes") or period.minutes, "minutes")
@@ -70,8 +80,8 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     return RowTimes(
         range(starts_ms, starts_ms + count * length_ms, length_ms),
         {"time": f"{start_time:%H:%M}", "day": day_number}
-        | ({} if next_date == default_next_date else {"next_date": next_date}),
-        {"minutes": minutes, "count": count, "day": day and day.key},
+        | ({} if is_after_midnight == assumed_after_midnight else {"next_date": is_after_midnight}),
+        {"minutes": minutes, "count": count, "day": listed_day and listed_day.key},
     )
 
 

@@ -1,7 +1,11 @@
-"""A mutable copy of an account, on which rules move money. `allocation.py` assigns money to tickets.
+"""A mutable copy of a registration's account, on which the business rules move money.
 
-A `seat` field holds a ticket number, and a pot is what money counts as, such as a price, a fee or a refund
-owed.
+An account has charges (what is to be paid) and funds (the money received). Each part of a payment lies in a
+pot, which says what the money counts as. For example, when a paid €30 ticket is cancelled for a €5 fee, the
+money moves from `Pot.PRICE` to `Pot.FEE` (€5) and `Pot.OWED` (€25, to be refunded). `allocation.py` assigns
+money to tickets.
+
+An order id stands for one buyer. After a ticket transfer, an account can hold the money of several orders.
 """
 
 from __future__ import annotations
@@ -30,21 +34,24 @@ _REFUND_POT_ORDER: Final = (Pot.OWED, Pot.UNDECIDED, Pot.FEE, Pot.PRICE)
 
 
 class Claim(NamedTuple):
-    """The identity of a charge: its ticket number, the charged order and its kind. See `TicketCharge`."""
+    """The key of a charge: who is charged for what."""
 
     seat: int
+    """The ticket's number."""
     order: str
     pot: Pot
 
 
 class Position(NamedTuple):
-    """The location of a part of a payment: its pot, ticket number, order and refund. See `Funds`."""
+    """The key of a part of a payment: what that money is currently used for."""
 
     payment: str
     pot: Pot
     seat: int
+    """The number of the ticket that the money pays or once paid for; 0 if there is none."""
     order: str
     refund: str = ""
+    """The id of the refund that is returning the money, or failed to."""
 
     @property
     def claim(self) -> Claim:
@@ -60,6 +67,7 @@ class Bookkeeper:
 
     def __init__(self, account: Account) -> None:
         self.order = account.order
+        """The order id of the current holder."""
         self.charges: dict[Claim, int] = {}
         self.rates: dict[int, tuple[str, Rates]] = {}
         """The type and VAT rates of each ticket, as they were when it was charged."""
@@ -77,8 +85,10 @@ class Bookkeeper:
         self.lapsed = {
             Claim(price.seat, price.order, Pot.PRICE): price.amount_minor for price in account.lapsed
         }
+        """The prices charged to previous holders until a reservation expired or the event was cancelled."""
 
     def account(self) -> Account:
+        """Return the current state as an immutable account."""
         return Account(
             self.order,
             tuple(
@@ -95,6 +105,7 @@ class Bookkeeper:
             self.origin,
             tuple([LapsedPrice(claim.seat, claim.order, minor) for claim, minor in self.lapsed.items()]),
             tuple(self.disputes.values()),
+            # The ids of the test-mode payments that remain. Most accounts have none, and skip the search.
             self.test_payments
             and tuple(payment for payment in self.payments if payment in self.test_payments),
         )
@@ -110,7 +121,7 @@ class Bookkeeper:
     def raise_price(self, ticket_number: int, amount_minor: int) -> None:
         """Raise a ticket's price.
 
-        Previous holders whose charge had lapsed (see `LapsedPrice`) are charged again first, and the current
+        Previous holders whose charge had lapsed (see `self.lapsed`) are charged again first, and the current
         holder is charged the rest.
         """
         lapsed = [

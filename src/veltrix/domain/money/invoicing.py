@@ -101,7 +101,10 @@ def is_wrongly_marked_paid(invoice: Invoice, paid_minor: int) -> bool:
 
 
 def invoice_payload(registration: Registration, invoice: Invoice) -> EncryptedPayload:
-    """Return the encrypted payload that holds the invoice's seller, buyer and attendee names."""
+    """Return the encrypted payload that holds the invoice's seller, buyer and attendee names.
+
+    A document without a payload (`box`) of its own uses that of the previous invoice or credit note.
+    """
     documents = registration.invoices or ()
     documents_so_far = documents[: documents.index(invoice) + 1]
     return next(document.box for document in reversed(documents_so_far) if document.box is not UNSET)
@@ -112,11 +115,12 @@ def other_lines(invoice: Invoice, registration: Registration) -> tuple[InvoiceLi
     invoice.
     """
     own_numbers = {ticket.number for ticket in registration.seats}
+    # Only lines of other registrations name an event. Older invoices name none, so numbers are compared too.
     return tuple(line for line in invoice.lines if line.event or line.seats[0] not in own_numbers)
 
 
 def spans_other_registrations(invoice: Invoice, registration: Registration) -> bool:
-    """Whether some invoiced tickets are now in other registrations, which the decider cannot read."""
+    """Whether some invoiced tickets are now in other registrations, after a transfer for example."""
     if other_lines(invoice, registration) or is_rebooked(registration):
         return True
     return without_tickets(invoice.lines, transferred_ticket_numbers(registration)) != invoice.lines

@@ -17,6 +17,7 @@ from veltrix.domain.orders.registration import Invoice, Registration
 from veltrix.lab.invariants.online import PaymentAtProvider, provider_money
 
 _SIGNS: Final = {"unknown_payment": 1, "excess_refund": -1}
+"""For each kind of reported difference: 1 if the provider has more money than recorded, -1 if less."""
 
 
 @dataclass(frozen=True, slots=True)

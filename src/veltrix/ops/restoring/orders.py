@@ -1,4 +1,8 @@
-"""Lists the orders that need manual attention after a restore."""
+"""Lists the orders that need manual attention after a backup was restored.
+
+The backup lacks the last moments of the lost server, in which that server may have accepted orders, stored
+uploads and mailed invoices. Each finding is an `OpenItem` that tells the operator what to do.
+"""
 
 from __future__ import annotations
 
@@ -47,15 +51,17 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
     foundation = session.foundation
     restore = await session.foundation.stores.restores.last()
     assert restore is not None, "take_precautions has saved the restore"
+    # Invoices issued since the restore have their own number range, marked by a code such as `GJ4K7P-`.
     new_range = invoice_range(restore.restored_ms)
     async for event, order in _orders(foundation.ports.queries):
         if new_invoices := [invoice.name for invoice in order.invoices or () if invoice.range == new_range]:
             text = f"invoice {new_invoices[-1]} may replace a lost one"
             report.open_items.append(_item("held_invoice", event, order, text, _HELD_INVOICE_REMEDY))
             if head := await stores.ledger.head(partition_of(event.id)):
+                # Hold the unsent mails about all changes so far; `next_seq - 1` numbers the latest change.
                 await stores.notices.hold(head.partition, head.next_seq - 1)
-                report.unplanned += 1
-        if event.spec.form.file_keys:
+                report.unplanned += 1  # counts the changes whose mails will be held once they are created
+        if event.spec.form.file_keys:  # the order form asks for uploads
             with suppress(DecryptionError):  # `losses.py` reports undecryptable orders
                 (data,) = await decrypt_registrations(foundation.ports.vault, [order])
                 for answer in files_by_id(order, data).values():

@@ -13,10 +13,11 @@ from veltrix.schemas.personal_data import decrypt_payloads
 
 
 async def payer_of(
-    queries: Queries, vault: Vault, payment: PaymentRecord, holding: PaymentShare
+    queries: Queries, vault: Vault, payment: PaymentRecord, share: PaymentShare
 ) -> Person | None:
     """Return the payer with their current address, or None if they were erased or are unknown."""
-    buyer = await find_buyer(queries, holding.registration, holding.line.payment.payer)
+    # The registration's account identifies a payer by the id of their order.
+    buyer = await find_buyer(queries, share.registration, share.line.payment.payer)
     if buyer is None:
         return await payer_in_record(queries, vault, payment)
     # `box` is the encrypted contact data.
@@ -34,6 +35,7 @@ async def payer_in_record(queries: Queries, vault: Vault, payment: PaymentRecord
     if payment.at_door or registration is None:
         return None
     still_holds = registration.person == payment.person or not registration.is_passed_on
+    # Prefer the registration's current contact data to the copy in the payment's record.
     encrypted_contact = registration.box if still_holds else payment.payer
     (person,) = await decrypt_payloads(vault, registration.event, [encrypted_contact])
     return person

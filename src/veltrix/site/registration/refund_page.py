@@ -33,11 +33,16 @@ class RefundAccountPages:
         "POST", "/r/{link}/refund-account", "refundAccountForm", Audience.CONTACT | Audience.FORMER_HOLDER
     )
     async def save(self, request: HttpRequest) -> HttpResponse:
+        """Save the account with the registration that the refund comes from.
+
+        Usually that is `access.registration`, which the link opens. But a ticket that the payer gave to
+        somebody else has its own registration, so the refund form is loaded again to find the right one.
+        """
         values, access = await self._pages.read_registration_form(request)
         try:
-            account = parse_bank_account(values.get("account_holder", ""), values.get("iban", ""))
-            form = await self._forms.load(access, await self._transferred.of(access))
-            await self._accounts.enter((form or access).registration, account, access.order)
+            bank_account = parse_bank_account(values.get("account_holder", ""), values.get("iban", ""))
+            refund_form = await self._forms.load(access, await self._transferred.of(access))
+            await self._accounts.enter((refund_form or access).registration, bank_account, access.order)
         except Problem as problem:
             return await self._registration_pages.dialog(request, access, "refund-account", problem, values)
         return self._pages.redirect(request, f"/r/{access.link}", "&done=refund_account")

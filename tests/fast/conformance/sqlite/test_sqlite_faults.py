@@ -24,8 +24,9 @@ def test_open_file_limit_is_named_as_cause(tmp_path: Path):
     """SQLite itself only reports that it cannot open the database."""
     (tmp_path / "a.db").touch()
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with (tmp_path / "a.db").open("rb") as last:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (last.fileno() + 3, hard))
+    with (tmp_path / "a.db").open("rb") as newest_file:
+        # Leave at most two free file descriptors, fewer than SQLite needs for one database.
+        resource.setrlimit(resource.RLIMIT_NOFILE, (newest_file.fileno() + 3, hard))
         try:
             error = file_error(tmp_path / "a.db", sqlite3.OperationalError("unable to open database file"))
         finally:

@@ -1,8 +1,8 @@
 """Tests that a bank payment is attributed to the right person after a ticket has changed hands.
 
 Ada orders a €25 ticket and transfers it to Bo. From version 11 of the decision rules, each holder has their
-own payment reference (the text to quote in a bank transfer). `owed()` lists refunds as (name, cents, IBAN,
-refund file).
+own payment reference (the text to quote in a bank transfer). Refunds go to the payer, so they show the
+attribution: `pending_refunds()` lists them as (name, cents, IBAN, refund file).
 """
 
 import pytest
@@ -60,7 +60,7 @@ async def test_payment_reference_identifies_the_payer(invoiced, payer, euros):
         other = "Bo" if payer == "Ada" else "Ada"
         importer = StatementImporter(platform)
         await importer.results(f"2031-01-02,{euros}.00,{other},{IBAN},{references[payer]}")
-        for question in await importer.questions():
+        for question in await importer.questions():  # the payments that need a review
             assert (await importer.answer(question)).is_success
         await refund_client.refund(ada)
         assert await refund_client.pending_refunds() == [(payer, euros * 100, IBAN, None)]

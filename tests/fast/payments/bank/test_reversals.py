@@ -20,6 +20,7 @@ ROW_WITHOUT_REFERENCE = f"2026-04-20,25.00,Kim Miller,{IBAN},Concert"
 
 
 async def assign(importer, registration):
+    """Assign the only unmatched payment to this registration."""
     (question,) = await importer.questions()
     parts = [{"registration": registration["id"], "amount_minor": question["amount_minor"]}]
     assert (await importer.answer(question, parts=parts)).is_success
@@ -41,6 +42,7 @@ async def create_wrong_assignment(platform):
 
 
 async def reverse(platform, registration, key="", path="payments", **body):
+    """Ask to reverse a payment, by default of €25. Repeating the idempotency `key` makes it a retry."""
     return await platform.organizer.post(
         f"/v1/registrations/{registration['id']}/{path}",
         json={"amount_minor": -2500, "mistaken": True} | body,
@@ -59,7 +61,8 @@ async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
         for wrong, right in ((ada, bo), (bo, ada), (ada, bo)):
             key = new_idempotency_key()
             assert [(await reverse(platform, wrong, key)).status_code for _ in range(2)] == [200, 200]
-            assert (await EventPaymentsClient(platform, "").balance(wrong))[1:] == (0, 2500)
+            _, paid_minor, due_minor = await EventPaymentsClient(platform, wrong["event"]).balance(wrong)
+            assert (paid_minor, due_minor) == (0, 2500)
             (question,) = await importer.questions()
             fields = [
                 question[name] for name in ("reason", "amount_minor", "day", "payer", "account", "text")

@@ -2,7 +2,7 @@
 
 The engines are the command log, the ledger (the database of decided state), the vault (encryption keys), the
 notices (the mail queue), the coordinator (leases on log partitions) and the topics (messages between
-services). Most numbers passed to `change` are probabilities per request.
+services).
 """
 
 from __future__ import annotations
@@ -145,7 +145,7 @@ class _ChangedBehaviour(Fault):
     """Changes how an engine behaves."""
 
     async def change(self, context: FaultContext, random: Random, target: Any, **settings: Any) -> None:
-        """Change attributes for a while."""
+        """Change attributes for a while. Most of the values are probabilities per request."""
         context.record(self.name)
         with context.override(target, **settings):
             await context.sleep_randomly(random)

@@ -15,14 +15,15 @@ from veltrix.lab.simulator.series import OrganizerAsk
 from veltrix.lab.simulator.workload import ask_until_answered
 
 _HALL: Final = "[front]\nA-C: 1-4 _ 5-9\n[back]\nD-F: 1-8 9"
-"""The seating plan: two zones, each with three rows of nine seats.
+"""The seating plan: two zones, each with three rows of nine seats. `_` is an aisle.
 
-An appended "x" blocks seat 9 at the back.
+The last seat is listed separately, so that appending "x" to the plan blocks seat 9 of the back rows.
 """
 _ROWS: Final = {"front": "ABC", "back": "DEF"}
 
 
 def _random_seat(random: LightRandom, ticket_type: str) -> str:
+    """Return a seat key, "section/row/number". The section is empty because this plan has none."""
     return f"/{random.choice(_ROWS[ticket_type])}/{1 + random.randrange(9)}"
 
 

@@ -1,7 +1,9 @@
 """Records the dispute (chargeback) of an online payment in the registrations, and queues webhooks.
 
-A `PaymentShare` is one registration's share of the payment. The amount that the provider has withdrawn is
-"offset" against these shares, so that it is not refunded as well.
+One payment can pay for several registrations; `shares` has the part of each, by registration id. The amount
+that the provider has withdrawn is "offset" against these shares, so that it is not refunded as well. For
+example, €50 paid for two dates, and €20 is owed back because one date was cancelled. A chargeback of €50
+offsets that €20 at once, and the other €30 only when the organizer loses the dispute.
 
 The commands carry totals rather than differences, and each recorded change triggers another check. So the
 registrations converge on the provider's state, even if commands are repeated or delayed.
@@ -39,26 +41,30 @@ class Disputes:
         self._webhooks = webhooks
 
     async def process(
-        self, record: Record[PaymentRecord], holdings: Mapping[str, PaymentShare]
+        self, record: Record[PaymentRecord], shares: Mapping[str, PaymentShare]
     ) -> PaymentRecord:
-        """Process the dispute, and return the payment to store. If it changed, `holdings` may be outdated."""
+        """Process the dispute, and return the payment to store. If it changed, `shares` may be outdated."""
         if record.value.dispute_status is None and record.value.dispute == record.value.announced_dispute:
-            return record.value
+            return record.value  # there is no dispute, and no change to announce
         draft = Record(deepcopy(record.value), record.document)
         await self._queue_webhook(draft)
         payment = draft.value
         is_lost = payment.withdrawn_minor > 0 and not payment.has_open_dispute
         # Chargebacks can be recorded only if every affected partition's rules version supports them.
-        partitions = {partition_of(holding.event.id) for holding in holdings.values()}
+        partitions = {partition_of(share.event.id) for share in shares.values()}
         if all([await self._gateway.has_rules(partition, Since.DISPUTES) for partition in partitions]):
-            await self._record_chargeback(draft, holdings, is_lost=is_lost)
-            payment.has_unpaid_tickets = is_lost and any(map(_has_unpaid_tickets, holdings.values()))
+            await self._record_chargeback(draft, shares, is_lost=is_lost)
+            payment.has_unpaid_tickets = is_lost and any(map(_has_unpaid_tickets, shares.values()))
         else:
             payment.is_old_dispute, payment.has_unpaid_tickets = True, is_lost
         return payment
 
     async def _queue_webhook(self, draft: Record[PaymentRecord]) -> None:
-        """Queue a webhook if the dispute has changed since the last webhook."""
+        """Queue a webhook if the dispute has changed since the last webhook.
+
+        `payment.dispute` is the pair (is disputed, amount withdrawn). The `announced_*` fields remember the
+        pair and the provider's status from the previous call.
+        """
         payment = draft.value
         document = draft.document
         status = draft.value.dispute_status
@@ -75,7 +81,7 @@ class Disputes:
         payment.announced_dispute, payment.announced_status = payment.dispute, payment.reported_status
 
     async def _record_chargeback(
-        self, draft: Record[PaymentRecord], holdings: Mapping[str, PaymentShare], *, is_lost: bool
+        self, draft: Record[PaymentRecord], shares: Mapping[str, PaymentShare], *, is_lost: bool
     ) -> None:
         """Submit the withdrawn and offset totals to each registration in which they differ.
 
@@ -84,18 +90,19 @@ class Disputes:
         """
         payment = draft.value
         manually_refunded_minor = (
-            sum(map(_refunded_by_hand_minor, holdings.values())) if payment.is_old_dispute else 0
+            sum(map(_refunded_by_hand_minor, shares.values())) if payment.is_old_dispute else 0
         )
         withdrawn_minor = max(0, payment.withdrawn_minor - manually_refunded_minor)
-        offsets = _offsets(withdrawn_minor, holdings, is_lost=is_lost)
-        for registration_id, holding in holdings.items():
-            dispute = _dispute_of(holding)
+        offsets = _offsets(withdrawn_minor, shares, is_lost=is_lost)
+        for registration_id, share in shares.items():
+            dispute = _dispute_of(share)
+            # The withdrawal is recorded once, in the registration for which the payment was started.
             totals = (
                 withdrawn_minor if registration_id == payment.registration else 0,
                 offsets[registration_id],
             )
             if totals != (dispute.withdrawn_minor, dispute.offset_minor):
-                command_key = f"dispute/{registration_id}/{holding.registration.version}/{totals}"
+                command_key = f"dispute/{registration_id}/{share.registration.version}/{totals}"
                 decided = await self._submit(
                     draft, RecordDispute(registration_id, draft.id, *totals, is_lost), command_key
                 )
@@ -104,16 +111,16 @@ class Disputes:
                 payment.note_decision(decided)
 
 
-def _offsets(withdrawn_minor: int, holdings: Mapping[str, PaymentShare], *, is_lost: bool) -> Counter[str]:
+def _offsets(withdrawn_minor: int, shares: Mapping[str, PaymentShare], *, is_lost: bool) -> Counter[str]:
     """Allocate a chargeback to registrations: first to existing offsets, then to refundable money, and, if
     the dispute is lost, to the money that pays for tickets.
     """
     existing_offsets, refundable, paid_for_tickets = [], [], []
-    for registration_id, holding in holdings.items():
-        refundable_minor = holding.line.owed_minor + holding.line.undecided_minor
-        existing_offsets.append((registration_id, _dispute_of(holding).offset_minor))
+    for registration_id, share in shares.items():
+        refundable_minor = share.line.owed_minor + share.line.undecided_minor
+        existing_offsets.append((registration_id, _dispute_of(share).offset_minor))
         refundable.append((registration_id, refundable_minor))
-        paid_for_tickets.append((registration_id, holding.unsent_minor - refundable_minor if is_lost else 0))
+        paid_for_tickets.append((registration_id, share.unsent_minor - refundable_minor if is_lost else 0))
     offsets = Counter[str]()
     for registration_id, part_minor in take_in_order(
         withdrawn_minor, [*existing_offsets, *refundable, *paid_for_tickets]
@@ -122,27 +129,27 @@ def _offsets(withdrawn_minor: int, holdings: Mapping[str, PaymentShare], *, is_l
     return offsets
 
 
-def _dispute_of(holding: PaymentShare) -> Dispute:
-    account = holding.registration.account
-    payment = holding.line.payment.id
+def _dispute_of(share: PaymentShare) -> Dispute:
+    account = share.registration.account
+    payment = share.line.payment.id
     disputes = () if account is UNSET else account.disputes
     return next((dispute for dispute in disputes if dispute.payment == payment), Dispute(payment))
 
 
-def _refunded_by_hand_minor(holding: PaymentShare) -> int:
+def _refunded_by_hand_minor(share: PaymentShare) -> int:
     return sum(
         part.amount_minor
-        for refund in holding.refunds.values()
+        for refund in share.refunds.values()
         if refund.source is MoneySource.BY_HAND and refund.status is RefundStatus.SENT
         for part in refund.parts
-        if part.payment == holding.line.payment.id
+        if part.payment == share.line.payment.id
     )
 
 
-def _has_unpaid_tickets(holding: PaymentShare) -> bool:
+def _has_unpaid_tickets(share: PaymentShare) -> bool:
     """Whether a chargeback left tickets unpaid, including past days of a cancelled course."""
-    registration = holding.registration
-    parts = _dispute_of(holding).parts
-    if parts and is_cancelled_midway(holding.event) and registration.status in SEATED:
+    registration = share.registration
+    parts = _dispute_of(share).parts
+    if parts and is_cancelled_midway(share.event) and registration.status in SEATED:
         return payable_minor(registration) > 0 or any(part.pot is Pot.FEE for part in parts)
-    return bool(parts and statement_of(holding.event, registration).due_minor)
+    return bool(parts and statement_of(share.event, registration).due_minor)
