@@ -3,6 +3,10 @@
 An id is `prefix + hex(time 48 bit | partition 16 bit | hash 64 bit)`. The time is the decision's log time.
 The partition routes later commands without a lookup. The hash comes from the command id, so that replaying a
 command produces the same id. Ids are not secret; links and ticket codes are.
+
+    evt_    01a3185c5000  0003       0c4a4f5df0a84025
+    prefix  time          partition  hash
+    [:4]    [4:16]        [16:20]    [20:]
 """
 
 from __future__ import annotations
@@ -28,7 +32,9 @@ _ENTITY_DIGESTS: Final = {
 }
 _HEX_CHARS: Final = 32
 _ARRIVAL_GENERATION_SHIFT: Final = 48
+"""An arrival number has the log offset in its low 48 bits, and the log's generation above them."""
 _OFFSET_GENERATION_SHIFT: Final = 40
+"""Each generation of the log has its own range of 2**40 offsets; see `first_offset`."""
 
 
 def command_id(parts: Iterable[str]) -> str:
@@ -75,7 +81,8 @@ def entity_id(prefix: str, time_ms: int, partition: int, command: str) -> str:
 def received_id(registration: str, ticket_number: int) -> str:
     """Return the id of the new registration for a transferred ticket.
 
-    The id is unique because a ticket leaves its registration only once.
+    The id keeps the time and partition of `registration`, and gets a new hash. It is unique because a ticket
+    leaves its registration only once.
     """
     digest = _ENTITY_DIGESTS[REGISTRATION].copy()
     digest.update(f"{registration}/{ticket_number}".encode())

@@ -53,7 +53,7 @@ _Result = TypeVar("_Result")
 
 def registration_after(decided: DecidedCommand) -> Registration | None:
     """Return the registration after the command, or None if the command changed nothing."""
-    # `own` is the command's own change, as opposed to waitlist promotions in the same decision.
+    # `result_fact` is the command's own change, as opposed to waitlist promotions in the same decision.
     return None if decided.result_fact is None else decided.result_fact.fact.registration
 
 
@@ -133,22 +133,31 @@ class DoorCommands:
         language = language_of(spec.title.default)
         name = name.strip() or texts(language, "documents")["door"]["nameless"]
         person = Person(name, cleaned_email(email) if email else "", language)
+        # The first spelling is the canonical one. "/email" names the field if the address is invalid.
         person_hash = self.cached_event.hashes.person(
             email_spellings("/email", email)[0] if email else register_id
         )
         # Encrypt the buyer's data under a fresh key from the pool of prepared keys, waiting if it is empty.
         key_id, key = self.submitter.reserve.take_now() or await self.submitter.reserve.take()
         nonce = self.submitter.random_bytes.token(NONCE_BYTES)
-        box = encrypt_person(person, key, nonce, event.id, register_id, key_id, spec.form.version)
+        encrypted_person = encrypt_person(
+            person, key, nonce, event.id, register_id, key_id, spec.form.version
+        )
         type_keys = tuple(ticket.category for ticket in tickets)
         order = Register(
-            person_hash, box, type_keys, spec.form.version, access_code=None, source=Source.ORGANIZER
+            person_hash,
+            encrypted_person,
+            type_keys,
+            spec.form.version,
+            access_code=None,
+            source=Source.ORGANIZER,
         )
         addons = [(index, addon) for index, ticket in enumerate(tickets) for addon in ticket.addons]
         order.addons = tuple(ChosenAddOn(index, addon.category) for index, addon in addons) or UNSET
         slots = (*(ticket.slot for ticket in tickets), *(addon.slot for _, addon in addons))
         seats = tuple(ticket.spot for ticket in tickets)
-        order.slots, order.spots = slots if any(slots) else UNSET, seats if any(seats) else UNSET
+        order.slots = slots if any(slots) else UNSET
+        order.spots = seats if any(seats) else UNSET
         order.device = await self.device()
         if spec.payment is not None and spec.payment.at_door:
             order.payment = PaymentMethod.AT_DOOR

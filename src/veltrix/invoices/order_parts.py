@@ -1,7 +1,9 @@
 """Finds the registrations of an order, and the number that each of their tickets has on the invoice.
 
-The registrations form trees. A booking (a purchase of several occurrences of a recurring event) has one root
-per occurrence. Ticket transfers and rebookings move tickets (`registration.seats`) to child registrations.
+One invoice can cover many registrations. For example, Ada books three occurrences of a recurring event (a
+"booking"), and then transfers one ticket to Bob. Her order now has four registrations in three trees: each
+occurrence is a root, and Bob's registration is a child. Rebooking to another occurrence also adds a child.
+
 The trees are read from the main database, because the accounting journal may lag behind it.
 """
 
@@ -30,7 +32,10 @@ from veltrix.ports.registration import Ports
 from veltrix.records.bookings import BookingStage, booking_records
 
 _REBOOKED_TICKET_OFFSET: Final = INVOICE_DATE_OFFSET * 1_024
-"""The first number for tickets added after a rebooking. It is above the numbers used by any booking."""
+"""Offsets the numbers of tickets that were added after a rebooking.
+
+Each tree has a range of `INVOICE_DATE_OFFSET` numbers, and no booking has as many as 1,024 trees.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,16 +49,15 @@ class Part:
 
 
 class OrderParts(NamedTuple):
-    """The billing registration, which stores the invoice, and the others that the invoice covers.
-
-    `is_booking` means that the order began with several occurrences. `is_incomplete` means that a
-    registration is still being created, so some of the order's charges are missing.
-    """
+    """The registrations that an order's invoice covers."""
 
     billing: Part
+    """The registration that stores the invoice."""
     others: list[Part]
     is_booking: bool
+    """Whether the order began with several occurrences."""
     is_incomplete: bool
+    """Whether a registration is still being created, so that some charges are missing."""
     is_payment_requested: bool = False
     """Whether the booking holds all its dates, and its buyer was asked to pay."""
 
@@ -81,27 +85,38 @@ class OrderFinder:
     async def parts(self, registration: Registration, order: str) -> OrderParts:
         """Return the parts of an order, starting from any of its registrations."""
         roots = await self._roots(registration, order)
-        nodes = [_Node(root, index, None, {}) for index, root in enumerate(roots) if root is not None]
+        nodes = [
+            _Node(root, tree=index, parent=None, inherited={})
+            for index, root in enumerate(roots)
+            if root is not None
+        ]
         is_complete = await self._add_descendants(nodes) and None not in roots
         billing, covered = _split_billing([node.registration for node in nodes], registration, order)
         numbers = _invoice_ticket_numbers(nodes, billing, order)
-        load = self._event_cache.latest if len(nodes) > 1 else self._event_cache.find
-        parts = [Part(part, await load(part.event), numbers[part.id]) for part in (billing, *covered)]
+        # `latest` checks the database for a newer version of the event, whereas `find` trusts the cache.
+        load_event = self._event_cache.latest if len(nodes) > 1 else self._event_cache.find
+        parts = [Part(part, await load_event(part.event), numbers[part.id]) for part in (billing, *covered)]
         booking = billing.booking and await self._bookings.get(
             parts[0].cached_event.event.organizer, billing.booking
         )
         is_requested = bool(booking and booking.value.payment_requested)
-        return OrderParts(parts[0], parts[1:], len(roots) > 1, not is_complete, is_requested)
+        return OrderParts(
+            billing=parts[0],
+            others=parts[1:],
+            is_booking=len(roots) > 1,
+            is_incomplete=not is_complete,
+            is_payment_requested=is_requested,
+        )
 
     async def _roots(self, registration: Registration, order: str) -> list[Registration | None]:
         """Return the registrations of the original purchase, with None for each undecided occurrence."""
         root = registration
         for _ in range(limits.ORDER_REGISTRATIONS_MAX):
-            origin = "" if root.account is UNSET else root.account.origin
-            if not origin or (parent := await self._queries.registration(origin)) is None:
+            parent_id = "" if root.account is UNSET else root.account.origin
+            if not parent_id or (parent := await self._queries.registration(parent_id)) is None:
                 break
             root = parent
-        booking_id = root.booking or root.from_booking
+        booking_id = root.booking or root.from_booking  # a transferred ticket has `from_booking`
         if booking_id is UNSET or order_of_purchase(booking_id) != order:
             return [root]
         organizer = (await self._event_cache.find(root.event)).event.organizer
@@ -121,7 +136,7 @@ class OrderFinder:
 
     async def _add_descendants(self, nodes: list[_Node]) -> bool:
         """Append the registrations that tickets were moved to, and return whether all of them exist yet."""
-        for parent, tree_index, *_ in nodes:
+        for parent, tree_index, *_ in nodes:  # breadth-first: the loop also visits the nodes that it appends
             if len(nodes) > limits.ORDER_REGISTRATIONS_MAX:
                 return False
             for child_id, transferred in _transfers(parent):
@@ -185,10 +200,10 @@ def _invoice_ticket_numbers(
         not line.event and line.seats[0] < INVOICE_DATE_OFFSET for line in invoiced_lines
     )
     spacing = LEGACY_INVOICE_DATE_OFFSET if uses_legacy_spacing else INVOICE_DATE_OFFSET
-    first_tree_slot = billing is not nodes[0].registration
+    skips_first_range = billing is not nodes[0].registration
     offsets, numbers = dict[str, int](), dict[str, dict[int, int]]()
     for registration, tree_index, parent, inherited in nodes:
-        offset = (tree_index + first_tree_slot) * spacing
+        offset = (tree_index + skips_first_range) * spacing
         inherited_numbers = {}
         if registration is billing:
             offset = 0

@@ -49,6 +49,7 @@ def all_pages() -> Mapping[str, Page]:
 def _render(source: str) -> Page:
     html = _ALIGNMENT.sub(r"\1", pyromark.html(source, options=pyromark.Options.ENABLE_TABLES))
     html = html.replace("<table>", '<table tabindex="0">')  # a wide table scrolls, also by keyboard
+    # Splitting gives three items for each heading: its level, its text, and the HTML up to the next heading.
     parts = _HEADING.split(html)[1:]
     sections, rendered, uses = list[Section](), list[str](), Counter[str]()
     for level, heading, body in zip(parts[::3], parts[1::3], parts[2::3], strict=True):
@@ -61,4 +62,5 @@ def _render(source: str) -> Page:
 
 
 def _plain(html: str) -> str:
+    """Return the text without tags. A space before `</td>` and `</th>` keeps table cells apart."""
     return " ".join(unescape(re.sub(r"<[^>]*>", "", html.replace("</t", " </t"))).split())

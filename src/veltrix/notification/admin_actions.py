@@ -64,6 +64,7 @@ class AdminActionRunner:
     queries: Queries | None = None
     """Finds the registrations whose tickets are sent again."""
     router: MailRouter | None = None
+    """Chooses between the organizer's own mail account and the operator's mail server."""
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
     _restore_checked: bool = False
@@ -103,7 +104,8 @@ class AdminActionRunner:
         notices = self._build_notices(action)
         if action.kind is AdminActionKind.TICKETS:
             notices = await self._ticket_notices(action)
-        # `wanted` selects what the action applies to; here its `ids` are notice ids.
+        # A DROP or REPLAY with a `target` reports bounced mails: `wanted.ids` are their notices, and `target`
+        # describes the bounce. DROP gives up on the mails, and REPLAY retries them later.
         if action.kind in (AdminActionKind.DROP, AdminActionKind.REPLAY) and action.target and action.wanted:
             is_final = action.kind is AdminActionKind.DROP
             due_ms = None if is_final else self.clock.now_ms() + limits.SENDING_LIMIT_RETRY_MS
@@ -111,6 +113,7 @@ class AdminActionRunner:
                 await self.action_executor.mark_returned(notice_id, action.target, due_ms)
         if self.router is not None:
             await self.router.assign(notices)
+            # For the organizer's own mail account, resume sending and move unsent mails to the right queue.
             if action.kind is AdminActionKind.ENABLE and action.target == account_target(action.organizer):
                 await self.action_executor.resume(action.target, self.clock.now_ms())
                 await self.router.reroute([action.organizer])

@@ -1,10 +1,16 @@
 """Decides who owns an encryption key, and therefore what may destroy it.
 
-* A person owns the keys of their data. Erasure and the retention period of answers destroy them. If the
-  person stays, `organizers/privacy/key_rotation.py` first moves their records to their current key.
-* An invoice owns the key of its names and addresses. Only `invoices/retention.py` destroys it.
-* A command that was not accepted owns the keys that it names, unless they have one of those owners: an
-  automatic correction reuses the key of its invoice. Such abandoned keys are destroyed by relay and ticker.
+The command log is immutable, so personal data in it is encrypted, and is deleted by destroying the key. A key
+has one of three owners:
+
+A person's keys are destroyed when the person is erased or their form answers expire. Records that must stay
+readable are first re-encrypted by `organizers/privacy/key_rotation.py`.
+
+An invoice's key protects its names and addresses. Only `invoices/retention.py` destroys it.
+
+A command that was not accepted, such as an order for a full event, leaves "abandoned" keys, which the
+background tasks in `relay.py` and `ticker.py` destroy. A key that also has another owner is not abandoned:
+for example, a refused correction of an invoice names that invoice's key.
 
 Keys of people and invoices are destroyed through an erasure command in the log, so `ops/vault_audit.py` can
 distinguish a deleted key from a lost key.
@@ -49,9 +55,10 @@ async def abandoned_keys(ledger: Ledger, partition: int, unaccepted: Sequence[De
 
 
 def _has_unknown_owner(decision: Decision) -> bool:
-    """Return whether a quarantined record's keys may be in use, and must be left to retention and erasure.
+    """Return whether the command's keys must be kept, because their use cannot be checked.
 
-    Such a record names no registration. Its keys may be in use if it issues an invoice, or if it repeats a
-    decided command (it then has no command id).
+    If deciding a command raises an error, the command is set aside (quarantined), and its decision names no
+    registration to look up. The keys may still be in use if the command issues an invoice, or if it repeats
+    an earlier command, in which case the decision has no command id.
     """
     return not decision.subject and (decision.kind == KIND_OF[IssueInvoice] or not decision.command)

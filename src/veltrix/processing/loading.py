@@ -23,6 +23,8 @@ async def load_state(
 
     A payment may cover tickets that were transferred to new registrations. Each step of that chain is known
     only after the previous registration is loaded, so loading is repeated.
+
+    `quarantined` has the log offsets of commands that are set aside because deciding them raised an error.
     """
     merge(state, entries, await ledger.load(state.partition, needs_of(state, entries, quarantined)))
     payments = [
@@ -30,6 +32,7 @@ async def load_state(
         for entry in entries
         if isinstance(entry.decoded, Envelope) and type(entry.decoded.body) is RecordPayment
     ]
+    # Allow one round for each successive transfer, and a final round for the last recipient's person.
     for _ in range(limits.PASSED_ON_FOLLOWED + 1 if payments else 0):
         needs = _needs_of_transfers(state, payments)
         if not (needs.registrations or needs.people):
@@ -48,7 +51,6 @@ def _needs_of_transfers(state: PartitionState, payments: Sequence[Envelope]) -> 
         for registration_id, recipient in transfer_recipients(event, registration):
             if recipient is None:
                 needs.registrations.add(registration_id)
-            # `whole` means that all of the event's data is already in memory.
             elif not event.is_fully_loaded and recipient.person not in event.people:
                 needs.people.add((envelope.event, recipient.person))
     return needs

@@ -27,12 +27,14 @@ SHORTEST_MONTH_DAYS: Final = 28
 
 
 def _list_pattern(item: str, max_items: int) -> str:
+    """Return a regular expression for a comma-separated list of 1 to `max_items` items."""
     return rf"(?:{item})(?:,(?:{item})){{0,{max_items - 1}}}"
 
 
 _WEEKDAY: Final = rf"(?:{'|'.join(WEEKDAY_CODES)})"
-_WEEKDAY_LIST: Final = _list_pattern(_WEEKDAY, 7)
+_WEEKDAY_LIST: Final = _list_pattern(_WEEKDAY, max_items=7)
 _POSITION: Final = r"-?[1-5]"
+"""A position within a month: 2TU is the second Tuesday, and -1FR the last Friday."""
 _COMMON_PARTS: Final[Mapping[str, str]] = {
     "FREQ": r"DAILY|WEEKLY|MONTHLY|YEARLY",
     "INTERVAL": r"[1-9]\d{0,2}",
@@ -41,21 +43,23 @@ _COMMON_PARTS: Final[Mapping[str, str]] = {
     "WKST": _WEEKDAY,
 }
 _PARTS_IN_MONTH: Final[Mapping[str, str]] = {
-    "BYDAY": rf"{_WEEKDAY_LIST}|{_list_pattern(_POSITION + _WEEKDAY, 49)}",
-    "BYMONTHDAY": _list_pattern(r"[12]?[1-9]|[123]0|31|-1", 32),
-    "BYSETPOS": _list_pattern(_POSITION, 10),
+    "BYDAY": rf"{_WEEKDAY_LIST}|{_list_pattern(_POSITION + _WEEKDAY, max_items=49)}",
+    "BYMONTHDAY": _list_pattern(r"[12]?[1-9]|[123]0|31|-1", max_items=32),  # 1 to 31, or -1 for the last
+    "BYSETPOS": _list_pattern(_POSITION, max_items=10),
 }
 _PARTS_BY_FREQUENCY: Final[Mapping[str, Mapping[str, str]]] = {
     "DAILY": {"BYDAY": _WEEKDAY_LIST},
     "WEEKLY": {"BYDAY": _WEEKDAY_LIST},
     "MONTHLY": _PARTS_IN_MONTH,
-    "YEARLY": {**_PARTS_IN_MONTH, "BYMONTH": _list_pattern(r"[1-9]|1[0-2]", 12)},
+    "YEARLY": {**_PARTS_IN_MONTH, "BYMONTH": _list_pattern(r"[1-9]|1[0-2]", max_items=12)},
 }
 _DAY_OR_LAST: Final = r"28,29(?:,30(?:,31)?)?"  # with BYSETPOS=-1: that day, or the last of a shorter month
 _MONTHLY_INTERVAL_MAX_IN_0_7: Final = 11
 """The largest INTERVAL of a monthly rule that release 0.7.0 supports."""
 _CALENDAR_CYCLE_YEARS: Final = 400
-_PROBE_YEAR: Final = 9200  # leaves a full calendar cycle before dateutil stops at the year 9999
+"""The period after which the Gregorian calendar repeats, including its weekdays."""
+_PROBE_YEAR: Final = 9200
+"""Where `_ever_applies` starts its search: two calendar cycles before dateutil gives up, after 9999."""
 
 
 class Pattern(NamedTuple):

@@ -57,9 +57,10 @@ PASSING_RESULT = Result(
 )
 def test_stall_is_a_period_with_pending_requests_and_no_responses(pairs, stall_s):
     """Each pair is (sent, answered) in seconds. The fault lasts from 1 s to 20 s."""
+    # For a stall after the repair, add prompt responses until 30 s, so that the gap begins after the fault.
     if pairs and pairs[-1][0] > 20:
         pairs = [*pairs, *((second, second + 0.1) for second in range(1, 30))]
-    assert longest_stall(pairs, 1.0, 20.0) == pytest.approx(stall_s)
+    assert longest_stall(pairs, from_s=1.0, until_s=20.0) == pytest.approx(stall_s)
 
 
 def make_attempt(key: str, sent_s: float, read_s: float | None, **changes: Any) -> Attempt:

@@ -1,5 +1,8 @@
-"""Console pages for the days of a multi-day event: the list, the dialogs that add, move or cancel a day,
-and the attendance per day.
+"""Console pages for the days of a multi-day event: the list, the dialogs that add, move or cancel a day, and
+the attendance per day.
+
+`day.key` identifies a day within its event, whereas the hidden form field "key" is an idempotency key. If the
+API refuses a change, `on_problem` shows the dialog again with the error.
 """
 
 from __future__ import annotations
@@ -73,13 +76,14 @@ class DayPages:
         event, day = await _event_and_day(visitor)
         if not _row(visitor, event, day).may_move:
             return visitor.redirect(_list_path(event))
+        # The form's inputs take only the "YYYY-MM-DDTHH:MM" part of a time.
         times = {"starts_at": day.starts_at[:16], "ends_at": day.ends_at[:16]}
         return await _times_dialog(visitor, event, day, times)
 
     @console_form("/events/{event}/days/{day}/move", "moveDay", Scope.WRITE)
     async def move(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Move a day. In a draft the day is simply edited, so that it is not shown as moved."""
-        (event, day) = await _event_and_day(visitor)
+        event, day = await _event_and_day(visitor)
         with on_problem(_times_dialog, visitor, event, day, fields):
             if event.status == "draft":
                 await _save_days(
@@ -101,7 +105,7 @@ class DayPages:
     @console_form("/events/{event}/days/{day}/cancel", "cancelDay", Scope.WRITE)
     async def cancel(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Cancel a day, or remove it if the event is a draft."""
-        (event, day) = await _event_and_day(visitor)
+        event, day = await _event_and_day(visitor)
         with on_problem(_cancel_dialog, visitor, event, day, fields):
             if event.status == "draft":
                 await _save_days(visitor, event, _other_days_json(event, day), fields)
@@ -121,6 +125,7 @@ class DayPages:
         attended_day_keys = {key for row in page.items for key in row.days}
         started_day_keys = {day.key for day in event.days if _has_passed(visitor, event, day.starts_at)}
         days = [day for day in event.days if not day.cancelled or day.key in attended_day_keys]
+        # A day is listed from midnight of its date (`[:10]`), or earlier if somebody has checked in.
         days_until_today = [
             day
             for day in days

@@ -48,9 +48,12 @@ class PaymentAccountPages:
         provider = query.get("provider", "")
         if provider not in METHODS or not visitor.api.may(Scope.ADMIN):
             return await _page(visitor, account)
+        # A new account starts with only the first method, which is the credit card.
         methods = account.methods if account and account.provider == provider else METHODS[provider][:1]
-        ticked = {f"{provider}.{method}": "1" for method in methods}
-        return _dialog(visitor, account, {"provider": provider, "part": query.get("part", ""), **ticked})
+        checked_methods = {f"{provider}.{method}": "1" for method in methods}
+        return _dialog(
+            visitor, account, {"provider": provider, "part": query.get("part", ""), **checked_methods}
+        )
 
     @console_form("/payment-account", "savePaymentAccount", Scope.ADMIN)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -64,6 +67,8 @@ class PaymentAccountPages:
                 await visitor.api.delete(_ACCOUNT)
                 was_test_mode = account is not None and account.provider == "practice"
                 return visitor.redirect(_PAGE, "practice_ended" if was_test_mode else "deleted")
+            # A test key takes no real money. While events are on sale, switching to such a key must be
+            # confirmed with the dialog's checkbox "test".
             is_test_key = _TEST_KEY.match(parse_secret(fields.get("secret", "")))
             if (
                 is_test_key
@@ -82,11 +87,11 @@ class PaymentAccountPages:
             if provider in METHODS:
                 return _dialog(visitor, account, fields, problem)
             return await _page(visitor, account, problem)
-        origin = origin_of(visitor)
+        return_path = origin_of(visitor)  # the event page from which the visitor came, if any
         account = await _account(visitor)
-        if origin and account and account.provider == "stripe" and not account.notice_secret_set:
+        if return_path and account and account.provider == "stripe" and not account.notice_secret_set:
             return _dialog(visitor, account, fields | {"part": "webhook"})
-        return visitor.redirect(origin or _PAGE, "saved")
+        return visitor.redirect(return_path or _PAGE, "saved")
 
     @console_page("GET", "/payment-account/check", "accountCheck", Scope.ADMIN)
     async def show_check(self, visitor: Visitor) -> HttpResponse:

@@ -73,10 +73,12 @@ class SeriesTabs:
         page = await _dates(
             visitor, whole_series, is_past, _ROWS if cursor or is_past else _FIRST_PAGE_ROWS, cursor
         )
-        sale = await visitor.api.read(CardSaleOut, f"{whole_series.api_path}/cards")
+        pass_sale = await visitor.api.read(CardSaleOut, f"{whole_series.api_path}/cards")
         # `model` is the occurrence whose settings represent the series.
         series, model = whole_series.series, whole_series.model
-        has_passes_or_rebooking = bool(sale.event) or (
+        # Passes and rebooking do not work in test mode, and `practising` shows a notice that says so.
+        # Passes are sold through an event of their own. Dates that are sold only together cannot be rebooked.
+        has_passes_or_rebooking = bool(pass_sale.event) or (
             series.changeable_until is not None and not series.only_together
         )
         return visitor.page(
@@ -86,7 +88,7 @@ class SeriesTabs:
             filters=_filters(visitor, whole_series, is_past),
             rows=[_date_row(visitor, whole_series, occurrence) for occurrence in page.items],
             more=_next_page(page.next_cursor, is_past),
-            settings=await settings_of(visitor, whole_series, sale),
+            settings=await settings_of(visitor, whole_series, pass_sale),
             practising=has_passes_or_rebooking
             and model is not None
             and await uses_test_payments(visitor, model),
@@ -142,8 +144,10 @@ class SeriesTabs:
             SeriesDatePage, f"{whole_series.api_path}/dates", limit=_SUMMED_AT_ONCE_MAX
         )
         computes_totals = first_page.next_cursor is None or "money" in visitor.query
-        sale = await api.read(CardSaleOut, f"{whole_series.api_path}/cards")
-        summary = await api.read(EventSummary, f"/v1/events/{sale.event}/summary") if sale.event else None
+        pass_sale = await api.read(CardSaleOut, f"{whole_series.api_path}/cards")
+        summary = (
+            await api.read(EventSummary, f"/v1/events/{pass_sale.event}/summary") if pass_sale.event else None
+        )
         sums = (
             (await api.read(SeriesSums, f"{whole_series.api_path}/money")).items if computes_totals else None
         )
@@ -151,7 +155,7 @@ class SeriesTabs:
         return visitor.page(
             "series_money.html",
             sums=_with_passes(sums, pass_sums) if sums is not None and pass_sums else sums,
-            sale=sale,
+            sale=pass_sale,
             pass_sums=pass_sums,
             rows=[_date_row(visitor, whole_series, item) for item in whole_series.upcoming if item.taken][
                 :_ROWS

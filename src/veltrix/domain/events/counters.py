@@ -29,10 +29,13 @@ class Counters:
     """
 
     last_invoice = _StoredCounter("invoices")
+    """The number of the latest invoice or credit note."""
     open_applications = _StoredCounter("applications")
+    """How many orders await the organizer's approval."""
     listed_entries = _StoredCounter("entries")
+    """How many entries take part in the event's draw (ticket lottery)."""
     last_seated_place = _StoredCounter("last_seated_place")
-    """The last rank so far that has won seats in the event's draw (ticket lottery)."""
+    """The last rank so far that has won seats in the draw."""
     restored_ms = _StoredCounter("restored_ms")
     """The time of the last restore from backup, which identifies the current range of invoice numbers."""
     seats_skipped = _StoredCounter("seats_skipped")
@@ -40,7 +43,7 @@ class Counters:
     unpaid_tickets = _StoredCounter("unpaid_tickets")
     """The number of tickets in the index `EventState.unpaid`, available without loading the index."""
     held_mailboxes = _StoredCounter("held_mailboxes")
-    """The number of old mailboxes that stay reserved until a draw entry's corrected address is confirmed."""
+    """How many mailboxes `hold_mailbox` has reserved."""
     _turned_away = _StoredCounter("turned_away")
     _turned_away_ms = _StoredCounter("turned_away_ms")
 
@@ -64,6 +67,10 @@ class Counters:
         return f"held_mailbox/{mailbox}" in self.stored
 
     def hold_mailbox(self, mailbox: str) -> None:
+        """Reserve the old mailbox of a draw entry until the entry's corrected address is confirmed.
+
+        Each mailbox may enter the draw only once, so no other entry can use it in the meantime.
+        """
         self.stored[f"held_mailbox/{mailbox}"] = 1
         self.held_mailboxes += 1
 
@@ -73,8 +80,10 @@ class Counters:
 
     @property
     def holder_floors(self) -> list[int]:
-        """The minimum holder version (transfer counter) set by each restore; see
-        `orders/holder_versions.py`.
+        """For each restore from backup, the lowest holder version that later ticket transfers may use.
+
+        A ticket's holder version rises with each transfer, which invalidates older links. The floor prevents
+        the reuse of versions that were issued after the backup.
         """
         floors: list[int] = []
         while floor := self.stored.get(f"holder_floor/{len(floors)}"):

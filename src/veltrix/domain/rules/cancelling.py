@@ -1,6 +1,6 @@
 """The rule that cancels a registration, a ticket or an add-on, and applies the cancellation fee.
 
-`Registration.active_items` holds the tickets, and `body.seat` is a ticket's number. `envelope.seat` is set if
+`registration.seats` holds the tickets, and `body.seat` is a ticket's number. `envelope.seat` is set if
 the request came through a single ticket's link. Helpers return a `StepResult` to refuse the command, and
 modify `after`, the registration's next version, in place.
 """
@@ -83,17 +83,20 @@ def cancel(context: Context, body: Cancel) -> StepResult:
             replace(ticket, active=False) if ticket.number in numbers else ticket
             for ticket in registration.seats
         )
+    # A ticket that is `returned` at the box office costs the same fee as one that the buyer cancels online.
     _apply_refund_terms(
         context, registration, after, numbers, by_buyer=context.by_registrant or body.returned is True
     )
+    # A course (several dates sold together) has a single fee, and `fee_minor` is this date's share.
     if body.fee_minor is not UNSET and after.status is RegistrationStatus.CANCELLED:
         _apply_course_fee(context, registration, after, body.fee_minor)
     # Reallocate the payments: money freed by the cancellation may pay for held add-ons.
     settle(context.event, after)
     grant_paid_addons(context, after)
+    # The fact records one reason for the cancellation. If several apply, the last one below wins.
     reason = DATE_CHANGED if body.moved else INVITATION_DECLINED if body.declines else None
     reason = called_off_reason(context.event.spec, registration, numbers) or reason
-    if body.suspicious:
+    if body.suspicious:  # one of many unpaid orders from the same network or mailbox
         reason = SUSPICIOUS
         _mark_suspicious(after)
     if registration.status is RegistrationStatus.APPLIED and kind is FactKind.REGISTRATION_CANCELLED:

@@ -1,8 +1,11 @@
 """Rechecks and reprices an existing order when it gets, or gets back, its seats.
 
-This happens on approval, a lottery win, promotion from the waitlist or a late payment; these cases differ
-only in their `policies.OVERRIDES`. Tickets whose days or time slot are over or cancelled have lapsed, and are
-dropped. The functions modify `after`, the order's next version; its `seats` are the tickets and add-ons.
+An order may wait for weeks for approval, a lottery win, promotion from the waitlist or a late payment.
+Meanwhile, others may use up its access code, and a ticket may "lapse" because its days or time slot are over
+or cancelled. Lapsed tickets are dropped.
+
+A `SalesChannel` says how the order gets its seats, and `OVERRIDES` lists the policies that each channel
+skips. The functions modify `after`, the order's next version; its `seats` are the tickets and add-ons.
 """
 
 from __future__ import annotations
@@ -47,12 +50,14 @@ def readmit(
     spec = context.event.spec
     before = event.registrations[after.id]
     assert before is not None, "the order is stored"
-    if context.has(Fix.UNIFORM_SALE_CHECKS):
+    if context.has(Fix.UNIFORM_SALE_CHECKS):  # version 13 of the business rules, or later
         if before.status not in ACTIVE:
+            # Lower the prices for days that were cancelled and refunded while the order was inactive.
             apply_missed_reductions(spec, after)
         if not _keep_usable_tickets(event, after, context.now_ms, channel):
             return refused(Refusal.CATEGORY_NOT_ON_SALE, "its days or slots are over or cancelled")
     elif before.status in (RegistrationStatus.DECLINED, RegistrationStatus.EXPIRED):
+        # Earlier versions refuse the whole order instead of dropping tickets.
         slots = closed_slots(spec, after)
         if tickets_on_cancelled_days(spec, after) or any(ticket.slot in slots for ticket in after.tickets()):
             return refused(Refusal.CATEGORY_NOT_ON_SALE, "its day or slot was cancelled meanwhile")
@@ -64,6 +69,8 @@ def readmit(
             "others have used up the access code" if before.entry else "its access code was used meanwhile"
         )
         return refused(Refusal.ACCESS_CODE_USED_UP, detail)
+    # An inactive order keeps its invitation if it has transferred a ticket. Otherwise the invitation was
+    # released, and another order may have used it.
     invitation = UNSET if before.uses_invitation else before.invitation
     if invitation is not UNSET and is_invitation_used(event.code_uses, invitation):
         return refused(Refusal.INVITATION_USED, "its invitation was used meanwhile")
@@ -112,7 +119,10 @@ def _codes_have_uses_left(event: EventState, order: Registration) -> bool:
 
 
 def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:
-    """Return the next waitlist changes, up to `most`. Lapsed tickets are removed first, to block nobody."""
+    """Return up to `most` waitlist changes. Lapsed tickets are removed first, so that they block nobody.
+
+    `offering` means that seats have just become free, so any waiting order that fits may take them.
+    """
     is_running = event.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
     if is_running and event.lapses.are_possible and (order := event.first_lapsed(now_ms)):
         return [_leave_waitlist(event, order, now_ms)]

@@ -70,12 +70,14 @@ class _Draft:
 
     order: str
     prefix: str
+    """The prefix of the invoice number."""
     language: str
     recipient: EncryptedPayload | UnsetType = UNSET
     """The encrypted invoice recipient. If unset, the recipient of the previous document is used."""
     other_charges: InvoiceCharges = InvoiceCharges()  # noqa: RUF009 - it is immutable
     """The lines and the paid amount from the order's other registrations."""
     others_due_ms: int | None = None
+    """The payment deadline of the order's other registrations."""
     omitted_tickets: Sequence[int] = ()
     """Ticket numbers to omit from the credit note, because another registration corrects them."""
 
@@ -85,7 +87,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
     registration = _find_for_buyer(context, body)
     if isinstance(registration, StepResult):
         return registration
-    if context.envelope.seat is not None:
+    if context.envelope.seat is not None:  # the request came through a single ticket's link
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not show what others pay")
     if registration.has_sample_invoice:
         return _request_sample_invoice(context, registration, body)
@@ -104,6 +106,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
     )
     _issue(context.event_state, after, context.now_ms, draft)
     if after.invoices == registration.invoices:
+        # Nothing was issued. Tickets with `covered_minor` were paid for outside Veltrix.
         if registration.status in ACTIVE and any(
             ticket.covered_minor for ticket in registration.active_tickets()
         ):
@@ -116,9 +119,10 @@ def issue_invoice(context: Context, body: IssueInvoice) -> StepResult:
 
 def _request_sample_invoice(context: Context, registration: Registration, body: IssueInvoice) -> StepResult:
     """Store only the invoice's recipient, because test mode must not use up invoice numbers."""
-    is_first_order = body.order == order_of_holder(registration, 1)
-    if registration.invoice_wish is not UNSET or not is_first_order:
+    is_original_buyer = body.order == order_of_holder(registration, holder=1)
+    if registration.invoice_wish is not UNSET or not is_original_buyer:
         return refused(Refusal.PAYMENT_REFUSED, "nobody paid for practice tickets")
+    # `together` marks an invoice that also covers other registrations.
     request = InvoiceWish(body.prefix, body.language, body.box, together=bool(body.others) or UNSET)
     after = next_version(context, registration, invoice_wish=request)
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=INVOICE_ISSUED))
@@ -145,15 +149,21 @@ def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | Step
 
 
 def _with_order(body: IssueInvoice, registration: Registration, *, is_correction: bool) -> IssueInvoice:
-    """Add the order id to a command that was created for rules version 10, just before an upgrade."""
+    """Add the order id to a command that was created for rules version 10, just before an upgrade.
+
+    Under those rules, a transferred ticket took its share of the invoice to its new registration. Such
+    tickets are listed in `elsewhere`, so that the credit note omits them.
+    """
     order = order_of(registration)
     if is_correction:
         # Correct the last invoiced order, or the first buyer's order if there is no invoice.
-        *_, order = order_of_holder(registration, 1), *invoiced_orders(registration)
+        *_, order = order_of_holder(registration, holder=1), *invoiced_orders(registration)
     invoice = open_invoice(registration, order)
-    was_split = invoice is not None and invoice.order is UNSET
+    is_legacy_invoice = invoice is not None and invoice.order is UNSET
     return replace(
-        body, order=order, elsewhere=tuple(transferred_ticket_numbers(registration)) if was_split else UNSET
+        body,
+        order=order,
+        elsewhere=tuple(transferred_ticket_numbers(registration)) if is_legacy_invoice else UNSET,
     )
 
 
@@ -161,7 +171,7 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
     """Issue or correct the invoices of a fact's registration, so that they show what is charged now."""
     after = fact.registration
     if after is None or after.invoices is after.invoice_wish is UNSET:
-        return
+        return  # no invoice was issued or requested
     stored = event.registrations.get(after.id)
     if stored is not None and len(stored.invoices or ()) > len(after.invoices or ()):
         after.invoices = stored.invoices  # an earlier fact of this decision issued them
@@ -179,10 +189,10 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
             and is_wrongly_marked_paid(last_document, paid_minor)
         )
         draft = _Draft(order, last_document.prefix, last_document.language)
-        is_undone = (
+        is_sale_undone = (
             fact.reason == PAYMENT_REVERSED or last_document.cancels or after.is_test
         ) and not total_of(lines)
-        if is_undone and version >= Fix.REVERSAL_ONLY_CREDITS.since:
+        if is_sale_undone and version >= Fix.REVERSAL_ONLY_CREDITS.since:
             _add_credit_note(event, after, draft, _local_date(event.event.spec, now_ms))
         elif is_outdated or is_reversed:
             _issue(event, after, now_ms, draft)
@@ -328,6 +338,7 @@ def _with_service_days(
     }
 
     def day_of(line: InvoiceLine, default: str) -> str:
+        """Return the earlier date of a cancellation fee (`line.kept`), or else the default."""
         ticket_number = line.seats[0]
         return (
             line.kept

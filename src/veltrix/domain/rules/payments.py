@@ -1,8 +1,11 @@
 """Rules for recording incoming payments, reversing mistaken ones, and flagging unmatched payments.
 
+One payment can change several registrations. For example, Ada orders two €20 tickets and transfers one to
+Bob, who gets a registration of his own. When her €40 arrive, €20 are credited to her registration, and €20
+are forwarded to his.
+
 An unmatched payment (`question` in stored data) is a bank statement line that the organizer still has to
-assign. A payer is identified by an order id, `practice` means test mode, and `after` is the new version of
-the registration. `settlement` and `deadlines` decide how the new balance affects seats and holds.
+assign. `practice` means test mode, and `after` is the new version of the registration.
 """
 
 from __future__ import annotations
@@ -59,6 +62,7 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
     if refusal := payment_mode_refusal(after, practice=body.practice is True) or _limit_refusal(after, body):
         return refusal
     payment = _build_payment(context, body, after)
+    # An online payment is not forwarded to tickets that its checkout did not include.
     excluded = excluded_tickets(after, body)
     forwarded_minor = forwardable_minor(context, after, body.amount_minor, excluded)
     after.external_ref = body.reference or after.external_ref
@@ -68,6 +72,8 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
         after.payment = replace(after.payment, opened=UNSET)
     own_share = replace_fields(payment, arrived_minor=body.amount_minor - forwarded_minor)
     kind, reason = _credit(context, body, after, own_share, body.person)
+    # Two cases have a reason of their own: a single mail announces the payment for several dates of a series
+    # (`moved`), or the whole amount is forwarded.
     if kind is FactKind.REGISTRATION_PAYMENT_RECORDED and (
         body.moved or forwarded_minor == body.amount_minor > 0
     ):
@@ -80,6 +86,7 @@ def record_payment(context: Context, body: RecordPayment) -> StepResult:
 
 
 def _limit_refusal(registration: Registration, body: RecordPayment) -> StepResult | None:
+    """Refuse a payment that raises the total above the highest possible price, or is one payment too many."""
     paid_minor = payment_of(registration).paid_minor
     if paid_minor + body.amount_minor > limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX:
         return refused(Refusal.PAYMENT_REFUSED, f"{paid_minor} is paid; {body.amount_minor} is not")
@@ -119,6 +126,7 @@ def _payer(registration: Registration, source: MoneySource, reference: str) -> s
         claim.order for claim, minor in books.charges.items() if books.paid_minor(claim) < minor
     )
     recent_payers = (payment.payer for payment in reversed(books.payments.values()))
+    # `lapsed` holds the prices that previous holders would owe again if the tickets were reinstated.
     return next(chain(orders_with_debt, recent_payers, (claim.order for claim in books.lapsed)), books.order)
 
 

@@ -41,11 +41,14 @@ async def replace_files(config: Config) -> dict[str, str]:
     data.refuse_unusable()
     data.refuse_lost_files()
     with DataDirectoryLock(data.path):
+        # The log's generation is the last column of its `identity` table.
         *_, generation = single_row(data.log, "identity") or (0,)
         is_replayable = generation == 0
         rebuildable = ["journal.db", "coordinator.db", *(["ledger.db"] if is_replayable else [])]
+        # A marker file records an unfinished restore, and the backup from which the files were copied.
         marker = data.restoring
         is_from_backup = marker is not None and bool(marker.backup)
+        # Side databases hold data that is not in the log, such as team members, and cannot be rebuilt.
         for name in (*SIDE_DATABASES, *rebuildable):
             if (data.path / name).exists() and await is_damaged(data.path / name):
                 if is_from_backup and name not in rebuildable:

@@ -31,7 +31,7 @@ from veltrix.records.store import Record, RecordStore
 
 PAYMENT_ID_PREFIX: Final = "pay_"
 TEST_SUFFIX: Final = "-test"
-"""The suffix of the id of an account with a test key."""
+"""Ends the id of a provider account that uses a test key."""
 DISPUTE: Final = "dispute"
 LOST_DISPUTE: Final = "lost_dispute"
 PART_SEPARATOR: Final = "."
@@ -76,22 +76,7 @@ class RefundReason(StrEnum):
 
 
 class OnlineRefund(msgspec.Struct):
-    """A refund at the provider. The account of `registration` has it under the same id.
-
-    - `attempt` counts requests to the provider, and `detail` says why the refund failed.
-    - `recorded`: false if the decider refused the payment, so that no account has its money.
-    - `key`: the idempotency key of the organizer's request.
-    - `accept_less`: the price of tickets that stay valid is lowered by the amount.
-    - `seen`: the refund failed, and the failure is resolved.
-    - `nothing_owed`: the organizer's refund failed but left no debt: the money pays for tickets again, say.
-    - `is_unbooked`: it was found at the provider, and is not in the account yet.
-    - `not_before_ms`: the earliest time at which the provider accepts it.
-    - `awaits_balance`: the provider lacks the funds to send it; the account has it as being sent.
-    - `is_unannounced`: it failed without changing a registration, and our webhook is not queued yet.
-    - `lacked_balance`: it failed while awaiting balance, or was refused for lack of balance.
-    - `is_external`: it was made in the provider's dashboard.
-    - `seat`: the ticket number, as in `BeginRefund`.
-    """
+    """A refund at the provider. The account of `registration` has it under the same id."""
 
     id: str
     amount_minor: int
@@ -101,19 +86,33 @@ class OnlineRefund(msgspec.Struct):
     state: RefundState = RefundState.REQUESTED
     provider_id: str = ""
     attempt: int = 1
+    """Counts the requests to the provider."""
     detail: str = ""
+    """Why the refund failed."""
     recorded: bool = True
+    """False if the decider refused the payment, so that its money is in no registration's account."""
     seen: bool = False
+    """Whether the refund's failure has been resolved."""
     key: str = ""
+    """The idempotency key of the organizer's request."""
     accept_less: bool = False
+    """Whether the price of the tickets that stay valid is lowered by the amount."""
     nothing_owed: bool = False
+    """Whether the organizer's refund failed but left no debt, as when the money covers tickets again."""
     is_unbooked: bool = False
+    """Whether the refund was found at the provider, and is not in the registration's account yet."""
     not_before_ms: int = 0
+    """The earliest time at which the provider accepts the refund."""
     awaits_balance: bool = False
+    """Whether the provider lacks the funds. The registration's account lists the refund as being sent."""
     is_unannounced: bool = False
+    """Whether the refund failed without changing a registration, and our webhook is not queued yet."""
     lacked_balance: bool = False
+    """Whether the refund failed while awaiting funds, or was refused for lack of funds."""
     is_external: bool = False
+    """Whether the refund was made in the provider's dashboard."""
     seat: int | UnsetType = UNSET
+    """The number of the refunded ticket."""
 
     @property
     def shown_state(self) -> RefundState:
@@ -127,88 +126,91 @@ class OnlineRefund(msgspec.Struct):
 
     @property
     def is_unsettled(self) -> bool:
-        """Whether the refund failed and was unresolved at the last check; `FailedRefunds` is up to date."""
+        """Whether the refund failed and was unresolved when this record was last updated.
+
+        For the current state, use `FailedRefunds`, which also reads the registrations.
+        """
         return self.state is RefundState.FAILED and not self.seen
 
 
 class PaymentRecord(msgspec.Struct):
-    """The state of one online payment, stored under our id.
-
-    The checkout:
-    - `closes_ms`: when the provider closes it.
-    - `attempt` counts requests to open it, and `problem` says why opening failed.
-    - `provider_id`, `reference`: the provider's ids of the checkout and of the money.
-    - `at_door`: the payer returns to the page of the QR code at the door.
-    - `on_page`: it was started on one of our pages, in `language`.
-    - `is_abandoned`: it is unwanted but cannot be closed. It holds no seats, has no `url`, and is polled
-      until it expires or is paid.
-    - `return_url`: the shop to which the payer is redirected.
-
-    What it pays for:
-    - `dates`: each registration's share, if there are several occurrences.
-    - `one_mail`: these registrations were already confirmed, and a single mail reports the payment.
-    - `payer`, `person`, `orders`: the payer's data, address hash, and order in each registration.
-    - `transferred`: the shares of other holders' registrations on the payer's invoice. These get no checkout,
-      so that their holders can pay too.
-
-    After the payment:
-    - `fee_minor`, `withdrawn_minor`: the provider's fee if known, and the amount charged back.
-    - `looked_ms`: the time of the last poll, or 0 after a webhook.
-    - `versions`: the latest version at which each registration's money changed; older reads are stale.
-    - `told`: the registrations that need no refund mail, because one mail covers their whole booking.
-    - `dismissed`: the problems that the organizer has dismissed.
-    - `listed`: the payment is in the index of problems.
-    - `refunds_unread`: the provider may have refunds that are not booked here.
-    - `announced_dispute`: `disputed` and `withdrawn_minor` in our last webhook.
-    - `dispute_changes`: the number of our webhooks about the dispute.
-    - `had_webhook`: a provider's webhook about this payment was accepted.
-    - `respond_by_ms`: the deadline of an unanswered dispute.
-    - `is_old_dispute`: the dispute began before chargebacks could be recorded, so the organizer may have
-      entered it as a manual refund.
-    - `has_unpaid_tickets`: a lost dispute left valid tickets, or past days of a cancelled course, unpaid.
-    """
+    """The state of one online payment, stored under our id."""
 
     registration: str
     provider: str
     language: str
     closes_ms: int
+    """When the provider closes the checkout."""
     stage: Stage = Stage.WAITING
     amount_minor: int = 0
     currency: str = ""
     attempt: int = 1
+    """Counts the requests to open the checkout."""
     provider_id: str = ""
+    """The provider's id of the checkout."""
     url: str = ""
     reference: str = ""
+    """The provider's id of the money that was paid."""
     fee_minor: int | None = None
+    """The provider's fee, if known."""
     paid_ms: int = 0
     disputed: bool = False
     withdrawn_minor: int = 0
+    """The amount that was charged back."""
     problem: str = ""
+    """Why the checkout could not be opened."""
     versions: dict[str, int] = {}
+    """The latest version at which each registration's money changed. Older reads are stale."""
     looked_ms: int = 0
+    """The time of the last poll, or 0 after a webhook."""
     dismissed: list[str] = []
+    """The problems that the organizer has dismissed."""
     listed: bool = False
+    """Whether the payment is in the index of problems."""
     at_door: bool = False
+    """Whether the payer returns to the page of the QR code at the door."""
     refunds: list[OnlineRefund] = []
     dates: dict[str, int] = {}
+    """Each registration's share, if the payment is for several occurrences of a series."""
     payer: EncryptedPayload | None = None
     person: str = ""
+    """The keyed hash of the payer's e-mail address."""
     told: list[str] = []
+    """The registrations that need no refund mail, because one mail covers their whole booking."""
     on_page: bool = False
+    """Whether the checkout was started on one of our pages, in `language`."""
     one_mail: bool = False
+    """Whether the registrations in `dates` were already confirmed, and one mail reports the payment."""
     orders: dict[str, str] = {}
+    """The payer's order id in each registration."""
     transferred: dict[str, int] = {}
+    """The shares of other holders' registrations on the payer's invoice.
+
+    These registrations get no checkout, so that their holders can pay too.
+    """
     refunds_unread: bool = False
+    """Whether the provider may have refunds that are not booked here."""
     is_abandoned: bool = False
+    """Whether the checkout is unwanted but cannot be closed.
+
+    It then holds no seats, has no `url`, and is polled until it expires or is paid.
+    """
     return_url: str = ""
+    """The shop to which the payer is redirected."""
     announced_dispute: tuple[bool, int] = (False, 0)
+    """The values of `disputed` and `withdrawn_minor` in our last webhook."""
     dispute_changes: int = 0
+    """The number of our webhooks about the dispute."""
     had_webhook: bool = False
+    """Whether a provider's webhook about this payment was accepted."""
     respond_by_ms: int = 0
+    """The deadline of an unanswered dispute."""
     reported_status: DisputeStatus | None = None
     announced_status: DisputeStatus | None = None
     is_old_dispute: bool = False
+    """Whether the dispute predates recorded chargebacks, and may have been entered as a manual refund."""
     has_unpaid_tickets: bool = False
+    """Whether a lost dispute left valid tickets, or past days of a cancelled course, unpaid."""
     account: str = ""
     """The id of the organizer's account at the provider; empty in records of 0.9.0 and earlier."""
     needs_reversal: bool = False

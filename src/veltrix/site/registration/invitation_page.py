@@ -49,7 +49,7 @@ class InvitationPages:
 
     @_page("POST", "", "declineForm")
     async def decline(self, request: HttpRequest) -> HttpResponse:
-        await self._pages.fields(request)
+        await self._pages.fields(request)  # only checks that the body is a valid form
         opened = await self._open(request)
         try:
             await self._answers.decline(request, opened)
@@ -92,6 +92,7 @@ class InvitationPages:
         page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting, may_wait=True)
         cancellable = opened.cancellable if event.spec.may_return(fmt.now_ms) else None
         paid_types = [ticket for ticket in page_view.on_sale if ticket.price_minor]
+        # Donations admit nobody, and sort after all real tickets.
         cheapest = min(
             page_view.on_sale, key=lambda ticket: (not ticket.admits, ticket.price_minor), default=None
         )
@@ -137,7 +138,9 @@ def _state(opened: OpenedInvitation) -> str:
 def _is_one_button(event: EventPageView, spec: EventSpec) -> bool:
     """Return whether one click accepts the invitation, because there is nothing to choose, answer or pay."""
     has_choice = len(event.on_sale) != 1 or event.addons or event.needs_code
+    # `choice` marks a pay-what-you-want price. Donations and group tickets do not admit exactly one person.
     has_costs = any(ticket.price_minor or ticket.choice or ticket.admits != 1 for ticket in event.orderable)
+    # `event.opens` is set only while registration has not opened yet.
     return not (has_choice or has_costs or spec.form.questions or event.opens)
 
 

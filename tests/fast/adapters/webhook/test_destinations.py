@@ -1,6 +1,6 @@
 """Tests of the validation of a webhook URL when it is saved, which prevents requests to internal hosts.
 
-`judge` returns None for an acceptable URL, and otherwise a finding with the reason for the rejection.
+`validate_url` returns None for an acceptable URL, and otherwise the reason for the rejection.
 """
 
 from __future__ import annotations
@@ -24,7 +24,13 @@ async def fake_resolve(host, port):
     if host not in ADDRESSES_BY_HOST:
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
     return [
-        (socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM, 6, "", (address, port))
+        (
+            socket.AF_INET6 if ":" in address else socket.AF_INET,
+            socket.SOCK_STREAM,
+            socket.IPPROTO_TCP,
+            "",
+            (address, port),
+        )
         for address in ADDRESSES_BY_HOST[host].split()
     ]
 
@@ -63,14 +69,14 @@ async def test_public_unresolved_or_allowlisted_url_is_accepted(destinations, ur
     ],
 )  # fmt: skip
 async def test_non_public_host_is_refused_and_named(destinations, url, address):
-    finding = await destinations.validate_url(url)
-    assert finding is not None
-    assert finding.reason is UrlRejectionReason.NOT_PUBLIC
-    assert address in finding.detail
+    rejection = await destinations.validate_url(url)
+    assert rejection is not None
+    assert rejection.reason is UrlRejectionReason.NOT_PUBLIC
+    assert address in rejection.detail
 
 
 @pytest.mark.parametrize(
-    ("url", "unfit"),
+    ("url", "reason"),
     [
         ("", UrlRejectionReason.NO_URL),
         ("crm.example.org", UrlRejectionReason.NO_URL),
@@ -92,7 +98,7 @@ async def test_non_public_host_is_refused_and_named(destinations, url, address):
         ("http://8.8.8.8/", UrlRejectionReason.NOT_HTTPS),
     ],
 )
-async def test_unusable_url_is_refused_with_specific_reason(destinations, url, unfit):
-    finding = await destinations.validate_url(url)
-    assert finding is not None
-    assert finding.reason is unfit
+async def test_unusable_url_is_refused_with_specific_reason(destinations, url, reason):
+    rejection = await destinations.validate_url(url)
+    assert rejection is not None
+    assert rejection.reason is reason

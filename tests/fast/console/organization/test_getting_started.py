@@ -37,6 +37,7 @@ async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
         await until(lambda: len(harness.sent()) == 2)
         assert "Mail doesn’t work." not in await owner.open("/console/team")
         form = await owner.open("/console/mail-account?edit=1")
+        # The password is "secret", so ignore that word in the form's own text.
         assert fields["password"] not in form.replace("client secret", "")
         assert "A test was sent" in await owner.send(fields | {"password": ""})
         assert "Not set up" in await owner.send({"action": "remove"})

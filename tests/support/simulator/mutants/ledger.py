@@ -13,13 +13,16 @@ _TABLES = "veltrix.adapters.memory.tables"
 _LEDGER = "veltrix.adapters.memory.ledger"
 _CLIENT = "veltrix.lab.simulator.engines"
 _COMMIT = "        await self._write(lambda: self._ledger.commit(changes))\n"
+# The start of an existing method of the ledger. Patches insert `_SPLIT_COMMIT_METHODS` before it.
 _RELAYED = """    async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
         self._check_open()
 """
+# The lines after the term check of a take-over, which the patch of that check leaves unchanged.
 _RAISE_FENCED = """            raise Fenced(
                 f"partition {partition} is owned by"""
+# Extra ledger methods, with which mutants split an atomic commit into separate writes.
 _SPLIT_COMMIT_METHODS = '''    async def put_rows(self, changes, staged=None):
         """One half of a commit: decisions, facts and rows."""
         staged = staged or self._tables.check(changes)
@@ -67,8 +70,8 @@ MUTANTS = (
         (
             Patch(
                 _LEDGER,
-                "        if stored.head.term > term or (stored.head.term == term and stored.head.owner != o"
-                "wner):\n"
+                "        if stored.head.term > term or "
+                "(stored.head.term == term and stored.head.owner != owner):\n"
                 "            raise Fenced(\n"
                 '                f"partition {partition} is owned by',
                 "        if False:\n" + _RAISE_FENCED,
@@ -162,8 +165,8 @@ MUTANTS = (
         (
             Patch(
                 _LEDGER,
-                "        if stored.head.term > term or (stored.head.term == term and stored.head.owner != o"
-                "wner):\n"
+                "        if stored.head.term > term or "
+                "(stored.head.term == term and stored.head.owner != owner):\n"
                 "            raise Fenced(\n"
                 '                f"partition {partition} is owned by',
                 "        if stored.head.term >= term:\n"

@@ -108,6 +108,7 @@ class Restore:
         crash_s = at_s + LOST_PERIOD_S
         recovered_s = at_s + LOST_PERIOD_S + RECOVERY_S
         self.key_times_s = (at_s, at_s + 1, at_s + LOST_PERIOD_S / 2, crash_s, recovered_s, recovered_s + 3)
+        """When customers act: around the backup, in the lost period, at the crash and after the recovery."""
 
     async def strike(self, workload: DisasterWorkload) -> list[str]:
         """Take a backup, let sales continue, crash all hosts, restore and restart. Return the violations."""
@@ -121,6 +122,7 @@ class Restore:
         await asyncio.sleep(DOWNTIME_S)
         self._facts_before_restore = cluster.facts
         backup.restore(only_database=self._only_database)
+        # An unfinished request loses its background job with the database, but the log keeps its commands.
         for request in workload.requests[requests_before_backup:] if self._only_database else ():
             request.job_was_lost = request.status is None
         # The restore may have undone requests that were answered after the backup, so treat them as
@@ -137,6 +139,7 @@ class Restore:
         for host in cluster.hosts.values():
             cluster.ensure_running(host)
         await asyncio.sleep(POLL_CYCLE_S)
+        # A restore holds mails back until the operator releases them.
         await cluster.engines.notices.release(send=True)
         return [] if self._report.can_start else [f"the restore failed: {self._report.reason}"]
 
