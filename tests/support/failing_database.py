@@ -11,8 +11,10 @@ from veltrix.adapters.memory.members import MemoryMembers
 from veltrix.ports.errors import Unavailable
 
 FAULTS = ("refuses", "hangs", "slow")
+"""A call fails at once ("refuses"), fails after `TIMEOUT_S` ("hangs"), or succeeds after a delay ("slow")."""
 TIMEOUT_S = 6
 """The time after which the PostgreSQL adapter gives up."""
+_DELAY_S_BY_FAULT = {"hangs": TIMEOUT_S, "slow": 2}
 _STORES = (
     memory.MemoryAccess,
     memory.MemoryDocuments,
@@ -36,13 +38,15 @@ class FailingDatabase:
                     monkeypatch.setattr(store, name, self._failing(method))
 
     def fail(self, fault: str, seconds: float) -> None:
+        """Start an outage that ends by itself after `seconds`."""
         self.fault = fault
         asyncio.get_running_loop().call_later(seconds, setattr, self, "fault", "")
 
     def _failing(self, method):
         @wraps(method)
         async def call(*arguments, **options):
-            for _ in range({"hangs": TIMEOUT_S, "slow": 2}.get(self.fault, 0)):
+            # Sleep one second at a time, so that the call proceeds as soon as the outage ends.
+            for _ in range(_DELAY_S_BY_FAULT.get(self.fault, 0)):
                 if self.fault:
                     await asyncio.sleep(1)
             if self.fault in ("refuses", "hangs"):

@@ -17,12 +17,17 @@ _FULL_PERCENT = 100
 
 
 def refund_terms(promised: Sequence[PromisedRefund], now_ms: int, zone: str, language: str) -> str:
-    """The refund steps that still apply, each with its deadline. Empty if no refund was promised."""
+    """Describe the refund steps that still apply, such as 100% until 1 May and then 50% until 8 May.
+
+    If all deadlines have passed, the text says so. It is empty if no refund was promised.
+    """
     page_texts = texts(language, "pages")
+    # A mail may be read days later, so deadlines must not be relative, such as "tomorrow".
     fmt = Formatter(language, now_ms, read_later=True)
     steps = [
         page_texts["policy_full" if step.percent == _FULL_PERCENT else "policy_part"].format(
-            percent=format_percent(step.percent * 100, language), deadline=fmt.deadline(step.until_ms, zone)
+            percent=format_percent(basis_points=step.percent * 100, language=language),
+            deadline=fmt.deadline(step.until_ms, zone),
         )
         for step in promised
         if now_ms < step.until_ms
@@ -42,6 +47,7 @@ def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, l
     if offer is None:
         return refund_terms(promised, now_ms, zone, language)
     account = account_of(spec, registration)
+    # Payers are identified by order id, and `account.order` is that of the current ticket holder.
     is_paid_by_others = any(payment.payer != account.order for payment in account.payments)
     text_key = "full_refund_payer" if is_paid_by_others else "full_refund"
     deadline = Formatter(language, now_ms, read_later=True).deadline(offer.until_ms, zone)
@@ -53,6 +59,7 @@ def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, l
 def discount_text(discount: QuantityDiscount, titles: Sequence[str], language: str) -> str:
     """Describe a quantity discount. `titles` names its ticket types, and is empty if it applies to all."""
     words = texts(language, "pages")["quantity_discount"]
+    # With `min_tickets=3`, either all tickets are discounted from 3 on, or each further one after 2.
     kind = "all" if discount.all_tickets else "further"
     count = discount.min_tickets if discount.all_tickets else discount.min_tickets - 1
     text = str(words[kind].format(percent=discount.percent, count=count))

@@ -101,7 +101,7 @@ def read_entries(records: Sequence[LogRecord]) -> list[Entry]:
 def needs_of(
     state: PartitionState, entries: Sequence[Entry], quarantined: Collection[int] = ()
 ) -> RequiredKeys:
-    """Return the data that these records need and `state` lacks.
+    """Return the keys of the data to load from the ledger: what these records need and `state` lacks.
 
     A quarantined record only needs to know whether its command was already decided.
 
@@ -120,13 +120,14 @@ def needs_of(
     for event_id in needs.events & state.events.keys():
         event = state.events[event_id]
         if event is not None:
-            loaded_registrations = (
-                event.registrations
-            )  # includes the waitlist: too long to iterate for every batch
+            # Iterate over the few needed ids, because the loaded registrations include the whole waitlist.
+            loaded_registrations = event.registrations
             needs.registrations = {key for key in needs.registrations if key not in loaded_registrations}
+            # Only the first command of a batch can change an event's settings (see `read_entries`).
             if event_id != first_event_id and not event.event.spec.has_per_person_limit:
                 events_without_person_limit.add(event_id)
     needs.events = {key for key in needs.events if key not in state.events}
+    # Each key is an (event id, person hash) pair.
     needs.people = {key for key in needs.people if key[0] not in events_without_person_limit}
     return needs
 
@@ -200,7 +201,6 @@ def decide_batch(
         if record.reply_to:
             own_fact = None if decision.own_seq is None else facts[decision.own_seq - next_seq]
             replies.setdefault(record.reply_to, []).append(Reply(decision, own_fact))
-        # `more` means that the command left work for a follow-up command.
         if judgement.needs_continuation:
             continuations[decision.event] = Continuation(decision.organizer, decision.event, record.offset)
         elif continuations and decision.kind == _CONTINUE and decision.outcome is Decided.ACCEPTED:
@@ -255,7 +255,6 @@ def forget_touched(state: PartitionState, max_events: int) -> None:
         if event is None:
             state.events.pop(event_id, None)
             continue
-        # `whole` means that all of the event's data is in memory.
         event.is_fully_loaded = False
         event.people.clear()
         event.seat_owners.clear()

@@ -1,8 +1,8 @@
 """Running totals of an event's registrations, tickets, check-ins and payments.
 
-The search index (`people_index.py`) maintains them for the event summary. A `Statement` holds the amounts
-that one registration owes and has paid, in minor currency units. `registration.seats` are tickets, `category`
-is a ticket type, and the `practice` counters cover test mode.
+The search index (`people_index.py`) updates them with each change, so that the event summary need not read
+all registrations. `Totals` describes the counters. Tickets (`registration.seats`) are counted by ticket type
+(`category`), and money in minor currency units.
 """
 
 from __future__ import annotations
@@ -31,61 +31,74 @@ class EventTotals:
         self._tickets_by_hour: Counter[int] = Counter()
 
     def add(self, registration: Registration, statement: Statement | None, times: int = 1) -> None:
-        """Count a registration, with its statement if it has payment terms. `times=-1` subtracts it."""
+        """Add a registration to the totals, or subtract it if `sign` is -1.
+
+        `statement` has the amounts that the registration owes and has paid, if it has payment terms.
+        A term that is multiplied by a condition counts only if the condition holds.
+        """
         counts = self._counts
         counts["registrations"][registration.status.value] += times
         hour = registration.decided_ms // HOUR_MS
-        seated = registration.status in SEATED
+        is_held_or_confirmed = registration.status in SEATED
         self._registrations_by_hour[hour] += times
         if registration.status in ACTIVE:
             for ticket_type in {ticket.category for ticket in registration.seats if ticket.active}:
                 counts["with_ticket"][ticket_type] += times
         for ticket in registration.seats:
-            if ticket.has_place and (seated or registration.status is RegistrationStatus.WAITLISTED):
-                counts["taken" if seated else "waiting"][ticket.category] += times
-                self._tickets_by_hour[hour] += times * (seated and ticket.admits)
+            # `has_place` excludes cancelled tickets, and add-ons that are on their own waitlist.
+            if ticket.has_place and (
+                is_held_or_confirmed or registration.status is RegistrationStatus.WAITLISTED
+            ):
+                counts["taken" if is_held_or_confirmed else "waiting"][ticket.category] += times
+                self._tickets_by_hour[hour] += times * (is_held_or_confirmed and ticket.admits)
                 counts["checked_in"][ticket.category] += times * (ticket.checked_in_ms is not None)
-            elif ticket.active and seated:
+            elif ticket.active and is_held_or_confirmed:
+                # An add-on is waitlisted, although its order has seats.
                 counts["waiting"][ticket.category] += times
             elif ticket.active and registration.status is RegistrationStatus.ENTERED:
+                # The ticket is requested in a lottery that has not been drawn yet.
                 counts["entered"][ticket.category] += times
         payment, deadline_ms = registration.payment, registration.hold_deadline_ms
         # Count awaited bank transfers by the hour of their deadline, unless a payment awaits review.
         if deadline_ms and payment and payment.method is PaymentMethod.TRANSFER and not payment.questions:
             counts["transfer_hours"][str(deadline_ms // HOUR_MS)] += times
         if statement is not None:
-            counts["money"]["priced"] += times * (seated and registration.has_price())
+            # The number of orders that have seats and are not free.
+            counts["money"]["priced"] += times * (is_held_or_confirmed and registration.has_price())
             self._add_money(statement, times)
             if registration.is_test_mode:
-                counts["practice"]["tickets"] += times * seated * len(registration.tickets())
+                counts["practice"]["tickets"] += times * is_held_or_confirmed * len(registration.tickets())
                 counts["practice"]["paid"] += times * sum(line.held_minor for line in statement.payments)
 
-    def _add_money(self, statement: Statement, times: int) -> None:
+    def _add_money(self, statement: Statement, sign: int) -> None:
         money = self._counts["money"]
         for state in statement.states:
-            self._counts["payments"][state.value] += times
-        money["due"] += times * statement.due_minor
-        money["fee"] += times * statement.fee_minor
-        money["withdrawn"] += times * statement.withdrawn_minor
-        money["charged_back"] += times * statement.charged_back_minor
-        self._counts["received"][MoneySource.PROVIDER.value] += times * statement.charged_back_minor
+            self._counts["payments"][state.value] += sign
+        money["due"] += sign * statement.due_minor
+        money["fee"] += sign * statement.fee_minor  # cancellation fees
+        money["withdrawn"] += sign * statement.withdrawn_minor  # by banks, including open disputes
+        money["charged_back"] += sign * statement.charged_back_minor
+        # "received" is the gross amount, so it includes money that was later charged back or refunded.
+        self._counts["received"][MoneySource.PROVIDER.value] += sign * statement.charged_back_minor
         for line in statement.payments:
-            self._counts["received"][line.payment.source.value] += times * (
+            self._counts["received"][line.payment.source.value] += sign * (
                 line.held_minor + line.refunded_minor
             )
-            money["paid"] += times * line.held_minor
-            money["refund"] += times * line.refundable_minor
-            money["undecided"] += times * line.undecided_minor
-            money["returned"] += times * line.refunded_minor
+            money["paid"] += sign * line.held_minor
+            money["refund"] += sign * line.refundable_minor  # refundable, and not paid out yet
+            money["undecided"] += sign * line.undecided_minor  # may become a fee or a refund
+            money["returned"] += sign * line.refunded_minor  # already paid out
+        # The amount that a full refund of the event would pay out, and the number of orders that get it.
         if statement.payments and (returnable_minor := statement.returnable_minor):
-            money["returnable"] += times * returnable_minor
-            money["payers"] += times
+            money["returnable"] += sign * returnable_minor
+            money["payers"] += sign
 
     def totals(self, *, complete: bool) -> Totals:
         """Return a snapshot of the positive counters.
 
         `complete` says whether all registrations were counted.
         """
+        # A unary plus drops the entries of a `Counter` that are not positive.
         counted = {name: dict(+counts) for name, counts in self._counts.items()}
         hours, tickets = (
             dict(sorted((+counts).items())) for counts in (self._registrations_by_hour, self._tickets_by_hour)

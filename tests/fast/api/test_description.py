@@ -30,9 +30,10 @@ from veltrix.adapters.memory import MemoryMembers
 from veltrix.formatting.sanitizing import has_visible_text
 from veltrix.ports.registration import ConsolePorts
 
-pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
+pytestmark = pytest.mark.timeout(300)  # conftest.py starts the files with the longest timeouts first
 STREAM_PREFIX = "watch"  # streams never end, so only scenarios read them, up to the first event
-EXAMPLES = max(2, settings().max_examples // 15)  # of each operation
+EXAMPLES = max(2, settings().max_examples // 15)
+"""The number of requests per operation. It follows the Hypothesis profile: 3 by default, 16 with --full."""
 EDGE_CASE_OPERATIONS = ("register",)
 """Public operations that are also tested with edge cases (up to 1,500 requests). With --full, all are."""
 SUPPRESSED_HEALTH_CHECKS = [
@@ -107,10 +108,12 @@ def use_existing_ids(case, server: Server) -> None:
     request_number = next(_request_counter)
     if request_number % 2:
         return
+    turn = request_number // 2
+    references = server.links + server.registrations
     existing_ids = {
         "event": server.event,
-        "ref": (server.links + server.registrations)[request_number // 2 % 16],
-        "token": server.polling_tokens[request_number // 2 % 2],
+        "ref": references[turn % len(references)],
+        "token": server.polling_tokens[turn % len(server.polling_tokens)],
         "endpoint": server.endpoint,
         "secret": server.signing_secret_id,
         "notice": server.notice,

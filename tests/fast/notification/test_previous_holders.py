@@ -21,7 +21,6 @@ from veltrix.invoices.content import title_of
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 TICKET_OR_WHOLE_ORDER = pytest.mark.parametrize("way", ["seat", "all"])
 PAYER_REFUND_MAIL_TEXT = "What someone else paid is refunded to them."
-PAYER_REFUND_PAGE_TEXT = "What someone else paid is refunded to them."
 
 
 async def buy_and_transfer(harness, way, paid_minor=4000, *, invoice=False):
@@ -101,7 +100,7 @@ async def test_payer_is_told_of_an_undecided_refund_and_holder_that_it_goes_to_t
         assert link_in(sent["ada"]) == ada_link
         assert PAYER_REFUND_MAIL_TEXT in sent["bo"]
         assert PAYER_REFUND_MAIL_TEXT not in sent["ada"]
-        assert PAYER_REFUND_PAGE_TEXT in await harness.page("bo", bo_link)
+        assert PAYER_REFUND_MAIL_TEXT in await harness.page("bo", bo_link)
 
 
 @TICKET_OR_WHOLE_ORDER
@@ -121,7 +120,8 @@ async def test_payers_order_page_shows_the_rebooked_date(way):
         await submit_date_change(harness.platform, bo_link, other_date)
         page = await harness.page("ada", ada_link)
         assert "25 March 2031" in page
-        assert way == "seat" or "18 March 2031" not in page
+        if way == "all":  # otherwise Ada still has her own registration for the original date
+            assert "18 March 2031" not in page
 
 
 async def test_credit_note_mail_links_to_the_rebooked_registration():
@@ -161,7 +161,7 @@ async def test_transferred_pass_is_called_a_pass_and_is_refunded_to_the_payer():
         assert "2031" not in page
         assert "ickets" not in page  # "tickets" or "Tickets"
         assert (
-            PAYER_REFUND_PAGE_TEXT
+            PAYER_REFUND_MAIL_TEXT
             in (await harness.platform.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
         )
         await harness.platform.public.post(f"/r/{bo_link}/withdraw", data=BO | {"key": new_idempotency_key()})

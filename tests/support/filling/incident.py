@@ -1,4 +1,10 @@
-"""Creates sample data of an incident: a restore that lost payments, and payment and mail outages."""
+"""Creates sample data that exists only after something has gone wrong.
+
+The organizer `MERCHANT` sells tickets for a concert and a few other events. A backup is made, three more
+people pay, and restoring the backup loses their orders. Then the payment provider refuses a refund, and the
+mail server defers all mails. This leaves paused sales, payments without orders, a stalled refund and queued
+mails.
+"""
 
 from __future__ import annotations
 
@@ -44,10 +50,15 @@ class Incident:
     provider: Provider
     clock: AdjustableClock
     _course: str = ""
+    """The id of the four-week course that is cancelled after it has begun."""
     _ball: str = ""
+    """The id of the event with an overdue bank transfer."""
     _concert: str = ""
+    """The id of the main event, whose sale is resumed after the restore."""
     _paused_event: str = ""
+    """The id of the event whose sale stays paused after the restore."""
     _payer: Json = field(default_factory=dict)
+    """The registration of Paula, who pays online and whose refund stalls."""
 
     async def create_history(self) -> None:
         """Create the earlier history while mails are only spooled, then advance the clock by `HISTORY_MS`."""
@@ -56,11 +67,14 @@ class Incident:
         await self._api("PUT", "/v1/invoice-details", SELLER)
         day = datetime.fromtimestamp(self.clock.now_ms() / 1000 + 86_400, UTC).date()
         times = {"starts_at": f"{day}T10:00", "ends_at": f"{day}T12:00"}
+        # This event will be over for long enough that a job deletes its form answers.
         form = {"questions": [{"key": "diet", "label": "Diet"}]}
         past = await platform.create_event(MERCHANT, "past", answers_kept_days=1, form=form, **times)
         await platform.register_guest(past, "Pia Past", answers={"diet": "vegan"})
         self._course = await self._open_course(day)
-        grace = {"transfer_grace_days": 2 * limits.HOLD_AFTER_RESTORE_DAYS}  # or the restore sets a deadline
+        # A restore extends reservations. The grace period must outlast that extension, so that the restore
+        # gives the overdue order no new deadline.
+        grace = {"transfer_grace_days": 2 * limits.HOLD_AFTER_RESTORE_DAYS}
         terms = grace | {"payment": {"transfer": TRANSFER | {"days": 2, "remind_days": 1}}}
         self._ball = await platform.create_event(
             MERCHANT, "ball", transfers_in_time=True, **PAID_EVENT | terms
@@ -69,11 +83,10 @@ class Incident:
         await self.clock.later(HISTORY_MS / 1000)
 
     async def before_backup(self) -> None:
-        """Create the data that the backup contains.
-
-        The bank transfer becomes overdue only now, because running services distrust a clock jump.
-        """
+        """Create the data that the backup contains."""
         platform = self.platform
+        # Services accept the clock's jump only after their restart. They now mark Ove's bank transfer as
+        # overdue, which creates version 2 of his registration.
         await self._wait_for(f"/v1/events/{self._ball}/registrations", step_s=0, status="held", version=2)
         await self._cancel_begun_course(self._course)
         self._paused_event = await platform.create_event(MERCHANT, "matinee", **PAID_EVENT)
@@ -104,13 +117,16 @@ class Incident:
     async def after_restore(self, mail_server: MailServer) -> None:
         """Resolve part of the restore, start both outages, and stop the clock."""
         await self._resume_concert()
+        # Mark one of the payments whose orders were lost as handled.
         *_, lost = (await self._api("GET", "/v1/unaccounted-payments"))["items"]
         await self._api("POST", f"/v1/unaccounted-payments/{lost['id']}/settle", {"action": "handled"})
+        # Confirm that Rita's refund was not sent between backup and restore.
         await self._api("POST", self._path("transfer-refunds/confirm"), {"sent": False})
+        # Import a bank transfer that matches no order.
         statement = f"Date,Amount,Currency,Name,Purpose\n{datetime.now(UTC).date()},12.00,EUR,Kim,Tickets\n"
         await self._api("POST", self._path("payments"), content=statement, content_type="text/csv")
-        await self._api("POST", "/v1/mail-status/catch-ups")
-        await self._wait_for("/v1/jobs", kind="answers", status="done")
+        await self._api("POST", "/v1/mail-status/catch-ups")  # sends undelivered tickets
+        await self._wait_for("/v1/jobs", kind="answers", status="done")  # deletes Pia's form answers
         await self._exceed_mailbox_limit()
         await self._buy_online("Sina Signature", signed=False)
         await self._stall_refund()
@@ -143,6 +159,7 @@ class Incident:
         assert restore["paused_sales"] and restore["paused_draws"], restore
 
     async def _buy_online(self, name: str, *, event: str = "", signed: bool = True) -> Json:
+        """Order and pay a ticket. Unless `signed`, the provider's webhook has a wrong signature."""
         event = event or self._concert
         payments = f"/v1/events/{event}/online-payments"
         buyer = await self.platform.register_guest(event, name, payment="online")
@@ -180,7 +197,8 @@ class Incident:
         upload = await self._api("POST", self._path("uploads"), content=rows, content_type="text/csv")
         column_mapping = {"columns": {"A": "name", "B": "email"}, "category": "seat"}
         await self.platform.wait_for_job(
-            MERCHANT, await self._api("POST", self._path(f"uploads/{upload['id']}/import"), column_mapping)
+            MERCHANT,
+            await self._api("POST", self._path(f"uploads/{upload['id']}/import"), column_mapping),
         )
 
     async def _exceed_mailbox_limit(self) -> None:

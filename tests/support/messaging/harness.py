@@ -19,6 +19,8 @@ MESSAGE_TEXTS = {
     "en": {"subject": "News: {{ title }}", "text": "Hello {{ name }}, bring a cup.\n\n{{ link }}"},
     "de": {"subject": "Neues: {{ title }}", "text": "Hallo {{ name }}, bitte eine Tasse mitbringen."},
 }
+SUBJECT_PREFIX = "Ne"
+"""The common start of "News" and "Neues", which tells these messages from other mails."""
 SEND_NOW = {"when": "now"}
 
 
@@ -43,7 +45,11 @@ class MessageHarness:
             ),
             withheld=WithheldMailStore(platform.documents, platform.signer, platform.entropy),
             stores=NotificationStores(
-                platform.notification_settings, platform.notices, platform.notices, Any, b"t" * 32
+                platform.notification_settings,
+                deliveries=platform.notices,
+                action_executor=platform.notices,
+                webhook_transport=Any,  # a placeholder, since these tests send no webhooks
+                secret_key=b"t" * 32,
             ),
         )
 
@@ -78,10 +84,12 @@ class MessageHarness:
     def received_texts(self) -> dict[str, str]:
         """Return the text of each delivered message, keyed by the local part of the address.
 
-        Messages are recognized by "Ne", with which both subjects in `MESSAGE_TEXTS` start.
+        Other mails, such as order confirmations, are left out.
         """
         mails = [(sent.recipient, parse_mail(sent.content)) for sent in self.mailbox.sent.values()]
-        messages = [(to, mail) for to, mail in mails if str(mail.message["subject"]).startswith("Ne")]
+        messages = [
+            (to, mail) for to, mail in mails if str(mail.message["subject"]).startswith(SUBJECT_PREFIX)
+        ]
         assert len(dict(messages)) == len(messages), "nobody gets a message twice"
         return {to.partition("@")[0]: mail.text for to, mail in messages}
 

@@ -1,7 +1,11 @@
-"""Steps of the random payment scenarios that compare a previewed refund with the accounting journal.
+"""Steps of the random payment scenarios that check that a refund is as large as its preview said.
 
-Each step sends requests through `player`, makes its random choices with `choose`, and returns invariant
-violations. `skip_unless` skips a step that is impossible in the current state. A pot is a journal account.
+For example, if the cancellation dialog says "You get €20 back", then cancelling must release 2,000 cents: the
+accounting journal must show that much more as refunded or owed to the buyer.
+
+Each step sends requests through `player`, makes random choices with `choose`, and returns the violations that
+it finds. `choose` records each choice under a `label`, for replays. `skip_unless` skips a step that is
+impossible in the current state. Amounts are in cents, and `pot_balance` sums the named journal accounts.
 """
 
 import re
@@ -15,14 +19,17 @@ from tests.support.money_stories.world import Person, euros
 
 
 def amount_in(page: str, pattern: str) -> int:
+    """Return the euro amount that the pattern captures, in cents, or 0 if the page has none."""
     match = re.search(pattern, page)
     return int(Decimal(match[1]) * 100) if match else 0
 
 
-def compare(action: str, shown: int, moved: int) -> list[Violation]:
+def compare(action: str, shown: int, released: int) -> list[Violation]:
     """Return a violation if the previewed amount differs from the amount that was actually moved."""
-    detail = f"{euros(shown)} was shown, and {euros(moved)} moved"
-    return [] if shown == moved else [Violation(Law.PREVIEWS, f"{action} differs from its preview", detail)]
+    detail = f"{euros(shown)} was shown, and {euros(released)} moved"
+    return (
+        [] if shown == released else [Violation(Law.PREVIEWS, f"{action} differs from its preview", detail)]
+    )
 
 
 def _retained(player: Player, *payers: Person) -> int:
@@ -46,26 +53,28 @@ async def return_ticket(player: Player, choose: Chooser):
     actors = player.organizer_actors() if choose.one_in(4) else player.holder_actors()
     actor = choose(actor for actor in actors if len(actor.registration.tickets) > 1)
     before = player.snapshot.registration(actor.registration.id)
-    person = actor.person
+    person = actor.person  # None for the organizer
     skip_unless(not before.event.cancelled)
-    ticket = choose(before.tickets, lambda seat: seat["category"])
-    option = ""
+    ticket = choose(before.tickets, label=lambda seat: seat["category"])
+    option_html = ""
     if person:
+        # The dialog has one option for each ticket, which states the ticket's refund.
         page = await player.request(person, "GET", f"/r/{actor.ref}/cancel")
         options = page.content.decode().split('<div class="option">')
         field = f'name="seat" value="{ticket["number"]}"'
-        option = choose((text for text in options if field in text), lambda _: "its option")
+        option_html = choose((text for text in options if field in text), label=lambda _: "its option")
     player.narrate(f"{actor} returns a {ticket['category']} ticket.")
     if not (await player.attempt(person, f"{actor.path}/cancel", {"seat": ticket["number"]})).ok:
         return None
     disputed_before = pot_balance(player.snapshot.entries(before.holder), "disputed")
-    moved = await _observe_released_amount(player, before.holder)
+    released = await _observe_released_amount(player, before.holder)
     violations = []
-    moved -= pot_balance(player.snapshot.entries(before.holder), "disputed") - disputed_before
+    # Money that has moved to the account for chargeback disputes is not refunded.
+    released -= pot_balance(player.snapshot.entries(before.holder), "disputed") - disputed_before
     after = player.snapshot.registration(before.id)
     prices = {seat["number"]: seat["price"] for seat in before.tickets}
-    if option:
-        violations += compare("a return", amount_in(option, r"You get €([\d.]+) back"), moved)
+    if option_html:
+        violations += compare("a return", amount_in(option_html, r"You get €([\d.]+) back"), released)
     elif any(seat["price"] != prices[seat["number"]] for seat in after.tickets):
         violations.append(Violation(Law.RETURNS, "the organizer's cancellation reprices", ""))
     if after.amount("total") > before.amount("total") or after.payable > before.payable:
@@ -74,17 +83,23 @@ async def return_ticket(player: Player, choose: Chooser):
 
 
 async def refund_day(player: Player, choose: Chooser):
+    """Cancel one day of a course with a refund, as the organizer."""
     skip_unless(player.setup.has_days and _retained(player))
     path = f"/v1/events/{player.events[0].id}"
     day = choose(day["key"] for day in (await player.read(path))["days"][1:] if not day["cancelled"])
     impact = await player.read(f"{path}/days/{day}/impact")
     shown = impact["refund_minor"] + impact["slots_refund_minor"]
     player.narrate(f"The organizer cancels {day}, and refunds {euros(shown)}.")
-    response = await player.attempt(None, f"{path}/days/{day}/cancel", {"refund": True})
-    return compare("cancelling a day", shown * response.ok, await _observe_released_amount(player))
+    response = await player.attempt(person=None, path=f"{path}/days/{day}/cancel", body={"refund": True})
+    expected = shown if response.ok else 0
+    return compare("cancelling a day", expected, await _observe_released_amount(player))
 
 
 async def cancel_course(player: Player, _choose: Chooser):
+    """Cancel a course and refund its remaining days.
+
+    Both the cancellation and the refund job have previews.
+    """
     event = player.events[0]
     skip_unless(player.setup.has_days and not event.cancelled and _retained(player))
     impact = await player.read(f"/v1/events/{event.id}/cancellation-impact")
@@ -93,13 +108,14 @@ async def cancel_course(player: Player, _choose: Chooser):
     event.cancelled = (await player.request_ok("POST", f"/v1/events/{event.id}/cancel")).ok
     await player.settle()
     shown = await _run_action(player, {"action": "return_money", "from_day": impact["from_day"]})
-    moved = await _observe_released_amount(player)
+    released = await _observe_released_amount(player)
+    # `unsent_minor` is owed too, but is held back because of a chargeback or a failed refund.
     suggested = impact["refund_minor"] + impact["unsent_minor"]
-    return compare("cancelling a course", suggested, moved) + compare("a job", shown, moved)
+    return compare("cancelling a course", suggested, released) + compare("a job", shown, released)
 
 
 async def refund_everybody(player: Player, choose: Chooser):
-    """Run a bulk refund.
+    """Refund either a percentage to everybody or, if `percent` is 0, all cancelled tickets in full.
 
     A full refund requires that nothing is owed yet, since its preview includes such sums.
     """

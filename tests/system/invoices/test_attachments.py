@@ -1,9 +1,9 @@
-"""Tests the background rendering of invoice PDFs for mails.
+"""Tests the background rendering of the invoice PDFs that are attached to mails.
 
-If it fails or is too slow, the mail gets a link.
+PDFs are rendered in isolated child processes (`Processes`), which the `…Isolation` classes here replace. If
+rendering fails or is too slow, the mail gets a download link, represented by an attachment without content.
 
-`find` takes the id of a mail (`ntc_…`) and returns its attachments, or the seconds to wait while they are
-being rendered. An attachment with empty content stands for a link.
+`find` takes the id of a mail (`ntc_…`), starts the rendering, and returns the attachments once they exist.
 """
 
 import asyncio
@@ -34,6 +34,11 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.isolation import Limit, TaskFailed
 
 
+def is_rendering(find_result: object) -> bool:
+    """Return whether `find` gave the seconds to wait instead of the attachments."""
+    return isinstance(find_result, float)
+
+
 class FailingIsolation:
     """A task runner whose tasks always exceed the memory limit."""
 
@@ -43,19 +48,19 @@ class FailingIsolation:
 
 async def test_mail_gets_the_pdf_or_a_link_if_rendering_fails():
     async with invoicing_platform() as (platform, event):
-        registration, link = await register_buyer(platform, event)
-        await request_invoice(platform, link)
-        registration = await platform.service.foundation.ports.queries.registration(registration)
+        registration_id, order_link = await register_buyer(platform, event)
+        await request_invoice(platform, order_link)
+        registration = await platform.service.foundation.ports.queries.registration(registration_id)
         cached_event = await platform.service.foundation.event_cache.find(event)
         find_args = "ntc_1", cached_event.event, registration, registration.invoices, "en"
         working = await invoice_attachments(platform, Processes(max_concurrent=1))
         failing = await invoice_attachments(platform, FailingIsolation())
-        assert isinstance(working.find(*find_args), float)
+        assert is_rendering(working.find(*find_args))
         [file] = await wait_for_attachments(working, *find_args)
         assert (file.title, file.name, file.number) == ("Invoice PARTY-0001", "PARTY-0001.pdf", 1)
         assert "PARTY-0001" in text_of_pdf(file.content)
-        [link] = await wait_for_attachments(failing, *find_args)
-        assert (link.title, link.content) == ("Invoice PARTY-0001", b"")
+        [download_link] = await wait_for_attachments(failing, *find_args)
+        assert (download_link.title, download_link.content) == ("Invoice PARTY-0001", b"")
         [german] = await wait_for_attachments(failing, *find_args[:-1], "de")
         assert german.title == "Rechnung PARTY-0001", "in the language of the mail"
         for attachment_source in (working, failing):
@@ -66,15 +71,15 @@ async def test_mail_gets_a_link_when_the_rendering_backlog_is_too_long(monkeypat
     """Tickets are more urgent than their invoices."""
     monkeypatch.setattr(limits, "INVOICES_MAILED_S", 1.0)
     async with invoicing_platform() as (platform, event):
-        registration, link = await register_buyer(platform, event)
-        await request_invoice(platform, link)
-        registration = await platform.service.foundation.ports.queries.registration(registration)
+        registration_id, order_link = await register_buyer(platform, event)
+        await request_invoice(platform, order_link)
+        registration = await platform.service.foundation.ports.queries.registration(registration_id)
         cached_event = await platform.service.foundation.event_cache.find(event)
         attachment_source = await invoice_attachments(platform, Processes(max_concurrent=1))
         invoice_args = cached_event.event, registration, registration.invoices, "en"
-        assert isinstance(attachment_source.find("ntc_1", *invoice_args), float)
-        [link] = attachment_source.find("ntc_2", *invoice_args)
-        assert (link.title, link.content) == ("PARTY-0001", b"")
+        assert is_rendering(attachment_source.find("ntc_1", *invoice_args))
+        [download_link] = attachment_source.find("ntc_2", *invoice_args)
+        assert (download_link.title, download_link.content) == ("PARTY-0001", b"")
         await attachment_source.close()
 
 
@@ -103,9 +108,9 @@ class PausedIsolation:
 
 async def test_mails_still_get_their_pdfs_after_the_process_was_paused(monkeypatch):
     async with invoicing_platform() as (platform, event):
-        registration, link = await register_buyer(platform, event)
-        await request_invoice(platform, link)
-        registration = await platform.service.foundation.ports.queries.registration(registration)
+        registration_id, order_link = await register_buyer(platform, event)
+        await request_invoice(platform, order_link)
+        registration = await platform.service.foundation.ports.queries.registration(registration_id)
         cached_event = await platform.service.foundation.event_cache.find(event)
         invoice_args = cached_event.event, registration, registration.invoices, "en"
         attachment_source = await invoice_attachments(platform, PausedIsolation(monkeypatch))
@@ -121,7 +126,7 @@ async def test_mails_still_get_their_pdfs_after_the_process_was_paused(monkeypat
         [file] = await wait_for_attachments(attachment_source, "ntc_0", *invoice_args)
         assert file.content == b"%PDF"
         backlog = [attachment_source.find(f"ntc_{number}", *invoice_args) for number in range(1, 200)]
-        assert all(isinstance(result, float) for result in backlog), "they wait for their PDFs"
+        assert all(is_rendering(result) for result in backlog), "they wait for their PDFs"
         await attachment_source.close()
 
 

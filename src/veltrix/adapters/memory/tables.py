@@ -1,10 +1,8 @@
 """The tables of the in-memory ledger as dictionaries, with the constraints that a database would enforce.
 
 The ledger stores the decision on each command, the resulting state, and facts (domain events). A batch is
-committed in two steps, so that it is atomic: `check` validates it, and `apply` stores it.
-
-As in the databases, `seats` holds tickets and `spots` holds reserved seats. A person is identified by a keyed
-hash. An "exclusive" registration falls under its event's limit of one registration per e-mail address.
+committed in two steps, so that it is atomic: `check` validates it, and `apply` stores it. A person is
+identified by a keyed hash of their e-mail address.
 """
 
 from __future__ import annotations
@@ -22,8 +20,12 @@ from veltrix.ports.errors import Fenced, Rejected
 from veltrix.ports.ledger import Changes, EventRow, PartitionHead, guests_of, occupied_seat_rows
 
 _ADMITTED = ACTIVE - UNDECIDED
-"""The statuses that the databases' unique index `one_per_email` covers."""
+"""The statuses that the databases' unique index `one_per_email` covers.
+
+It omits the `UNDECIDED` registrations, which await the organizer's approval or a lottery.
+"""
 _MAY_CHANGE_ARRIVAL = UNDECIDED | {RegistrationStatus.UNVERIFIED, RegistrationStatus.DECLINED}
+"""The statuses in which a registration's arrival number, its position in the event's queue, is not final."""
 
 
 @dataclass(slots=True)
@@ -46,6 +48,7 @@ class Partition:
     head: PartitionHead
     """The partition's owner and progress."""
     log_partitions: int
+    """The log's total number of partitions, stored to detect a log that does not belong to this ledger."""
     decisions: list[Decision] = field(default_factory=list)
     """The decisions, indexed by log offset."""
     facts: list[NumberedFact] = field(default_factory=list)
@@ -58,10 +61,11 @@ class Partition:
 
 @dataclass(slots=True)
 class StagedBatch:
-    """The new rows of a batch, checked against all constraints."""
+    """The new rows of a batch, checked against all constraints. Each field updates that of `Tables`."""
 
     events: dict[str, EventRow] = field(default_factory=dict)
     pools: dict[tuple[str, str], PoolRecord | None] = field(default_factory=dict)
+    """Maps (event id, pool key) to the new counts, or to None if the batch removes the pool."""
     registrations: dict[str, Registration] = field(default_factory=dict)
     seats: dict[tuple[str, int], tuple[str, Ticket]] = field(default_factory=dict)
     exclusive: dict[str, bool] = field(default_factory=dict)
@@ -76,6 +80,7 @@ class Tables:
     events: dict[str, EventRow] = field(default_factory=dict)
     event_partition: dict[str, int] = field(default_factory=dict)
     slugs: dict[tuple[str, str], str] = field(default_factory=dict)
+    """Maps (organizer, URL slug) to the event id."""
     pools: dict[tuple[str, str], PoolRecord] = field(default_factory=dict)
     registrations: dict[str, Registration] = field(default_factory=dict)
     registration_partition: dict[str, int] = field(default_factory=dict)
@@ -87,11 +92,13 @@ class Tables:
     waitlists: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
     """The waitlist of each event, in the same form as `arrivals`."""
     waiting_for_addons: dict[str, set[str]] = field(default_factory=dict)
+    """Maps an event id to the ids of the registrations with a waitlisted add-on."""
     registrations_by_person: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     """Maps (event id, person) to the ids of that person's registrations."""
     registrations_by_guest: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     decisions_by_person: dict[tuple[str, str], list[Decision]] = field(default_factory=dict)
     exclusive: set[str] = field(default_factory=set)
+    """The ids of the registrations that fall under their event's limit of one per e-mail address."""
     exclusive_by_person: dict[tuple[str, str], str] = field(default_factory=dict)
     """Maps (event id, person) to the id of that person's admitted exclusive registration."""
     hold_ends: dict[str, int] = field(default_factory=dict)

@@ -1,7 +1,8 @@
-"""`veltrix plan`: the options and entry point of the capacity prediction for a ticket sale.
+"""`veltrix plan`: predicts whether a deployment copes with the rush at the start of a ticket sale.
 
-A prediction `holds` if the deployment copes with the expected visitors. "What if" options describe hardware
-other than the actual deployment.
+For example, `veltrix plan --people 20000 --over 60 --cores 8` asks about 20,000 visitors within a minute, on
+eight cores. Each type alias below declares one parameter of the command. Options whose help starts with "What
+if" describe hardware other than the actual deployment.
 """
 
 from __future__ import annotations
@@ -45,39 +46,62 @@ def _decimal_option(text: str, metavar: str, minimum: float, maximum: float) -> 
     )
 
 
+# The sale
 Event = Annotated[
     str | None,
     typer.Argument(metavar="[EVENT]", help="Its id, ORGANIZER/SLUG, or its page's URL.", show_default=False),
 ]
-People = Annotated[int, _option("People who come, to all events together.", "N", 1, limits.PLAN_PEOPLE_MAX)]
-Seats = Annotated[int | None, _option("Free seats of all events.  [default: the event's]", "N", 0, 10**9)]
+People = Annotated[
+    int, _option("People who come, to all events together.", "N", minimum=1, maximum=limits.PLAN_PEOPLE_MAX)
+]
+Seats = Annotated[
+    int | None, _option("Free seats of all events.  [default: the event's]", "N", minimum=0, maximum=10**9)
+]
 Waitlist = Annotated[
-    int | None, _option("Room on the waitlists.  [default: the event's, or 0]", "N", 0, 10**9)
+    int | None, _option("Room on the waitlists.  [default: the event's, or 0]", "N", minimum=0, maximum=10**9)
 ]
 Events = Annotated[
-    int, _option("Events that go on sale together.  [default: 1]", "N", 1, limits.PLAN_EVENTS_MAX)
+    int,
+    _option("Events that go on sale together.  [default: 1]", "N", minimum=1, maximum=limits.PLAN_EVENTS_MAX),
 ]
 SeatsPerOrder = Annotated[
-    float | None, _decimal_option("Seats of an average order.  [default: 2]", "N", 1, limits.PLAN_COUNT_MAX)
+    float | None,
+    _decimal_option(
+        "Seats of an average order.  [default: 2]", "N", minimum=1, maximum=limits.PLAN_COUNT_MAX
+    ),
 ]
 Questions = Annotated[
-    int | None, _option("Questions of the form.  [default: the event's, or 0]", "N", 0, limits.PLAN_COUNT_MAX)
+    int | None,
+    _option(
+        "Questions of the form.  [default: the event's, or 0]", "N", minimum=0, maximum=limits.PLAN_COUNT_MAX
+    ),
 ]
 PaymentOption = Annotated[
     Payment | None, _option("`later` is at the door or by bank transfer.  [default: the event's, or free]")
 ]
+
+# The visitors: when they arrive, how long they take to fill in the order form, and what share reloads pages
 ArrivalPeriod = Annotated[
     float | None,
     _decimal_option(
-        "People arrive within S seconds.  [default: at once]", "S", 0, limits.PLAN_DURATION_MAX_S
+        "People arrive within S seconds.  [default: at once]",
+        "S",
+        minimum=0,
+        maximum=limits.PLAN_DURATION_MAX_S,
     ),
 ]
 ReferenceEvent = Annotated[str | None, _option("People arrive as at this earlier event.", "EVENT")]
 TypingTime = Annotated[
     float | None,
-    _decimal_option("Their time for the form.  [default: 0]", "S", 0, limits.PLAN_DURATION_MAX_S),
+    _decimal_option(
+        "Their time for the form.  [default: 0]", "S", minimum=0, maximum=limits.PLAN_DURATION_MAX_S
+    ),
 ]
-Reloads = Annotated[float | None, _decimal_option("So many reload pages.  [default: 0.2]", "SHARE", 0, 1)]
+Reloads = Annotated[
+    float | None, _decimal_option("So many reload pages.  [default: 0.2]", "SHARE", minimum=0, maximum=1)
+]
+
+# The network, and the rate limits (per second) of the mail server and the payment provider
 Certificate = Annotated[
     Tls | None, _option("Key of the proxy's certificate; `none` if TLS ends elsewhere.  [default: ecdsa]")
 ]
@@ -87,32 +111,55 @@ Cache = Annotated[
         "--cache/--no-cache", help="A proxy or CDN caches public pages.  [default: no]", show_default=False
     ),
 ]
-Bandwidth = Annotated[float | None, _decimal_option("Outgoing Mbit/s.  [default: 1000]", "MBIT", 1, 10**7)]
+Bandwidth = Annotated[
+    float | None, _decimal_option("Outgoing Mbit/s.  [default: 1000]", "MBIT", minimum=1, maximum=10**7)
+]
 MailRate = Annotated[
     float | None,
-    _decimal_option("The mail server's limit; 0 is none.  [default: the configured limits]", "N", 0, 10**6),
+    _decimal_option(
+        "The mail server's limit; 0 is none.  [default: the configured limits]", "N", minimum=0, maximum=10**6
+    ),
 ]
 PaymentRate = Annotated[
     float | None,
-    _decimal_option("Buyers a second.  [default: the slowest provider's limit]", "N", 0.01, 10**6),
+    _decimal_option(
+        "Buyers a second.  [default: the slowest provider's limit]", "N", minimum=0.01, maximum=10**6
+    ),
 ]
+
+# The servers. Registration processes serve HTTP, and processing processes accept or refuse the orders.
 Cores = Annotated[
-    int | None, _option("What if: cores, of all nodes together.", "N", 1, limits.PLAN_CORES_MAX)
+    int | None,
+    _option("What if: cores, of all nodes together.", "N", minimum=1, maximum=limits.PLAN_CORES_MAX),
 ]
 Processes = Annotated[
-    int | None, _option("What if: HTTP processes, or registration processes.", "N", 0, limits.PLAN_CORES_MAX)
+    int | None,
+    _option(
+        "What if: HTTP processes, or registration processes.", "N", minimum=0, maximum=limits.PLAN_CORES_MAX
+    ),
 ]
 Deciders = Annotated[
-    int | None, _option("What if: a cluster with N processing processes.", "N", 1, limits.PLAN_CORES_MAX)
+    int | None,
+    _option("What if: a cluster with N processing processes.", "N", minimum=1, maximum=limits.PLAN_CORES_MAX),
 ]
 DatabaseCores = Annotated[
     int | None,
-    _option("Cores of a cluster's PostgreSQL primary.  [default: 4]", "N", 1, limits.PLAN_CORES_MAX),
+    _option(
+        "Cores of a cluster's PostgreSQL primary.  [default: 4]",
+        "N",
+        minimum=1,
+        maximum=limits.PLAN_CORES_MAX,
+    ),
 ]
-Memory = Annotated[int | None, _option("What if: memory, of all nodes together.", "GIB", 1, 10**6)]
+Memory = Annotated[
+    int | None, _option("What if: memory, of all nodes together.", "GIB", minimum=1, maximum=10**6)
+]
 OpenFiles = Annotated[
-    int | None, _option("Open-file limit of a process.  [default: this shell's]", "N", 256, 10**9)
+    int | None,
+    _option("Open-file limit of a process.  [default: this shell's]", "N", minimum=256, maximum=10**9),
 ]
+
+# Stored settings, measurements and output
 Keep = Annotated[
     bool,
     typer.Option(

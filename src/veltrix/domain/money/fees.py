@@ -1,9 +1,10 @@
 """Sets the cancellation fees of tickets, by the refund terms or by the organizer's decision.
 
-A fee never exceeds the money paid. The functions modify `after`, the next version of a registration, whose
-account has not been settled again yet. `before` is the previous version. `Registration.active_items` holds
-the tickets and add-ons, and `numbers` are the numbers of the cancelled tickets. A ticket's `kept_minor` is
-its fee; until that is set, its money is "undecided" and awaits the organizer's choice between fee and refund.
+If the terms refund 75% of a €40 ticket, its fee (`Ticket.kept_minor`) is €10. A fee never exceeds the money
+paid. Until a fee is set, the money is "undecided": the organizer has yet to choose between fee and refund.
+
+The functions get a registration `before` and `after` a change, and modify the tickets (`seats`) of `after`.
+The caller then updates the account to match. `numbers` are the numbers of the cancelled tickets.
 """
 
 from __future__ import annotations
@@ -46,6 +47,7 @@ def waive_fees_for_cancelled_times(
     """Refund in full the cancelled tickets whose slots or days do not take place, whatever the terms say.
     Returns the numbers of the other cancelled tickets."""
     spec = event.spec
+    # A ticket is stranded if it is valid only for time slots, and its last slot was cancelled.
     in_closed_slots = tickets_in_slots(before, closed_slots(spec, before)) | stranded_tickets(spec, before)
     if affected_numbers := numbers & (in_closed_slots | tickets_on_refunded_days(spec, before)):
         set_fees(
@@ -69,6 +71,7 @@ def charge_cancellation_fees(
     if percent is None or after.payment is UNSET:
         return
     cancelled = [ticket for ticket in before.seats if ticket.number in numbers and ticket.price_minor]
+    # First find out how much would be refunded without fees. The fees can take at most that amount.
     set_fees(after, {ticket.number: 0 for ticket in cancelled})
     available_minor = _released_minor(event, after)
     fees = {}
@@ -93,8 +96,8 @@ def promise_refunds(
     used = {old_ticket.number for old_ticket in before.seats if old_ticket.checked_in_ms is not None}
     tickets = list(after.seats)
     for index, item in enumerate(tickets):
-        main_number = item.number if item.addon is UNSET else item.addon.ticket
-        if item.number in numbers and main_number not in used and is_undecided(after, item):
+        parent_ticket_number = item.number if item.addon is UNSET else item.addon.ticket
+        if item.number in numbers and parent_ticket_number not in used and is_undecided(after, item):
             promised_minor = ticket_refund_minor(item, percent)
             is_full_refund = promised_minor == item.price_minor
             tickets[index] = (
@@ -125,6 +128,7 @@ def charge_downgrade_fee(
     if not retained_minor:
         return
     if percent is None:
+        # Without refund terms, the amount is recorded as undecided instead of as a fee.
         new_ticket = replace(new_ticket, downgrade_minor=(new_ticket.downgrade_minor or 0) + retained_minor)
     else:
         new_ticket = replace(

@@ -1,9 +1,12 @@
 """Rules that confirm, extend, release, expire and correct holds, which reserve seats until a deadline.
 
 A held registration has one deadline for all its tickets (`seats`). A confirmed registration has a deadline
-only while add-ons are held: the earliest of their deadlines. No hold outlasts its event. A provisional order
-is held briefly until its contact confirms it by mail (`money/unpaid.py`). Lookup helpers return a
-`StepResult` to refuse the command.
+only while add-ons are held: the earliest of their deadlines. No hold outlasts its event.
+
+To prevent hoarding, unpaid tickets are limited per IP network and per mailbox, which an order records as its
+`origin`. A suspicious order is "provisional": it is held only briefly, until its contact confirms it by mail.
+
+Each rule returns a `StepResult`: a refusal, or the facts (state changes) of the accepted command.
 """
 
 from __future__ import annotations
@@ -55,13 +58,15 @@ def confirm_hold(context: Context, body: ConfirmHold) -> StepResult:
     if isinstance(registration, StepResult):
         return registration
     if body.mailbox is not UNSET:
+        # The sender has proved with a mailed code that this mailbox is theirs.
         return _verify_mailbox(context, registration, body.mailbox)
     if registration.hold_deadline_ms is None:
+        # Confirming twice succeeds. `hold_number` is 0 if the registration never had a hold.
         was_confirmed = registration.status is RegistrationStatus.CONFIRMED and registration.hold_number
         return accepted() if was_confirmed else _not_held(registration)
     if context.by_registrant and _organizer_must_confirm(context, registration):
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer confirms holds of this event")
-    if context.envelope.seat is not None:
+    if context.envelope.seat is not None:  # sent through the link of a single ticket
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
     after = next_version(context, registration, status=RegistrationStatus.CONFIRMED)
     after.external_ref = body.external_ref or registration.external_ref
@@ -150,7 +155,7 @@ def release_hold(context: Context, body: ReleaseHold) -> StepResult:
         return _end_grace(context, registration)
     if registration.status is not RegistrationStatus.HELD:
         return _not_held(registration)
-    if context.envelope.seat is not None:
+    if context.envelope.seat is not None:  # sent through the link of a single ticket
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
     after = next_version(context, registration, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
     return accepted(context.fact(FactKind.REGISTRATION_RELEASED, after))

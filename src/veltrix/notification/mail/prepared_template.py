@@ -1,11 +1,9 @@
 """Renders one kind of mail about one event once, and then fills it in for each recipient.
 
-Preparing a template renders the text with blanks (placeholders) for personal values and builds the calendar
-file, in a few milliseconds. Filling in a recipient's values takes about 50 microseconds.
-
-In template variables, `seats` is the ticket list, `by_card` and `has_card` refer to a pass for
-several visits, and a date is one occurrence of a series. The "event card" is unrelated to passes: it is the
-box that shows the event's time and venue.
+In a busy sale, thousands of confirmations differ only in `PersonalValues` such as name, link and tickets. A
+`PreparedTemplate` renders their common text with blanks (placeholders) and builds the calendar file, in a few
+milliseconds. Filling in the blanks takes about 50 microseconds. Whatever changes the wording belongs to the
+`Variant`, and each variant has its own template.
 """
 
 from __future__ import annotations
@@ -63,92 +61,98 @@ from veltrix.ports.notification.previews import CalendarEntry
 
 _CONFIRMED: Final = RegistrationStatus.CONFIRMED
 
-# Registrations that may be in the recipient's calendar, so that a CANCEL makes sense.
+# With these statuses, the event may be in the recipient's calendar, so a mail can cancel that entry.
 _IN_CALENDAR: Final = frozenset({_CONFIRMED, RegistrationStatus.CANCELLED})
 
 
 class Details(NamedTuple):
-    """Optional template inputs about add-ons, payment and other people.
-
-    - `has_ticket_link`: the recipient is an attendee with a link to their ticket.
-    - `addon`, `addon_status`: the ticket type and status of the add-on that the notice is about.
-    - `has_giver`: it is known who registered the recipient or transferred the ticket.
-    - `by_transfer`, `by_online`: the payment method.
-    - `has_earlier`: the recipient had registered for the event before.
-    - `is_test_mode`: the registration was made in test mode.
-    - `has_new_code`: the recipient's ticket got a new code.
-    """
+    """Optional template inputs about add-ons, payment and other people."""
 
     has_ticket_link: bool = False
+    """Whether the recipient is an attendee with a link to their own ticket."""
     addon: str = ""
+    """The ticket type of the add-on that the mail is about."""
     addon_status: str = ""
     has_giver: bool = False
+    """Whether it is known who registered the recipient, or transferred the ticket to them."""
     by_transfer: bool = False
+    """Whether the payment method is bank transfer."""
     by_online: bool = False
+    """Whether the payment method is online payment."""
     has_earlier: bool = False
+    """Whether the recipient had registered for the event before."""
     is_test_mode: bool = False
     has_new_code: bool = False
+    """Whether the recipient's ticket got a new QR code."""
 
 
 _NO_DETAILS: Final = Details()
 _NO_DRAW_ENTRY: Final = dict.fromkeys(("entry_id", "entry_code", "place"), mime.NOTHING)
+"""Empty values for the blanks about a draw (ticket lottery)."""
 
 
 class Variant(NamedTuple):
-    """The inputs of a prepared template besides the event; part of its cache key.
+    """The circumstances that decide a mail's wording.
 
-    - `is_attendee`: the recipient is an attendee, not the contact.
-    - `today_ms`: dates far from this time are shown with their year.
-    - `moved_from`: the local start time before the date was moved.
-    - `paid_by_pass`: the date was booked with a pass. With `is_visit_returned`, the pass regains the visit.
-    - `is_multi_date_invoice`: the mail only carries an invoice for several dates, and shows none of them.
-    - `is_part_of_booking`: other dates were booked too, and get no separate mail if their hold also ends.
-    - `rebooked_from`: the local time of the date that the recipient rebooked from.
-    - `transferred`: the recipient has transferred the tickets, and sees only their order.
-    - `amount_label`: the label of the main amount, if any.
-    - `day`: the key of the day that the mail is about.
-    - `is_price_reduced`: that day's cancellation lowered the price.
+    Mails about an event share a template if all are equal.
     """
 
     kind: NoticeKind
     status: RegistrationStatus
     is_attendee: bool
+    """Whether the recipient only holds a ticket, and is not the order's contact."""
     locale: str
     today_ms: int
+    """Dates far from this time are shown with their year."""
     details: Details | None = None
     moved_from: str = ""
+    """The local start time before the organizer rescheduled."""
     paid_by_pass: bool = False
+    """Whether the ticket was booked with a pass for several visits."""
     is_multi_date_invoice: bool = False
+    """Whether the mail only carries an invoice for several dates of a series, and shows none of them."""
     is_part_of_booking: bool = False
+    """Whether other dates were booked too. They get no separate mail if their reservation also ends."""
     is_visit_returned: bool = False
+    """Whether the visit is credited back to the pass."""
     rebooked_from: str = ""
+    """The local start time of the date that the recipient gave up for this one."""
     transferred: bool = False
+    """Whether the recipient has transferred the tickets to somebody else, and sees only the order."""
     ticket_count: int = 1
     amount_label: str = ""
+    """The label of the mail's main amount, if there is one."""
     paid_elsewhere: bool = False
+    """Whether a ticket was paid outside Veltrix."""
     day: str = ""
+    """The key of the day that the mail is about, in an event with several days."""
     days: tuple[str, ...] = ()
-    """The keys of the days that the reader's tickets are still good for."""
+    """The keys of the days that the recipient's tickets are still good for."""
     ticket_days: tuple[Day, ...] = ()
-    """All days of the reader's tickets, if the event has other days too."""
+    """All days of the recipient's tickets, if the event has other days too."""
     span: Day | None = None
-    """The time of the reader's tickets, if they are valid only for slots or for cancelled days."""
+    """The time of the recipient's tickets, if they are valid only for slots or for cancelled days."""
     slot_cancelled: bool = False
+    """Whether the mail is caused by the cancellation of a time slot."""
     needs_slot: bool = False
     """Whether a slot's cancellation has left the ticket without a required slot."""
     days_cancelled: bool = False
+    """Whether the mail is caused by the cancellation of days."""
     lapsed: bool = False
     """Whether a waitlisted ticket was cancelled because it can no longer be used."""
     moved_slots: tuple[str, ...] = ()
-    """The keys of the reader's slots that have moved, and are now at the time of `overlapped_slots`."""
+    """The keys of the recipient's rescheduled slots that now clash with their other slots."""
     overlapped_slots: tuple[str, ...] = ()
+    """The keys of the slots with which `moved_slots` clash."""
     is_price_reduced: bool = False
+    """Whether the cancellation of `day` lowered the price."""
     join_url: str = ""
     """The link to join online, if the registration is valid."""
     has_new_join_url: bool = False
     """Whether the link to join online is the only change that the mail announces."""
     pays_later_online: bool = False
     approved: bool = False
+    """Whether the mail announces the approval of an application."""
     has_decline_note: bool = False
     has_declined: bool = False
     """Whether the recipient has declined an invitation."""
@@ -160,8 +164,9 @@ class Variant(NamedTuple):
     suspicious: bool = False
     """Whether the order was flagged as suspicious, and needs confirmation or has ended for that reason."""
     is_late_entry: bool = False
-    """Whether the recipient's entry is missing from the draw's list. `entries` is the size of that list."""
+    """Whether the recipient's entry is missing from the draw's list."""
     entries: int = 0
+    """The number of entries on the draw's list."""
     drawn_without_beacon: bool = False
     """Whether the draw (ticket lottery) was made without the public randomness beacon."""
     sender: str = ""
@@ -317,7 +322,7 @@ class PreparedTemplate:
             "has_link": self.has_link,
             "has_seats": self.layout.seats,
             "has_deadline": self.layout.deadline and held,
-            "has_card": spec.sells_passes,
+            "has_card": spec.sells_passes,  # templates call a pass a "card"
             "has_invite": self.calendar_method is not None,
             "has_unsubscribe": bool(subscription_category(variant.kind)),
             "optional": self._can_unsubscribe,
@@ -401,7 +406,7 @@ class PreparedTemplate:
         }
 
     def _card_values(self, variant: Variant) -> dict[str, object]:
-        """Return the values of the event card in the built-in text.
+        """Return the values of the event card, the box with time and venue in the built-in text.
 
         They are empty for an invoice for several dates.
         """

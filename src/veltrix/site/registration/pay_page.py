@@ -1,5 +1,11 @@
-"""The pages of an online payment: start it from a registration's page, forward to the provider's checkout,
-and handle the return. Also the simulated checkout of test mode, in which no real money moves."""
+"""The pages that take a buyer from their order to the payment provider's checkout and back.
+
+The order page is `/r/{link}`, where `link` is the buyer's secret token. Its Pay button posts to `…/pay`,
+which forwards to the provider. The provider sends the buyer back to `…/paid`, which redirects to the order
+page. There, the query parameter `done` selects the message about the result.
+
+The module also has the simulated checkout of test mode, in which no real money moves.
+"""
 
 from __future__ import annotations
 
@@ -48,12 +54,14 @@ class PayPages:
     @html_page("POST", "/r/{link}/pay", "payForm", Audience.CONTACT)
     async def pay(self, request: HttpRequest) -> HttpResponse:
         """Start a payment, and forward to the provider's checkout."""
-        values, access = await self._pages.read_registration_form(request)
-        identity = self._pages.request(access, "pay", values)
+        form_fields, access = await self._pages.read_registration_form(request)
+        # The identity contains the form's idempotency key, so a resubmitted form starts no second payment.
+        identity = self._pages.request(access, "pay", form_fields)
         try:
             record = await self.begin(request, access, identity)
         except Problem as problem:
             if is_decided(problem):
+                # The business rules refused the payment, so reload the order, which may have changed.
                 access = await self._registrations.resolve_for_page(request)
             return await self._registration_pages.page(request, access, problem=problem)
         return self.forward_to_provider(request, record, f"/r/{access.link}")
@@ -94,10 +102,10 @@ class PayPages:
         await self._pages.load_branding(
             request, access.cached_event.event.organizer, access.cached_event.event.id
         )
-        record = await self._find_open_payment(access)
-        if record is not None:
-            record = await self._payments.resume(record)
-        return self.forward_to_provider(request, record, f"/r/{access.link}")
+        open_payment = await self._find_open_payment(access)
+        if open_payment is not None:
+            open_payment = await self._payments.resume(open_payment)
+        return self.forward_to_provider(request, open_payment, f"/r/{access.link}")
 
     @html_page("GET", "/r/{link}/paid", "paidPage", Audience.CONTACT)
     async def return_from_provider(self, request: HttpRequest) -> HttpResponse:
@@ -108,20 +116,21 @@ class PayPages:
         """
         access = await self._registrations.resolve_for_page(request)
         now_ms = self._clock.now_ms()
-        record = await self._payments.find_open_checkout(
+        open_payment = await self._payments.find_open_checkout(
             access.cached_event.event.organizer, access.registration
         )
-        if record is not None:
-            record = await self._payments.check_on_return(record)
+        if open_payment is not None:
+            open_payment = await self._payments.check_on_return(open_payment)
+        # A payment that an external shop started through the API returns to that shop's `return_url`.
         url_payment = await self._payment_from_url(request, access)
         if url_payment is not None and url_payment.value.return_url:
-            if record is None and url_payment.value.stage is Stage.OPEN:
+            if open_payment is None and url_payment.value.stage is Stage.OPEN:
                 # The registration shows no open payment any more, so the payment record is stale.
                 url_payment = await self._payments.check_on_return(url_payment)
             return _redirect_to_shop(url_payment.value.return_url, _payment_result(url_payment.value, now_ms))
-        result = "paid" if record is None else _payment_result(record.value, now_ms)
-        done = "paying" if result == "pending" else result
-        return self._pages.redirect(request, f"/r/{access.link}", f"&done={done}")
+        result = "paid" if open_payment is None else _payment_result(open_payment.value, now_ms)
+        message_key = "paying" if result == "pending" else result
+        return self._pages.redirect(request, f"/r/{access.link}", f"&done={message_key}")
 
     async def _payment_from_url(
         self, request: HttpRequest, access: RegistrationAccess

@@ -17,6 +17,8 @@ from veltrix.console.common.sessions import Profile
 from veltrix.domain import limits
 from veltrix.ports.members import Role
 
+SIGN_IN_TOKEN_CHARS = 43
+SIGN_INS_PER_ADDRESS = 5
 GRACE = {"name": "Grace", "email": "grace@example.org", "role": "manager"}
 
 
@@ -82,7 +84,8 @@ async def test_a_link_from_an_owner_opens_only_their_own_team():
         await eve.open("/console/team")
         text = await eve.send(GRACE | {"email": "viewer@example.org", "name": "Trap"})
         guest = Browser(platform.client())
-        opened = await guest.open("/console/sign-in/" + text.partition("/console/sign-in/")[2][:43])
+        token = text.partition("/console/sign-in/")[2][:SIGN_IN_TOKEN_CHARS]
+        opened = await guest.open(f"/console/sign-in/{token}")
         assert "acme" not in opened
         (target,) = await sign_ins.members.members("acme")
         await guest.send({"member": target.id})
@@ -94,11 +97,12 @@ async def test_a_mail_goes_only_to_the_mailbox_that_asked():
     async with running_console() as (platform, sign_ins, _):
         for organizer, email in (("acme", "strasse@example.org"), ("evil", "straße@example.org")):
             await sign_ins.members.save(sign_ins.new_member(organizer, Role.OWNER, Profile(organizer, email)))
-        (first, second) = await sign_ins.members.by_address(sign_ins.address_hash("strasse@example.org"))
+        matches = await sign_ins.members.by_address(sign_ins.address_hash("strasse@example.org"))
+        assert len(matches) == 2
         guest = Browser(platform.client())
         await request_sign_in_link(platform, guest, "straße@example.org")
         ((recipient, mail),) = mails(platform)
-        assert recipient.startswith("straße@"), (first, second)
+        assert recipient.startswith("straße@")
         text = await guest.open(link_in(mail))
         assert "acme" not in text
 
@@ -108,8 +112,8 @@ async def test_asking_for_links_is_limited_by_address_and_by_network():
     async with running_console() as (platform, _, sign_in):
         await sign_in()
         guest = Browser(platform.client(**{"x-forwarded-for": "192.0.2.1"}))
-        for email, limit in (("owner@example.org", 5), ("nobody@example.org", 5)):
-            for _ in range(limit):
+        for email in ("owner@example.org", "nobody@example.org"):
+            for _ in range(SIGN_INS_PER_ADDRESS):
                 assert "a sign-in link is on its way" in await request_sign_in_link(platform, guest, email)
             await request_sign_in_link(platform, guest, email)
             assert guest.page.status_code == 429
@@ -117,7 +121,7 @@ async def test_asking_for_links_is_limited_by_address_and_by_network():
         for number in range(limits.SIGN_INS_PER_NETWORK):
             await request_sign_in_link(platform, guest, f"n{number}@example.org")
         assert guest.page.status_code == 429
-        assert len(mails(platform)) == 5
+        assert len(mails(platform)) == SIGN_INS_PER_ADDRESS
 
 
 async def test_member_invited_for_one_event_sees_only_it_until_unrestricted():

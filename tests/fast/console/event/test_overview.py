@@ -1,8 +1,7 @@
 """Tests of an event's overview page in the console: figures, tasks that need attention, and the sales chart.
 
-A `Curve` holds the tickets sold in each hour since the epoch, and the event's start time. The chart draws it
-as an SVG path of 600 by 200 units, with the axis labels `counts` and `times`. An earlier event can be drawn
-`beside` it for comparison.
+`sign_in` returns the test browser of an organizer. The chart's input is a `Curve`: the tickets sold in each
+hour since the epoch, and the event's start time. An earlier event can be drawn `beside` it for comparison.
 """
 
 import asyncio
@@ -23,6 +22,8 @@ PAID_EVENT = {
     "payment": {"at_door": True},
 }
 HOURS_PER_DAY = 24
+MIDNIGHT_HOUR = 500_000 * HOURS_PER_DAY
+"""An arbitrary midnight in UTC, in hours since the epoch."""
 
 
 def page_text(text: str) -> str:
@@ -119,12 +120,15 @@ async def test_the_live_view_has_the_numbers_of_the_api():
 
 
 def test_multi_day_chart_has_day_labels_and_line_ends_now():
-    start = 500_000 * HOURS_PER_DAY  # at midnight in UTC
+    """Three tickets are sold after 10 hours, and two after 4 days. The chart is drawn after 5 days."""
+    start = MIDNIGHT_HOUR
     curve = Curve({start + 10: 3, start + 4 * HOURS_PER_DAY: 2}, (start + 90 * HOURS_PER_DAY) * HOUR_MS)
     chart = chart_of(curve, None, "UTC", Formatter("en", (start + 5 * HOURS_PER_DAY) * HOUR_MS))
-    assert chart.counts == [5, 4, 3, 2, 1, 0]
+    assert chart.counts == [5, 4, 3, 2, 1, 0]  # the labels of the vertical axis
     assert len(chart.times) == 4
     assert chart.times[0].split("\u00a0")[0] != chart.times[1].split("\u00a0")[0]
+    # The SVG is 600 wide for 6 whole days, and 200 high for 5 tickets. The line steps from y=200 (no tickets)
+    # to y=80 (three) and y=0 (five), and ends with the current hour.
     hour_px = 600 / (6 * HOURS_PER_DAY)
     assert (
         chart.line == f"M0 200H{10 * hour_px:.1f}V80.0H{4 * HOURS_PER_DAY * hour_px:.1f}V0.0"
@@ -135,7 +139,7 @@ def test_multi_day_chart_has_day_labels_and_line_ends_now():
 
 def test_earlier_event_is_aligned_by_time_before_start():
     """With 29 days to go, the earlier event had sold 4 tickets (`chart.then`). Its line has two steps."""
-    start = 500_000 * HOURS_PER_DAY
+    start = MIDNIGHT_HOUR
     curve = Curve({start: 10}, (start + 30 * HOURS_PER_DAY) * HOUR_MS)
     earlier = start - 365 * HOURS_PER_DAY
     earlier_curve = Curve(
@@ -148,7 +152,7 @@ def test_earlier_event_is_aligned_by_time_before_start():
 
 
 def test_chart_of_short_sale_has_hour_labels():
-    start = 500_000 * HOURS_PER_DAY
+    start = MIDNIGHT_HOUR
     chart = chart_of(
         Curve({start + 9: 1}, (start + 90) * HOUR_MS), None, "UTC", Formatter("en", (start + 10) * HOUR_MS)
     )

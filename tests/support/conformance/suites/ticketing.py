@@ -1,9 +1,9 @@
 """Conformance tests for how the ledger (the main database) stores add-ons, transfers, guests and payments.
 
-`conference()` has three free tickets and two add-ons at 500 cents: a workshop for one person and a dinner for
-two. `owner` processes commands and commits their results. Tickets and add-ons are both rows of the table
-"seats", numbered in order of purchase, and `seat=` takes such a number. A guest is an attendee with their own
-e-mail address.
+`conference()` has three seats at no charge, and two add-ons at 500 cents: a workshop for one person and a
+dinner for two. `owner` processes the commands of partition 0 and commits their results. Tickets and add-ons
+are both rows of the table "seats", numbered in order of purchase, and `seat=` takes such a number. A guest is
+an attendee with their own e-mail address.
 """
 
 from __future__ import annotations
@@ -62,6 +62,7 @@ async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: Adapter
     after = await load_event(ledger.adapter, event)
     assert before is not None
     assert sorted(after.waiting.lines()) == sorted(before.waiting.lines())
+    # Four entries wait: `party` for tickets, `first` for the workshop, and `both` for each of its add-ons.
     assert (after.waiting.parties, after.waiting.addons) == (4, 3)
     assert after.registrations.keys() == {first.id, both.id, party.id}
     await owner.decide(owner.envelope(Cancel(both.id), event))
@@ -78,8 +79,11 @@ async def test_load_restores_an_addon_waitlist_longer_than_a_page(ledger: Adapte
         PoolSpec("dinner", capacity=1),
     )
     event = await owner.create(conference(pools=pools, waitlist=Waitlist(5_000)))
+    any_person = None
     for _ in range(3):
-        await owner.decide(*(register_command(owner, event, None, "workshop", "dinner") for _ in range(400)))
+        await owner.decide(
+            *(register_command(owner, event, any_person, "workshop", "dinner") for _ in range(400))
+        )
     after = await load_event(ledger.adapter, event)
     assert (len(after.registrations), after.waiting.addons) == (1_199, 2 * 1_199)
 
@@ -99,6 +103,7 @@ async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterU
     second = await register_with_addons(owner, event, "workshop")
     third = await register_with_addons(owner, event, "workshop")
     assert third.status is RegistrationStatus.WAITLISTED
+    # The second order's workshop fills its waitlist of one, so the third order's workshop is "full".
     assert await statuses() == [*["confirmed"] * 5, "addon_waiting", "waitlisted", "full"]
     await owner.decide(
         owner.envelope(Cancel(first.id, seat=3), event),
@@ -110,8 +115,9 @@ async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterU
     ]
     await owner.decide(owner.envelope(Cancel(second.id), event))
     assert (await statuses())[4:8] == ["cancelled", "cancelled", "confirmed", "full"]
-    (pools,) = [view.pools for view in [await ledger.adapter.event(event)] if view is not None]
-    assert [pool.taken for pool in pools] == [3, 0, 1]
+    view = await ledger.adapter.event(event)
+    assert view is not None
+    assert [pool.taken for pool in view.pools] == [3, 0, 1]  # tickets, workshop, dinner
 
 
 async def test_addons_do_not_count_towards_a_persons_limit(ledger: AdapterUnderTest[LedgerAdapter]):
