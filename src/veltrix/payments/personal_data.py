@@ -1,7 +1,8 @@
 """Exports and erases a person's payments, their bank accounts, and their unmatched bank transfers.
 
-The classes implement `PersonalDataStore` for data access and erasure requests. A `SubjectEventData` is the
-person's data in one event, and a "question" is an unmatched transfer that awaits the organizer's review.
+Each class handles data access and erasure requests for the stored record types in its `kinds`. `subject` is
+the person, and `subject.presences` has their data for each event. A "question" is an unmatched transfer that
+awaits the organizer's review.
 """
 
 from __future__ import annotations
@@ -46,31 +47,36 @@ class PaymentData(PersonalDataStore):
     kinds = ("online_payment",)
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        export.payments += [payment for presence in subject.presences for payment in _payments(presence)]
+        export.payments += [payment for event_data in subject.presences for payment in _payments(event_data)]
 
     async def erase(self, subject: DataSubject) -> None:
         """Do nothing: the payer's data is encrypted with their key, which the erasure destroys."""
 
     def report_retained(self, subject: DataSubject, erased: Erased) -> None:
+        """Tell the organizer what outlasts the erasure: typed-in references, and refunds that are still owed.
+
+        Such references are not encrypted and may contain a name. A registration's `external_ref` is listed
+        separately only if none of its received payments (`arrivals`) has the same reference.
+        """
         references = [
             KeptReference(payment.registration, payment.reference)
-            for presence in subject.presences
-            for payment in _payments(presence)
+            for event_data in subject.presences
+            for payment in _payments(event_data)
             if _has_manual_reference(payment)
         ]
         references += [
             KeptReference(registration.id, registration.external_ref)
-            for presence in subject.presences
-            for registration in presence.own_registrations
+            for event_data in subject.presences
+            for registration in event_data.own_registrations
             if registration.external_ref
             and all(
                 payment.reference != registration.external_ref
-                for payment in statement_of(presence.cached_event.event, registration).arrivals
+                for payment in statement_of(event_data.cached_event.event, registration).arrivals
             )
         ]
         erased.kept_references = list(dict.fromkeys(references)) or UNSET
         erased.not_returned = [
-            refund for presence in subject.presences for refund in presence.refunds_due()
+            refund for event_data in subject.presences for refund in event_data.refunds_due()
         ] or UNSET
 
 
@@ -89,7 +95,7 @@ class BankAccountData(PersonalDataStore):
 
     async def find(self, subject: DataSubject) -> list[KeptBankAccount]:
         organizer, presences = subject.organizer, subject.presences
-        references = {payment.reference for presence in presences for payment in _payments(presence)}
+        references = {payment.reference for event_data in presences for payment in _payments(event_data)}
         if not references:
             return []
         transfers = await self._accounts.transfers(organizer, sorted(references - {""}))
@@ -97,7 +103,7 @@ class BankAccountData(PersonalDataStore):
             KeptBankAccount(AccountOrigin.PAYMENT, transfer.holder, transfer.iban, transfer.text)
             for transfer in transfers.values()
         ]
-        for order in sorted({order for presence in presences for order in presence.orders}):
+        for order in sorted({order for event_data in presences for order in event_data.orders}):
             accounts += [
                 _exported_account(AccountOrigin.ENTERED, entered.account)
                 for entered in await self._accounts.all_entered(organizer, order)
@@ -118,9 +124,9 @@ class BankAccountData(PersonalDataStore):
         """Return the person's accounts in the per-registration format of releases up to 0.7.0."""
         holders = [
             (registration, holder)
-            for presence in subject.presences
-            for registration in presence.registrations
-            for holder in presence.holder_versions(registration)
+            for event_data in subject.presences
+            for registration in event_data.registrations
+            for holder in event_data.holder_versions(registration)
         ]
         return [
             _exported_account(origin, account)
@@ -130,8 +136,8 @@ class BankAccountData(PersonalDataStore):
         ]
 
     async def _accounts_in_refund_files(self, subject: DataSubject) -> list[BankAccount]:
-        keys = {key for presence in subject.presences for key in presence.keys}
-        orders = {order for presence in subject.presences for order in presence.orders}
+        keys = {key for event_data in subject.presences for key in event_data.keys}
+        orders = {order for event_data in subject.presences for order in event_data.orders}
         encrypted: list[tuple[str, str, EncryptedAccount]] = []
         async for record in self._files.files(subject.organizer, tuple(FileState)):
             encrypted += [
@@ -159,8 +165,8 @@ class UnmatchedPaymentData(PersonalDataStore):
         """
         if not any(
             registration.has_price()
-            for presence in subject.presences
-            for registration in presence.registrations
+            for event_data in subject.presences
+            for registration in event_data.registrations
         ):
             return
         accounts = await self._accounts.find(subject)
@@ -186,7 +192,7 @@ class UnmatchedPaymentData(PersonalDataStore):
         review.
         """
         ibans = {account.iban for account in await self._accounts.find(subject)} - {""}
-        keys = sorted({key for presence in subject.presences for key in presence.keys})
+        keys = sorted({key for event_data in subject.presences for key in event_data.keys})
         for record, payer in await self._unmatched_payments.with_payers(subject.organizer) if ibans else ():
             if _normalize_iban(payer.account) in ibans:
                 await self._unmatched_payments.add_encryption_key(record, keys)
@@ -229,11 +235,11 @@ class UnaccountedPaymentData(PersonalDataStore):
         ]
 
 
-def _payments(presence: SubjectEventData) -> Iterator[KeptPayment]:
+def _payments(event_data: SubjectEventData) -> Iterator[KeptPayment]:
     """What the person has paid, and their refunds as negative amounts."""
-    for registration in presence.registrations:
-        statement = presence.statement(registration)
-        own_payments = [line for line in statement.payments if line.payment.payer in presence.orders]
+    for registration in event_data.registrations:
+        statement = event_data.statement(registration)
+        own_payments = [line for line in statement.payments if line.payment.payer in event_data.orders]
         amounts: list[tuple[ReceivedPayment | Refund, int]] = [
             (line.payment, line.held_minor + line.refunded_minor) for line in own_payments
         ]
@@ -266,8 +272,8 @@ def _belongs_to_subject(subject: DataSubject, question: UnmatchedPayment) -> boo
     registration.
     """
     if question.orders:
-        return any(not presence.orders.isdisjoint(question.orders) for presence in subject.presences)
-    return any(not presence.keys.isdisjoint(question.keys) for presence in subject.presences)
+        return any(not event_data.orders.isdisjoint(question.orders) for event_data in subject.presences)
+    return any(not event_data.keys.isdisjoint(question.keys) for event_data in subject.presences)
 
 
 def _exported_account(origin: AccountOrigin, account: BankAccount) -> KeptBankAccount:

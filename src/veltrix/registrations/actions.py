@@ -114,7 +114,9 @@ class CancelBody(msgspec.Struct, forbid_unknown_fields=True):
     """Cancel the registration, or one seat."""
 
     seat: TicketNumber | None = None
+    # For organizers: the order is one of many unpaid orders from the same network or mailbox.
     suspicious: bool | UnsetType = UNSET
+    # For organizers: the order ends only if the buyer does not confirm it by mail.
     unless_confirmed: bool | UnsetType = UNSET
 
 
@@ -124,6 +126,7 @@ class MoveBody(msgspec.Struct, forbid_unknown_fields=True):
     seat: TicketNumber
     category: Key
     slot: Key | UnsetType = UNSET
+    # Further tickets that move to the same slot. If one of them cannot move, none does.
     together: (
         Annotated[tuple[TicketNumber, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType
     ) = UNSET
@@ -163,7 +166,7 @@ def check_access_code(access: RegistrationAccess, category: str) -> None:
     """
     spec = access.cached_event.event.spec
     if spec.codes_by_category:
-        return  # the decider checks this case
+        return  # codes lock single ticket types rather than the whole event, and the decider checks those
     code = spec.access_code(access.registration.access_code)
     if spec.access_codes and (code is None or not code.applies_to([category])):
         raise Problem(Refusal.ACCESS_CODE_INVALID.value)

@@ -25,27 +25,32 @@ def public_task(task: Task, view: EventView | None, fmt: Formatter, base_url: st
 
     `view` is the task's event. For an organization-wide task, it is the event being viewed, if any.
     """
-    spec = task.kind.spec
+    definition = task.kind.spec
     words = texts(fmt.language, "console")["tasks"][task.kind]
     event = view.event if view else None
     subject = event_label(event, fmt) if event and task.event else ""
+    # Mention the deadline (0 means none). If it is just the event's start, mention it only when it is near.
     if event and (task.is_near_deadline(fmt.now_ms) or task.deadline_ms not in (0, event.spec.starts_ms())):
         subject += f" · {fmt.deadline(task.deadline_ms, event.spec.time_zone, 'by')}"
     return PublicTask(
-        task.id,
-        task.kind.value,
-        task.event or None,
-        task.count,
-        words["text"].format(count=task.count, said=spec.detail(task, fmt) if spec.detail else ""),
-        subject,
-        base_url + _page(task.path or spec.path, event),
-        spec.role.value,
-        spec.urgent,
-        format_timestamp(task.deadline_ms) if task.deadline_ms else None,
+        id=task.id,
+        kind=task.kind.value,
+        event=task.event or None,
+        count=task.count,
+        # `said` is the placeholder for a detail that depends on the kind of task.
+        text=words["text"].format(
+            count=task.count, said=definition.detail(task, fmt) if definition.detail else ""
+        ),
+        subject=subject,
+        url=base_url + _page(task.path or definition.path, event),
+        role=definition.role.value,
+        urgent=definition.urgent,
+        deadline=format_timestamp(task.deadline_ms) if task.deadline_ms else None,
     )
 
 
 def _page(path: str, event: Event | None) -> str:
+    """Return a task's console URL. A `path` outside "/console" is relative to the event's page."""
     if path.startswith("/console"):
         return path
     if event is not None:

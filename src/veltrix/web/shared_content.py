@@ -34,14 +34,17 @@ The application sends a message of this type before a response that depends only
 `Accept-Encoding` and `If-None-Match`. The server calls the message's `repeat` callback on each cache hit.
 """
 Repeat = Callable[[Scope, Mapping[bytes, bytes]], bytes]
-"""A callback that admits and counts a repeated request and returns its trace id.
+"""A callback that lets the server answer a request from its cache, counts it, and returns its trace id.
 
 It returns b"" if the request must go to the application instead.
 """
 
 
 class SharedResponse(HttpResponse):
-    """A finished response: its links have the public path already, and its body may be compressed."""
+    """A response whose body may be compressed, and is therefore sent unchanged.
+
+    If Veltrix is served under a path prefix such as /tickets, the body's links must already include it.
+    """
 
     __slots__ = ()
 

@@ -83,16 +83,16 @@ async def test_only_offered_slots_without_overlaps_are_booked():
             ("",): "slot_not_offered",
             ("entry/4",): "slot_not_offered",
             ("entry/01",): "slot_not_offered",
-            ("tour/1",): "slot_not_offered",
-            ("entry/1", "tour/1", "roof/1"): "addon_not_allowed",
-            ("entry/1", "roof/1", "roof/3"): "addon_not_allowed",
+            ("tour/1",): "slot_not_offered",  # an add-on's slot is no entry time
+            ("entry/1", "tour/1", "roof/1"): "addon_not_allowed",  # the roof starts at 19:15, during the tour
+            ("entry/1", "roof/1", "roof/3"): "addon_not_allowed",  # the roof allows one slot per ticket
             ("entry/1", "tour/1", "tour/2"): "ok",
         }.items():
             assert outcome(await platform.register(event, slot_order_body("Ada", *choices))) == expected, (
                 choices
             )
         slots = (await platform.public.get(f"/v1/events/{event}/slots")).json()["items"]
-        assert [slot["free"] for slot in slots] == [2, 3, 3, 0, 0, 1, 1, 1, 1]
+        assert [slot["free"] for slot in slots] == [2, 3, 3, 0, 0, 1, 1, 1, 1]  # entry, tour and roof 1 to 3
         assert len((await platform.public.get(f"/v1/events/{event}/seats")).json()["pools"]) == 1
         assert b'"slot":"tour/2"' in encode_public_fact(
             (await platform.ledger.facts(partition=0, after_seq=0, limit=99))[-1], ""
@@ -120,6 +120,7 @@ async def test_each_slot_has_its_waitlist_until_it_begins():
     async with running_platform() as platform:
         event = await platform.open_event(**MUSEUM | {"waitlist": {"size": 5}})
         ada, bo, cy = [await book(platform, event, name, "entry/3", "tour/1") for name in ("Ada", "Bo", "Cy")]
+        # The tickets have the numbers 1, 3 and 5, and their tours 2, 4 and 6. Bo's tour gets Ada's place.
         assert await post_action(platform, ada, "move", seat=2, category="tour", slot="tour/2") == "ok"
         assert [(await slots_of(platform, order))[1][1] for order in (bo, cy)] == ["active", "waiting"]
         set_clock("04T19:05")

@@ -42,16 +42,20 @@ ALERT_TIMEOUT_S = 300.0
 
 
 class FaultyStripe(StripeDouble):
+    """A fake Stripe with switchable failures. While `prompt` is set, it sends its webhooks immediately."""
+
     is_down = False
     refuses_refunds = False
 
-    def answer(self, asked):
-        return (503, {}) if self.is_down else super().answer(asked)
+    def answer(self, request):
+        """Handle any API request, and return the HTTP status and the body."""
+        return (503, {}) if self.is_down else super().answer(request)
 
-    def do(self, asked):
-        if self.refuses_refunds and (asked.method, asked.path_segments) == ("POST", ["refunds"]):
+    def do(self, request):
+        """Execute a request that `answer` has accepted."""
+        if self.refuses_refunds and (request.method, request.path_segments) == ("POST", ["refunds"]):
             raise Refused(400, {"error": {"code": "balance_insufficient"}})
-        return super().do(asked)
+        return super().do(request)
 
     def notify(self, *webhooks):
         """Send webhooks, continuing after a rejected one as Stripe does."""
@@ -69,7 +73,7 @@ class FaultInjectingShop:
         self._stripe = stripe
         self._http = httpx.Client(base_url=url, timeout=60, trust_env=False)
         self._authorization = {"authorization": f"Bearer {key}"}
-        self._numbers = count(900_000)
+        self._numbers = count(900_000)  # for buyers and idempotency keys; high, to avoid the caller's numbers
         stripe.endpoint = f"{url}/payment-notices/stripe/{organizer}"
         account = {"provider": "stripe", "secret": KEY, "notice_secret": stripe.signing_secret}
         self._call("PUT", "/v1/payment-account", account)

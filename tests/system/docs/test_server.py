@@ -32,7 +32,10 @@ test ! -e /mnt/backup
 $setup
 grep -c '# ours' /etc/veltrix/veltrix.toml /etc/caddy/Caddyfile /etc/systemd/system/veltrix.service
 """
-"""Shell script that edits three configuration files and repeats the setup, which must keep the edits."""
+"""Shell script that edits three configuration files and repeats the setup, which must keep the edits.
+
+A first attempt, without `--yes` and answered with "n", must fail and create nothing.
+"""
 LOST_DISK = """
 veltrix vault save-key --no-verify > saved-key
 systemctl stop veltrix && rm -r /var/lib/veltrix
@@ -42,6 +45,7 @@ veltrix restore --held-notices drop
 $setup
 """
 """Shell script that deletes the data. The setup must then fail until the replica is restored."""
+# A systemd drop-in that runs Caddy on a copy of its configuration, with the test certificate authority added.
 CADDY_WITH_PEBBLE = r"""
 [Service]
 ExecStartPre=sh -c "sed '/^{/r /etc/caddy/pebble' /etc/caddy/Caddyfile > /tmp/Caddyfile"
@@ -112,8 +116,10 @@ def test_guide_installs_updates_and_restores_a_server(tmp_path, engine_tools):
         )
         output = start(system, "\n".join(steps))
     assert "is fit for production" in output
+    # The setup succeeds three times. The last two runs, in `SECOND_RUN` and `LOST_DISK`, have a replica.
     assert output.count("The deployment works") == 3
     assert output.count("✓ replica: complete until") == 2
+    # `grep -c` prints "<file>:1" for each file that still has its edit.
     assert len(re.findall("^/etc/.*:1$", output, flags=re.MULTILINE)) == 3, "the operator's changes stay"
     assert "is empty, but replica.url has a replica" in output
     assert re.search(r"https://tickets\.example\.org/console/sign-in/\w+", output)

@@ -32,9 +32,11 @@ ASSIGNS_HOLDER: Final = "person IS NOT NULL AND outcome = 'accepted' AND kind IN
 HAS_UNUSED_KEY: Final = "key_id IS NOT NULL AND outcome <> 'accepted'"
 """Matches commands that were not accepted, so that their encryption keys are not needed."""
 
+# An ordinary index on a random key, such as a command id, would rewrite a page for nearly every decision.
+# Index tables are instead sorted by block first, so that new rows change only the newest block's pages.
 BLOCK_SHIFT: Final = 14
 BLOCK: Final = f"id >> {BLOCK_SHIFT}"
-"""SQL expression for a decision's block, a fixed-size range of ids."""
+"""The SQL expression for a decision's block, a range of 16,384 consecutive ids."""
 
 _INDEX_QUERIES: Final = {
     "decisions_by_command": f"SELECT {BLOCK} AS block, command, id FROM decisions WHERE {IS_FIRST_DECISION}",
@@ -59,10 +61,10 @@ _FROM_VERSION_2: Final = (
     ),
 )
 KIND: Final = DatabaseKind(
-    "ledger",
-    0x56_4C_54_02,
-    3,
-    "ledger",
+    name="ledger",
+    application_id=0x56_4C_54_02,  # "VLT" in ASCII, and a number for the kind of file
+    version=3,
+    schema="ledger",
     upgrades={1: (), 2: _FROM_VERSION_2},
     fallback_queries=_INDEX_QUERIES,
 )

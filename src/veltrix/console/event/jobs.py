@@ -72,10 +72,11 @@ class JobPages:
             )
         offered = sorted(Action, key=lambda action: action is Action.CANCEL)  # the dangerous one last
         hidden_actions = (
-            *DISCONTINUATIONS,
+            *DISCONTINUATIONS,  # these end a ticket type, and have their own dialog
             Action.ASK_TO_CONFIRM,
             *(() if event.payment else _MONEY_ACTIONS),
         )
+        # An action that resolves a to-do item, such as overdue transfers, needs that item's `pending` filter.
         hidden_actions += tuple(
             action for action, pending in TASK_ACTIONS.items() if selection.get("pending") != pending
         )
@@ -91,7 +92,7 @@ class JobPages:
                 if action in (*APPLICATION_DECISIONS, Action.ADD_TAG, Action.REMOVE_TAG)
             ]
         elif not takes_applications(event):
-            hidden_actions += tuple(APPLICATION_DECISIONS)
+            hidden_actions += tuple(APPLICATION_DECISIONS)  # approve and decline
         return visitor.page(
             "bulk_action.html",
             problem,
@@ -138,6 +139,7 @@ class JobPages:
         """Start or stop a job."""
         path = f"/v1/jobs/{quote(visitor.request.params['job'])}"
         if fields.get("action") == "begin":
+            # Only a job that takes its people from an uploaded file can run without mailing them.
             is_mail_optional = kind_of(await visitor.api.read(JobOut, path)).reads_file
             await visitor.api.post(
                 f"{path}/begin", {"mail": bool(fields.get("mail")) or not is_mail_optional}

@@ -1,7 +1,8 @@
 """Forwards payments to tickets that were transferred to another person before they were paid.
 
-A transferred ticket (`passed_on`) is split off into a new registration, the recipient. The buyer may still
-pay the full amount to the original registration, `origin`. Any excess there then pays for the recipients.
+For example, Ada orders two tickets at 20 each, gives one to Bo, and then pays 40. Bo's ticket was split off
+into a new registration, the "recipient", and is marked as `passed_on` among the tickets (`seats`) of Ada's
+registration, the "origin". The origin keeps 20 and forwards the other 20.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ def transfer_recipients(
     The registration is None if it is not in memory. Ticket numbers in `excluded` are skipped. The processing
     service loads these registrations before it decides a payment, under every rules version.
     """
+    # A recipient may have transferred the ticket again. Such a chain is followed only to a limited depth.
     for ticket in origin.seats if depth < limits.PASSED_ON_FOLLOWED else ():
         if (
             ticket.passed_on is True
@@ -51,16 +53,16 @@ def excluded_tickets(origin: Registration, body: RecordPayment) -> tuple[int, ..
     """
     if body.source is not MoneySource.PROVIDER:
         return ()
-    checkout = payment_of(origin).opened
+    checkout = payment_of(origin).opened  # the online checkout in progress
     if checkout is UNSET or checkout.id != body.question:
-        return tuple(transferred_ticket_numbers(origin))
-    return checkout.not_for or ()
+        return tuple(transferred_ticket_numbers(origin))  # it is unknown what an earlier checkout covered
+    return checkout.not_for or ()  # the tickets transferred before the checkout began
 
 
 def forwardable_minor(
     context: Context, origin: Registration, amount_minor: int, excluded: Container[int]
 ) -> int:
-    """How much of an amount that arrives for `origin` pays for transferred tickets."""
+    """Return the part of a payment that exceeds what `origin` owes, up to what the recipients owe."""
     unpaid_minor = sum(minor for _, minor in unpaid_recipients(context, origin, excluded))
     return unpaid_minor and max(0, min(amount_minor - _payable_minor(context, origin), unpaid_minor))
 

@@ -18,8 +18,8 @@ from typing import Final, NamedTuple
 from veltrix.domain import limits
 from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall
 
-_ROW_COST: Final = 4
-_SECTION_COST: Final = 200
+_ROW_COST: Final = 4  # one row further away is as bad as two seats further to the side
+_SECTION_COST: Final = 200  # high, so that a party stays in the section of its anchor
 _LONE_SEAT_COST: Final = 12
 """The cost of each free seat that a run leaves without a free neighbour."""
 
@@ -42,9 +42,10 @@ class Occupancy:
         self.hall = hall
         self.taken: set[str] = set()
         self._free_masks = {pool: dict(masks) for pool, masks in hall.for_sale.items()}
+        """A mask for each pool (price area) and row. Bit n is set if the seat at position n is free."""
         self._row_widths = [len(row.cells) for row in hall.rows]
         self._row_distances: list[int] = []  # each row's distance from the first row, as a cost
-        costs: list[int] = []
+        costs: list[int] = []  # each row's distance from the best row of its section
         for section_index, section in enumerate(hall.sections):
             best_row = next((index for index, row in enumerate(section.rows) if row.name == section.best), 0)
             for index in range(len(section.rows)):
@@ -91,21 +92,22 @@ class Occupancy:
         `ValueError` if a pool has too few free seats.
         """
         positions = self.hall.positions
-        chosen = dict[int, str]()
+        chosen = dict[int, str]()  # seat keys by ticket index
         valid_requests = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in positions}
         seated = [key for key in near if key in positions]
         groups = [group_id if group_ids.count(group_id) > 1 else None for group_id in group_ids]
-        batches = list(zip_longest(pools, groups))
+        batches = list(zip_longest(pools, groups))  # each ticket's (pool, group or None)
         # Tickets with the same (pool, group) are seated together: wheelchair spaces first, then groups.
         for pool, group in sorted(
             dict.fromkeys(batches), key=lambda batch: (batch[0] != WHEELCHAIR_POOL, batch[1] is None)
         ):
             tickets = [ticket for ticket, batch in enumerate(batches) if batch == (pool, group)]
-            party = [*seated, *chosen.values()]
+            party = [*seated, *chosen.values()]  # the seats that this batch should adjoin
             anchor = self._span(party) if party else None
             if requested := {
                 ticket: valid_requests[ticket] for ticket in tickets if ticket in valid_requests
             }:
+                # Grant all of the batch's requests or none. Either way, search near the requested seats.
                 anchor = self._span(list(requested.values()))
                 party = []
                 available = {key for key in requested.values() if self.hall.offers(key, pool)} - self.taken
@@ -114,9 +116,10 @@ class Occupancy:
                     party = list(requested.values())
                     tickets = [ticket for ticket in tickets if ticket not in requested]
             free = self._free_masks[pool].copy()
-            size = len(tickets)
+            size = len(tickets)  # the longest run that may still be free
             for row, position in (positions[key] for key in chosen.values() if self.hall.offers(key, pool)):
                 free[row] &= ~(1 << position)
+            # Prefer one table, then seats beside the party, then the cheapest runs, splitting if necessary.
             while tickets:
                 if at_table := self._at_one_table(free, len(tickets), anchor):
                     chosen.update(zip(tickets, at_table, strict=False))

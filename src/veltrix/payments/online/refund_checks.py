@@ -40,20 +40,21 @@ class RefundChecks:
         """
         account = registration.account
         due_ms = self._clock.now_ms() + _CHECK_AFTER_MS
-        if account is UNSET:
+        if account is UNSET:  # no `Account`, as in data from older releases
             payment_ids = legacy_online_payment_ids(registration)
         else:
             payment_ids = _filter_online_payments(account, {funds.payment for funds in account.funds})
         try:
             for payment_id in sorted(payment_ids):
+                # Keep a check that is scheduled sooner (0 means none). Retry after a concurrent change.
                 while (record := await self._records.get(organizer, payment_id)) is not None:
-                    is_due = 0 < record.document.due_ms <= due_ms
+                    is_due_in_time = 0 < record.document.due_ms <= due_ms
                     if told and registration.id not in record.value.told:
-                        record.value.told.append(registration.id)
-                    elif is_due:
+                        record.value.told.append(registration.id)  # suppresses the refund's mail
+                    elif is_due_in_time:
                         break
-                    next_ms = record.document.due_ms if is_due else due_ms
-                    if await self._records.change(record, record.value, due_ms=next_ms) is not None:
+                    next_check_ms = record.document.due_ms if is_due_in_time else due_ms
+                    if await self._records.change(record, record.value, due_ms=next_check_ms) is not None:
                         break
         except PortError as error:  # the fact or a later poll still triggers the refund
             _log.warning("refund_not_expected", registration=registration.id, error=str(error))
@@ -65,7 +66,7 @@ def payments_to_check(registration: Registration) -> Set[str]:
     Every process calls this for every fact, so it avoids the cost of building a `Statement`.
     """
     account = registration.account
-    if account is UNSET:
+    if account is UNSET:  # no `Account`, as in data from older releases
         is_owed = registration.payment_state() is PaymentState.REFUND_OWED
         return legacy_online_payment_ids(registration) if is_owed else _NO_PAYMENTS
     payment_ids = {funds.payment for funds in account.funds if funds.pot is Pot.OWED}

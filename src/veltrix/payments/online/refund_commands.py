@@ -22,8 +22,8 @@ def begin_command(
         refund.id,
         refund.amount_minor,
         MoneySource.PROVIDER,
-        record.id,
-        (record.id,),
+        reference=record.id,
+        payments=(record.id,),  # only the money of this online payment may be refunded
         practice=record.value.in_test_mode is True,
     )
 
@@ -38,6 +38,6 @@ def end_command(
         status,
         refund.amount_minor,
         MoneySource.PROVIDER,
-        record.id,
+        reference=record.id,
         practice=record.value.in_test_mode is True,
     )

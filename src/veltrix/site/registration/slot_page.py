@@ -81,18 +81,20 @@ def order_schedule(
     spec = event.spec
     order = access.registration
     text = texts(fmt.language, "pages")
+    # Add-ons with the same `group` are alternatives, such as menus, and can be swapped for each other.
     if not (spec.slot_rows or any(ticket_type.group for ticket_type in spec.categories)) or not can_change(
         order, event
     ):
         return []
-    by_number = {ticket.number: ticket for ticket in order.seats}
-    may_change = access.seat is None
+    items_by_number = {ticket.number: ticket for ticket in order.seats}
+    may_change = access.seat is None  # a link to a single ticket cannot change the order
 
     def line(item: Ticket, state: str = "") -> ScheduleLine:
         slot = find_slot(spec, item.slot)
         is_changeable = (
             may_change and item.checked_in_ms is None and not has_begun_slot(spec, [item], fmt.now_ms)
         )
+        # An inactive add-on cannot be changed, so its dialog adds a new slot to its ticket.
         dialog = f"add={item.addon.ticket}" if item.addon and not item.active else f"seat={item.number}"
         title = slot.title.best(fmt.language) if slot else ticket_kind_label(spec, item.kind, fmt)
         details = (slot_time(spec, slot, fmt), slot_place(slot, fmt.language)) if slot else ()
@@ -101,30 +103,31 @@ def order_schedule(
         return ScheduleLine(title, " · ".join(filter(None, details)), state, dialog if is_changeable else "")
 
     tickets = [ticket for ticket in view.seats if ticket.active]
-    missed_items = addons_without_slot(order)
+    addons_in_full_slots = addons_without_slot(order)
     cancelled_slots = closed_slots(spec, order)
+    # The entry times come first, without a name. In reverse order, the first ticket of each time is kept.
     ticket_by_entry_slot = {
-        by_number[ticket.number].slot: by_number[ticket.number] for ticket in reversed(tickets)
+        items_by_number[ticket.number].slot: items_by_number[ticket.number] for ticket in reversed(tickets)
     }
     schedules = [
         TicketSchedule("", [line(ticket) for ticket in ticket_by_entry_slot.values() if ticket.slot], "")
     ]
     for ticket in tickets:
-        addons = [(by_number[addon.number], addon.state) for addon in ticket.addons]
+        addons = [(items_by_number[addon.number], addon.state) for addon in ticket.addons]
         lines = [
-            line(ticket, state)
-            for ticket, state in addons
-            if ticket in missed_items
-            or ticket.slot in cancelled_slots
-            or (ticket.active and (ticket.slot or _alternative_addon_keys(spec, ticket)))
+            line(addon, state)
+            for addon, state in addons
+            if addon in addons_in_full_slots
+            or addon.slot in cancelled_slots
+            or (addon.active and (addon.slot or _alternative_addon_keys(spec, addon)))
         ]
         may_add = (
             may_change
             and event.status is EventStatus.OPEN
-            and _timed_addons(spec, by_number[ticket.number], fmt)
+            and _timed_addons(spec, items_by_number[ticket.number], fmt)
         )
         name = (ticket.attendee or text["seat"].format(number=ticket.place)) if len(tickets) > 1 else ""
-        if not name:
+        if not name:  # the order's only ticket has its entry time and its add-ons in one list
             lines = schedules.pop().lines + lines
         schedules.append(TicketSchedule(name, lines, f"add={ticket.number}" if may_add else ""))
     return [schedule for schedule in schedules if schedule.lines or schedule.dialog]

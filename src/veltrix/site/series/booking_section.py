@@ -43,14 +43,17 @@ class OccurrenceLink(NamedTuple):
     when: str
     link: str
     called_off: bool
+    """Whether the organizer has cancelled the occurrence."""
     spots: str
+    """The reserved seats as text, if any."""
 
 
 class CancelledOccurrencesView(NamedTuple):
-    """The cancelled registrations of a booking, and their fee and refund totals in words."""
+    """The cancelled registrations of a booking."""
 
     dates: list[OccurrenceLink]
     sums: list[str]
+    """The total fee and the total refund, in words."""
 
 
 class ActiveOccurrencesView(NamedTuple):
@@ -141,8 +144,8 @@ class BookingSection:
         if access.seat is not None:
             return None
         order = await self._booked_occurrences.order_occurrences(registration)
-        # `held` are the occurrences whose tickets the buyer has not transferred.
-        occurrences = order.held
+        occurrences = order.held  # the occurrences whose tickets the buyer has not transferred
+        # A single occurrence needs the section only if the buyer still owes money for transferred tickets.
         if len(occurrences) == 1 and not order.transferred_due():
             return None
         signer, active = self._signer, [occurrence for occurrence in occurrences if occurrence.is_active]

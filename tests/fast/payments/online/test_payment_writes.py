@@ -21,7 +21,9 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 REFUNDABLE = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
 STAGES = ["waiting", "open", "open", "paid"]
-"""The stage of each write. The third write stores the webhook and claims the payment."""
+"""The payment's stage in each write: it is created, its checkout is opened, the provider's webhook arrives
+and reserves the record for a worker, and the money is recorded.
+"""
 
 
 class Purchase:
@@ -95,7 +97,7 @@ async def running_purchase(crash_at=None):
 
 @in_simulated_time
 async def test_an_ordinary_payment_is_written_four_times():
-    """The next work is the poll for lost webhooks, one to two days later."""
+    """The record is next due one to two days later, when a worker polls the provider for lost webhooks."""
     async with running_purchase() as (purchase, registration, payment):
         await purchase.send(send_payment_webhook, payment)
         await asyncio.sleep(5)
@@ -122,9 +124,10 @@ async def test_a_crash_at_any_write_records_the_payment_once(number, is_stored):
 
 @in_simulated_time
 async def test_money_that_became_owed_during_a_crash_is_refunded():
-    """The retried command returns its original decision, which predates the cancellation.
+    """The worker crashes after it has credited the order, and the buyer cancels before the worker retries.
 
-    The wake-up by the cancellation is lost too.
+    The retry gets the stored result from before the cancellation. `make_due`, by which the cancellation
+    would trigger the refund, is disabled too.
     """
     async with running_purchase((STAGES.index("paid"), False)) as (purchase, _, payment):
         await purchase.send(send_payment_webhook, payment)

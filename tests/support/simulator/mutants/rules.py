@@ -1,8 +1,10 @@
-"""Deliberate bugs (mutants) in the business rules.
+"""Deliberate bugs (mutants) in the business rules, which the simulator must detect.
 
-The audit replays the log with the same faulty rules, so only the simulator's own invariants can detect these
-bugs. A mutant has a name, the invariant it breaks, source patches, and a pattern for the expected error
-(`complaint`). See `Mutant` for the other options.
+The audit replays the log with the same faulty rules, so only the simulator's own invariants can find them.
+
+A mutant has a name, the invariant it breaks, and patches of the form (module, old code, new code).
+`complaint` is a pattern for the expected error, and `faults` are the failures that the simulation injects. A
+`rare` bug takes more runs to appear than the test suite can afford.
 """
 
 from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
@@ -36,6 +38,7 @@ MUTANTS = (
         faults=("log_duplicates",),
     ),
     Mutant(
+        # A different request that reuses an idempotency key is mistaken for a retry.
         "another body under a used key taken for the same",
         "a used key is good for the same request and for no other",
         (

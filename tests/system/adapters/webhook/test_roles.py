@@ -19,14 +19,14 @@ from veltrix.ports.notification.settings import Endpoint
 
 async def test_registration_role_can_read_but_not_write_notices(tmp_path, postgres_server):
     writer = await postgres_notices(tmp_path, postgres_server)
-    await writer.record(0, 0, 1, PlannedNotices([make_notice(1)]))
+    await writer.record(partition=0, after_seq=0, upto_seq=1, planned=PlannedNotices([make_notice(1)]))
     reader = ClosingNotices(await open_pool(tmp_path, postgres_server, REGISTRATION))
-    (delivery,) = await reader.search(NoticeFilter("acme"), None, 10)
+    (delivery,) = await reader.search(NoticeFilter("acme"), before=None, limit=10)
     assert delivery.notice.recipient == ENDPOINT
     assert await reader.attempts(delivery.notice.id) == []
     assert await reader.targets([ENDPOINT]) == []
     with pytest.raises(PortError):
-        await reader.record(0, 1, 2, PlannedNotices([make_notice(2)]))
+        await reader.record(partition=0, after_seq=1, upto_seq=2, planned=PlannedNotices([make_notice(2)]))
     await reader.close()
     await writer.close()
 
@@ -37,7 +37,7 @@ async def test_notification_role_can_read_but_not_write_endpoints(tmp_path, post
     )
     assert await notification_settings.endpoints() == []
     assert await notification_settings.secrets([ENDPOINT]) == []
-    assert await notification_settings.actions(0, 10) == []
+    assert await notification_settings.actions(after_seq=0, limit=10) == []
     with pytest.raises(PortError):
         await notification_settings.put_endpoint(Endpoint(ENDPOINT, "acme", "https://example.org/"))
     await notification_settings.close()
