@@ -177,7 +177,7 @@ async def sell(shop: Shop, doubles: Doubles, slug: str, buyers: int) -> dict[str
             began_s, cpu_s = time.monotonic(), shop.cpu_s()
 
     def note_checkout(request: Any, step: str) -> None:
-        if request.key and step == "after":  # checks of the account have no idempotency key
+        if request.idempotency_key and step == "after":  # checks of the account have no idempotency key
             opened_s.append(time.monotonic())
 
     site = Site(Network([target], MAX_WAIT_S), _HOST, frozenset({_HOST}), wait_for_start)

@@ -12,7 +12,7 @@ holder gets one notice whenever a fact's journal entries change their payments, 
 Refusals cause no notice, because the response already reported them. Neither do check-ins, nor creating,
 opening or closing an event. When an event ends, only applicants without a decision are notified.
 
-`Registration.active_items` holds the tickets, and `Fact.seat` is a ticket's number.
+`Registration.seats` holds the tickets, and `Fact.seat` is a ticket's number.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Finds a registration's missing form answers, and its uploaded and missing files.
 
-The questions that apply depend on the current tickets and on other answers. `Registration.active_items` holds
+The questions that apply depend on the current tickets and on other answers. `Registration.seats` holds
 the tickets. A guest whose ticket has its own encrypted data (`box`) answers separately from the contact.
 """
 

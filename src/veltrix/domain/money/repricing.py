@@ -6,7 +6,7 @@ from the returned ticket's value before the refund terms apply. So the total nev
 matter which of two equal tickets is returned.
 
 `before` and `after` are a registration's old and new version; `after` is modified in place.
-`Registration.active_items` holds the tickets, and `group_price` a ticket's prices with and without the
+`Registration.seats` holds the tickets, and `group_price` a ticket's prices with and without the
 discount.
 """
 

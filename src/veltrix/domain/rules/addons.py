@@ -1,6 +1,6 @@
 """Rules for add-ons, such as a workshop or a dinner: which a ticket can have, and whether they get a seat.
 
-Add-ons are stored as `Ticket` objects in `Registration.active_items`, with their ticket type in `category`. A
+Add-ons are stored as `Ticket` objects in `Registration.seats`, with their ticket type in `category`. A
 `kind` combines a ticket type and a time slot, and a `need` is the number of seats required from each capacity
 pool. Lookup helpers return a `StepResult` when the command must be refused.
 """

@@ -2,7 +2,7 @@
 
 The `find_*` functions return either the registration or a refusal (a `StepResult`). Registrants authenticate
 with a link that contains a holder version, a counter that each ticket transfer increments.
-`Registration.active_items` holds the tickets, and `envelope.seat` is the ticket number of a single-ticket
+`Registration.seats` holds the tickets, and `envelope.seat` is the ticket number of a single-ticket
 link.
 """
 

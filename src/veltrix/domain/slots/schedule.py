@@ -2,7 +2,7 @@
 
 A period is the whole event, one day of a multi-day event, or a slot (a bookable time, such as a workshop).
 Consecutive slots form a row. A ticket type with `valid_days == ()` is valid only for its slots. Pages, mails,
-documents, calendars and check-in all use these functions. `Registration.active_items` holds tickets and
+documents, calendars and check-in all use these functions. `Registration.seats` holds tickets and
 add-ons, and `category` is a ticket type.
 """
 

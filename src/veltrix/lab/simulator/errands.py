@@ -62,7 +62,7 @@ class Errands:
         self._headers = headers
         self._numbers = count(1)
         host = next(host for host in cluster.hosts.values() if host.kind == "registration")
-        routes = host.service.app.paths.endpoints
+        routes = host.service.app.paths.routes
         self._operations = {
             operation.name: operation for route in routes for operation in route.operations.values()
         }

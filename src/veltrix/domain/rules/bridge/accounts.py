@@ -3,7 +3,7 @@
 These versions stored no account, only lists of received and refunded `Money`, in which `of_giver` marks a
 previous holder's payment. Apart from VAT rates, the result depends only on the registration. The journal rows
 that are converted from old history therefore add up to the account with which the current rules continue.
-`Registration.active_items` holds the tickets, and `kept_minor` is a cancellation fee.
+`Registration.seats` holds the tickets, and `kept_minor` is a cancellation fee.
 """
 
 from __future__ import annotations
