@@ -62,8 +62,10 @@ class Books(NamedTuple):
 
     report: MonthlyReport
     cash_lines: list[CashLine]
+    """The month's payments and refunds, by any payment method."""
     unaccounted: list[UnaccountedLine]
     provider: ProviderBalance
+    """The reconciliation of online payments with the providers' statements."""
     buyers: dict[str, Buyer]
     """The buyers of the listed sales and open amounts, by order id."""
 
@@ -86,7 +88,13 @@ class BooksReader:
         self._closings = ClosingStore(ports.documents, signer, ports.entropy)
 
     async def read(self, organizer: str, month: str, give_way: Throttle) -> Books | None:
-        """Read a month's books. Return None if another month was closed meanwhile, which requires a retry."""
+        """Read the books of a month, such as "2031-03".
+
+        An open month is read up to now. A closed month is rebuilt from its stored `Closing`, plus any
+        provider statements that were unavailable when it was closed.
+
+        Return None if another month was closed meanwhile, which requires a retry.
+        """
         now_ms = self._ports.clock.now_ms()
         closed_months = await self._closings.load(organizer)
         closing = closed_months.closings.get(month)
@@ -97,12 +105,13 @@ class BooksReader:
             {} if closing is None else await self._late_statements(organizer, closed_months, closing)
         )
         if closing is not None:
-            statements = closing.statements | late_statements
-            closed_ms = closing.closed_ms
+            is_read_by_account = closing.statements | late_statements
+            cutoff_ms = closing.closed_ms
         else:
-            statements = await self._statements.read_until(organizer, now_ms, required=should_close)
-            closed_ms = self._ports.clock.now_ms()
-            await self._journal.catch_up()  # schedules the corrections
+            is_read_by_account = await self._statements.read_until(organizer, now_ms, required=should_close)
+            cutoff_ms = self._ports.clock.now_ms()
+            # Updating the journal schedules corrections of outdated invoices. Issue those before reading.
+            await self._journal.catch_up()
             await self._reconciler.correct_now(organizer)
         journal_position = await self._journal.catch_up()
         events = await self._load_events(organizer)
@@ -111,26 +120,30 @@ class BooksReader:
             month,
             closed_months,
             journal_position if closing is None else closing.position,
-            titles if closing is None else titles | closing.titles,
+            titles if closing is None else titles | closing.titles,  # later renames do not show
             *await self._load_documents(events.values(), give_way),
         )
         async for rows in self._rows_by_fact(organizer, give_way):
             report.add_fact(rows)
         lines = cash_lines(await self._with_details(report.cash_entries, events, give_way))
-        provider = ProviderBalance(
-            month, statements, lines, closing is None or closing.is_itemized or bool(late_statements)
+        provider_balance = ProviderBalance(
+            month,
+            is_read_by_account,
+            lines,
+            # Months closed by release 0.9.0 or earlier did not list the causes of a difference.
+            is_itemized=closing is None or closing.is_itemized or bool(late_statements),
         )
         async for page in self._statements.rows.records.pages(organizer):
             for row in (record.value for record in page):
-                if row.recorded_ms <= closed_ms or row.account_id in late_statements:
-                    provider.add_row(row, closed_months.month_of_provider_row(row))
+                if row.recorded_ms <= cutoff_ms or row.account_id in late_statements:
+                    provider_balance.add_row(row, closed_months.month_of_provider_row(row))
             await give_way()
         if should_close and not await self._closings.add(
-            organizer, closed_months, report.closing(closed_ms, statements), now_ms
+            organizer, closed_months, report.closing(cutoff_ms, is_read_by_account), now_ms
         ):
             return None
         unaccounted = await self._unaccounted_lines(organizer, month, events)
-        return Books(report, lines, unaccounted, provider, await self._load_buyers(report, give_way))
+        return Books(report, lines, unaccounted, provider_balance, await self._load_buyers(report, give_way))
 
     async def _late_statements(
         self, organizer: str, closed: ClosedMonths, closing: Closing

@@ -47,6 +47,7 @@ class NotificationService:
 
     - `mail`: the mail transports. A person gets each notice through every transport.
     - `attachments`: supplies the invoices to attach.
+    - `withheld`: looks up the mails that the limit per recipient has suppressed.
     - `throttle`: awaited after at most about 10 ms of work, to let other services on the event loop run.
     - `before_sending`: awaited instead of `throttle` before and between sends.
     - `requests_first`: while it returns True, planning pauses for as long as the facts fit in memory.
@@ -75,27 +76,30 @@ class NotificationService:
     ) -> None:
         metrics = NoMetrics() if metrics is None else metrics
         shared_clock = SharedClock(clock, notices.now_ms)
-        recent = RecentFacts()
+        recent_facts = RecentFacts()
         events = NoticeEvents(queries, clock)
-        data_loader = NoticeDataLoader(queries, vault, events, recent, withheld)
+        data_loader = NoticeDataLoader(queries, vault, events, recent_facts, withheld)
         endpoints = WebhookEndpoints(stores.notification_settings, stores.secret_key)
-        breakers = _breakers(stores, shared_clock, settings)
+        circuit_breakers = _breakers(stores, shared_clock, settings)
         budgets = MailBudgets(stores, shared_clock, settings.mail_budget)
         channels = all_channels(
             mail, data_loader, shared_clock, settings, stores, endpoints, brandings, attachments
         )
-        maker = NoticeMaker(notices, recent, tuple(channels.to_people), clock, channels.router)
+        notice_maker = NoticeMaker(notices, recent_facts, tuple(channels.to_people), clock, channels.router)
         self._notices, self._queries = notices, queries
-        horizon = PlanningHorizon(notices, queries, stores, settings.partitions, shared_clock)
+        # Tracks how far planning has got, so that no mail overtakes an earlier one that is not planned yet.
+        planning_horizon = PlanningHorizon(notices, queries, stores, settings.partitions, shared_clock)
         self._dispatcher = dispatcher = Dispatcher(
-            notices, channels, shared_clock, entropy, metrics, before_sending or throttle, horizon,
-            settings.lease_s, settings.in_flight, tracer, breakers, endpoints, budgets,
+            notices, channels, shared_clock, entropy, metrics, throttle=before_sending or throttle,
+            horizon=planning_horizon, lease_s=settings.lease_s, base_mail_limit=settings.in_flight,
+            tracer=tracer, breakers=circuit_breakers, endpoints=endpoints, budgets=budgets,
         )  # fmt: skip
-        self._fan_outs = FanOuts(queries, notices, maker, metrics, dispatcher.wake, throttle)
+        self._fan_outs = FanOuts(queries, notices, notice_maker, metrics, dispatcher.wake, throttle)
         self._planner = Planner(
-            feed, queries, notices, maker, events, metrics, settings.partitions,
-            dispatcher.forget, dispatcher.wake, self._fan_outs.wake, throttle, clock, tracer, endpoints,
-            requests_first,
+            feed, queries, notices, notice_maker, events, metrics, settings.partitions,
+            delete_stored_mails=dispatcher.forget, wake_dispatcher=dispatcher.wake,
+            wake_fan_out=self._fan_outs.wake, throttle=throttle, clock=clock, tracer=tracer,
+            endpoints=endpoints, should_yield_to_requests=requests_first,
         )  # fmt: skip
         self._admin_actions = AdminActionRunner(
             stores.notification_settings,

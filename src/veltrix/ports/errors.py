@@ -1,4 +1,9 @@
-"""The errors that ports raise."""
+"""The errors raised by ports, the interfaces to external systems such as databases.
+
+Commands are appended to a partitioned log, and their results (decisions) are stored in a database, the
+ledger. A coordinator, such as etcd, grants each partition to one process at a time. Each grant has a higher
+number, its term, and the ledger refuses ("fences") writes with an older term.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +17,11 @@ class Unavailable(PortError):
 
 
 class OutcomeUnknown(PortError):
-    """The operation may have taken effect. Read the state back, with fencing, before continuing."""
+    """The operation may have taken effect. Fence off a late write, and read the state before continuing."""
 
 
 class Fenced(PortError):
-    """A newer term owns the partition, or the offset has moved: this owner must stop."""
+    """The writer must stop: the partition has a newer owner, or is not at the expected log offset."""
 
 
 class Rejected(PortError):
@@ -28,10 +33,10 @@ class Mismatch(PortError):
 
 
 class TermsBehind(Mismatch):
-    """The ledger has a greater term than the coordinator ever granted, because the coordinator was restored
-    from an older state.
+    """The coordinator was restored from an older state, and grants lower terms than the ledger has seen.
 
-    New grants would be fenced. Callers retry, because the remedy (a greater epoch) needs no restart.
+    Every new owner would be fenced. Callers retry, because an operator can raise the epoch (the leading part
+    of every term) without a restart.
     """
 
 

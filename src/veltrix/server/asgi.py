@@ -1,9 +1,9 @@
 """The ASGI application of the registration service.
 
-`App` routes a request, applies the middleware, calls the handler, and sends its response or an error (an RFC
-9457 `Problem`). It also records metrics and a trace span. Under load, requests first wait in the intake
-queue, which prioritizes them by `Stage`: placing an order, viewing its result, arriving at an event page, or
-other. Operations marked `always`, such as health probes, bypass the middleware.
+`App` routes a request to an `Operation` (a handler with its access rules), applies the middleware, calls the
+handler, and sends its response or an error (an RFC 9457 `Problem`). It also records metrics and a trace span.
+Under load, requests first wait in the intake queue, which paces ticket orders separately from all other
+requests.
 """
 
 from __future__ import annotations
@@ -83,24 +83,24 @@ class App:
         try:
             scope, endpoint, params = self._route(scope)
             operation = endpoint.operations.get(scope["method"])
-            is_other = operation is None or not operation.queued
-            await self._wait_in_intake_queue(scope, endpoint.path, params, is_other=is_other)
+            is_non_order = operation is None or not operation.queued
+            await self._wait_in_intake_queue(scope, endpoint.path, params, is_non_order=is_non_order)
             random_hex = self._random_bytes.token(ENTROPY_BYTES).hex()
-            request = HttpRequest(
-                scope, receive, params, random_hex[:32], f"00-{random_hex[:32]}-{random_hex[32:]}-00"
-            )
+            trace_id, span_id = random_hex[:32], random_hex[32:]  # the parts of a W3C `traceparent`
+            request = HttpRequest(scope, receive, params, trace_id, f"00-{trace_id}-{span_id}-00")
             if self._tracer.enabled or b"traceparent" in request.headers:
-                self._join_trace(request, random_hex[32:])
+                self._join_trace(request, span_id)
             bind({"trace_id": request.trace_id})
             response: Sendable
             method = "other" if operation is None else request.method
-            self._intake.other_requests += is_other
+            self._intake.other_requests += is_non_order
             try:
                 if operation is None:
                     operation = endpoint.implicit_operation(request.method)
                 request.operation = operation
-                if not operation.always_served:
+                if not operation.always_served:  # health probes, for example, skip the middleware
                     middleware.admit(request)
+                    # Authenticate if a permission is required, or if a public API call sends a key anyway.
                     if operation.scope is not None and (
                         operation.open_to is None
                         or (b"authorization" in request.headers and not operation.page)
@@ -114,7 +114,7 @@ class App:
             except Exception as error:
                 response = await self._error_response(error, operation, endpoint.path, request)
             finally:
-                self._intake.other_requests -= is_other
+                self._intake.other_requests -= is_non_order
             if isinstance(response, EventStreamResponse):  # counted at its start: it may last for days
                 self._meters.answered(endpoint.path, method, response.status, now() - began_s)
                 await response.send(request, send)
@@ -134,12 +134,14 @@ class App:
                 middleware.request_ended()
 
     def _finish(self, request: HttpRequest, response: HttpResponse) -> HttpResponse:
-        """Record page metrics, add the deployment's URL prefix, and expose redirects to dialog requests."""
+        """Record page metrics, and adapt the response to the deployment's URL prefix and to dialogs."""
         if response.content_type.startswith(b"text/html"):
             outcome = "failed" if response.status >= 500 else "served"
+            # During an outage, a waiting page has a 5xx status but does not count as a failure.
             is_waiting = response.status >= 500 and WAITING_HEADER in response.headers
             self._meters.page_sent("waiting" if is_waiting else outcome)
         response = self._public_path.add_prefix(response) if self._public_path.path else response
+        # A dialog's script must see a redirect, which `fetch` would otherwise follow silently.
         return expose_redirect(response) if DIALOG_HEADER in request.headers else response
 
     async def _allow_repeats(
@@ -167,13 +169,13 @@ class App:
         return self._random_bytes.token(16).hex().encode()
 
     async def _wait_in_intake_queue(
-        self, scope: Scope, route: str, params: Mapping[str, str], *, is_other: bool
+        self, scope: Scope, route: str, params: Mapping[str, str], *, is_non_order: bool
     ) -> None:
-        """Wait for the request's turn. `is_other` is true for every request that is not an order."""
+        """Wait for the request's turn, unless it is for a static file."""
         if route not in _STATIC_ROUTES:
             event = scope["path"] if route in _LANDING_ROUTES else params.get("event", "")
             await self._intake.wait_to_be_read(
-                _stage(scope, route) if is_other else Stage.ORDER, route, event
+                _stage(scope, route) if is_non_order else Stage.ORDER, route, event
             )
 
     def _route(self, scope: Scope) -> tuple[Scope, Route, Mapping[str, str]]:

@@ -21,7 +21,11 @@ PAID_EVENT = {
 }
 
 
-def build_csv(heading, *cells):
+def build_csv(heading: str, *cells: str) -> bytes:
+    """Return a CSV file with a name, an address and the columns in `heading`.
+
+    Each of `cells` fills one row.
+    """
     rows = (f"Ina Berg,p{number}@example.org,{cell}" for number, cell in enumerate(cells))
     return "\n".join([f"Name,Email,{heading}", *rows]).encode()
 
@@ -35,12 +39,17 @@ async def amounts_due(platform, event):
 @pytest.mark.parametrize(
     ("content", "guess", "due"),
     [
+        # The amount paid is deducted from €20 per ticket.
         (build_csv("Quantity,Amount paid", "1,20.00", "3,12.50", "3,€45"), "headings", [0, 4750, 1500]),
+        # The status "paid" settles the order even if the amount is lower than the price.
         (build_csv("Status,Amount paid", "partially paid,5", "paid,15"), "headings", [1500, 0]),
-        (build_csv("Anzahlung", "5"), "cells", [1500]),
+        (build_csv("Anzahlung", "5"), "cells", [1500]),  # German for "deposit"
+        # The first row is paid and the pending one is skipped, unless guessing is off.
         (build_csv("Status,Paid", "Active,yes", "Pending,"), "headings", [0]),
         (build_csv("Status,Paid", "Active,yes", "Pending,"), "none", [2000, 2000]),
+        # A question is not a common heading, so the quantity is ignored.
         (build_csv("How many of you are attending?", "3"), "headings", [2000]),
+        # A row with an unknown status is imported with "headings", but skipped with "cells".
         (build_csv("Status", "Tier B"), "headings", [2000]),
         (build_csv("Status", "Tier B"), "cells", []),
     ],
@@ -67,6 +76,7 @@ async def test_the_organizer_maps_statuses():
         )
         assert "“Tier B” becomes" in await member.open(f"/console/events/{event}/lists/{upload.json()['id']}")
         columns = {"column.A": "name", "column.B": "email", "column.C": "status"}
+        # The field "status.C.n" maps the nth distinct value of column C, counted from 0.
         await member.send(columns | {"status.C.1": "attending", "status.C.2": "paid", "status.C.3": ""})
         rows = await report_of(platform, {"id": member.page.url.path.rpartition("/")[2]})
         assert [row["result"] for row in rows] == ["accepted"] * 3 + ["refused"] * 2

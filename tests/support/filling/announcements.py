@@ -1,4 +1,8 @@
-"""Creates sample data for announcements: event changes, pinned messages and task notifications."""
+"""Creates sample data for announcements: event changes, pinned messages and task notifications.
+
+The data is recorded with each release, to test that later releases can read it. `platform.read_later` names a
+page that those tests open, and the texts that the page must contain.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,10 @@ from tests.support.filling.platform import RemotePlatform
 
 CLUB = "delta"
 """The organizer that owns this sample data."""
+ANONYMOUS = ""
+"""The sender of requests without an API key."""
 TASK_FORMATS = ("cloudevents", "slack", "ntfy")
+"""The webhook formats that can notify an organizer of a task, such as an application to approve."""
 
 
 async def create_announcement_samples(platform: RemotePlatform) -> None:
@@ -15,7 +22,7 @@ async def create_announcement_samples(platform: RemotePlatform) -> None:
     await _task_channels(platform)  # first, because task checks pause for minutes without subscribers
     await _new_time_and_place(platform)
     await _pinned_message(platform)
-    platform.record_example(CLUB, q="Marta")
+    platform.record_example(CLUB, q="Marta")  # a value for the API's search parameter that finds a guest
 
 
 async def _new_time_and_place(platform: RemotePlatform) -> None:
@@ -28,7 +35,7 @@ async def _new_time_and_place(platform: RemotePlatform) -> None:
         {"venue": "Fire Station, Hill Road 8", "notify": False},
     ):
         await platform.api(CLUB, "PATCH", f"/v1/events/{event}", change)
-    platform.read_later("", f"/r/{guest['link']}", has=["Customs House", "A pipe burst."])
+    platform.read_later(ANONYMOUS, f"/r/{guest['link']}", has=["Customs House", "A pipe burst."])
 
 
 async def _pinned_message(platform: RemotePlatform) -> None:
@@ -38,7 +45,8 @@ async def _pinned_message(platform: RemotePlatform) -> None:
     series = f"/v1/series/{(await platform.api(CLUB, 'POST', '/v1/series', body))['id']}"
 
     async def has_all_dates() -> bool:
-        return not (await platform.api(CLUB, "GET", series))["unmade"]
+        dates_to_create = (await platform.api(CLUB, "GET", series))["unmade"]
+        return not dates_to_create
 
     await platform.until(has_all_dates)
     for date in (await platform.api(CLUB, "GET", f"{series}/dates"))["items"]:
@@ -49,10 +57,10 @@ async def _pinned_message(platform: RemotePlatform) -> None:
     await platform.api(CLUB, "POST", f"/v1/events/{first}/doors", {"label": "All term", "all_dates": True})
 
     async def is_pinned() -> bool:
-        return "Bring a cup." in await platform.api("", "GET", f"/r/{guest['link']}")
+        return "Bring a cup." in await platform.api(ANONYMOUS, "GET", f"/r/{guest['link']}")
 
     await platform.until(is_pinned)
-    platform.read_later("", f"/r/{guest['link']}", has=["Bring a cup."])
+    platform.read_later(ANONYMOUS, f"/r/{guest['link']}", has=["Bring a cup."])
 
 
 async def _task_channels(platform: RemotePlatform) -> None:
@@ -80,6 +88,6 @@ async def _task_channels(platform: RemotePlatform) -> None:
 
 
 async def count_tasks(platform: RemotePlatform, organizer: str) -> None:
-    """Refresh the stored tasks event by event, because the list of all tasks has a time limit for that."""
+    """Refresh the stored tasks by listing them per event. One request for all events may run out of time."""
     for event in (await platform.api(organizer, "GET", "/v1/events?limit=100"))["items"]:
         await platform.api(organizer, "GET", f"/v1/tasks?event={event['id']}")

@@ -1,8 +1,7 @@
 """Queries and admin actions on notices (outgoing mails and webhooks) in PostgreSQL.
 
 A target is the mail server or webhook endpoint that receives a notice. An admin action is a numbered task,
-such as sending notices again. A held notice waits for an operator to release or drop it. The registration
-service has read access only.
+such as sending notices again. The registration service has read access only.
 
 The column `place` is a notice's insertion number, `partition` and `seq` identify the fact (domain event) that
 caused it, and `fence` rises with state changes, so that stale results are ignored.
@@ -57,9 +56,11 @@ _SET_THREADS: Final = """
 UPDATE notification.notices n SET thread = t.thread FROM unnest($1::text[], $2::text[]) AS t(id, thread)
 WHERE n.id = t.id AND n.thread = ''
 """
+"""Sets the key (`thread`) that groups the mails of an order with several registrations."""
 _TARGET_EXPRESSION: Final = "(CASE channel WHEN 'webhook' THEN recipient ELSE channel END)"
 _IS_WAITING: Final = "status IN ('pending', 'unknown')"
 _IS_HELD: Final = "status = 'unknown' AND due_ms IS NULL"
+"""The notice may have arrived, so it is not retried until an operator releases it."""
 _DELIVERY_COLUMNS: Final = f"place, status, attempts, detail, due_ms, tried_ms, planned_ms, {NOTICE_COLUMNS}"
 _ATTEMPTS: Final = """
 SELECT a.number, a.started_ms, a.ended_ms, a.outcome, a.code, a.detail, a.excerpt
@@ -81,12 +82,14 @@ WHERE organizer = $1 AND address > $2 ORDER BY address LIMIT $3
 _HAS_FAILED: Final = "status IN ('refused', 'dead', 'expired', 'suppressed')"
 """The predicate of a partial index, which a query must repeat to use that index."""
 _CHANNEL_KIND: Final = "split_part(channel, ':', 1)"
+"""The channel without the suffix that names an organizer's own mail account."""
 _IS_UNSENT: Final = f"detail = '{WRITTEN_TO_FILE}'"
 _UNSENT: Final = f"""
 SELECT {_DELIVERY_COLUMNS} FROM notification.notices
 WHERE organizer = $1 AND {_IS_UNSENT} AND kind <> '{NoticeKind.MESSAGE}' AND place > $2 AND place < $3
 ORDER BY place DESC LIMIT $4
 """
+"""Selects a page of the mails that were only written to a file, except for organizers' own messages."""
 _REROUTE: Final = f"""
 WITH moved AS (
     UPDATE notification.notices SET channel = $1 WHERE place IN (
@@ -101,11 +104,20 @@ WITH moved AS (
     ) RETURNING 1
 ) SELECT count(*) FROM moved
 """
+"""Moves the unfinished mails of organizer $3 from channel $2 to channel $1, and counts them.
+
+Sign-in mails stay, as do mails that the new channel already has.
+"""
 _BACKLOG: Final = f"""
 SELECT {_TARGET_EXPRESSION}, min({_CHANNEL_KIND}), count(*),
     min(created_ms) FILTER (WHERE NOT ({_IS_HELD} OR detail = '{OVER_BUDGET}' AND channel <> '{EMAIL}')),
     min(due_ms), count(*) FILTER (WHERE {_IS_HELD})
 FROM notification.notices WHERE {_IS_WAITING} GROUP BY 1 ORDER BY 1
+"""
+"""Selects a `Backlog` per target.
+
+Its oldest creation time alerts operators, so that time ignores held notices and mails that wait for the
+sending limit of an organizer's own account.
 """
 
 _STATUSES: Final = """
@@ -115,6 +127,7 @@ _PUT_USAGE: Final = """
 INSERT INTO notification.mail_usage AS u VALUES ($1, $2, $3::bigint + 1)
 ON CONFLICT (target) DO UPDATE SET usage = $2, version = $3 + 1 WHERE u.version = $3 RETURNING 1
 """
+"""Saves how much of its sending limit target $1 has used, if the stored version is still $3."""
 _FROM_PENDING_OF_TARGET: Final = (
     f"FROM notification.notices WHERE {_TARGET_EXPRESSION} = $1 AND status = 'pending'"
 )
@@ -123,6 +136,11 @@ UPDATE notification.notices SET due_ms = $2 WHERE place IN (
     SELECT place {_FROM_PENDING_OF_TARGET}
         AND due_ms > $2 AND (fence > 0 OR partition > {FOLLOW_UP_PARTITION_BASE}) FOR UPDATE SKIP LOCKED
 )
+"""
+"""Makes the pending notices of target $1 due at time $2.
+
+Scheduled follow-ups, such as payment reminders, keep their time until a sender first claims them
+(`fence > 0`). They have negative pseudo-partitions, up to `FOLLOW_UP_PARTITION_BASE`.
 """
 _MARK_RETURNED: Final = """
 WITH sent AS (
@@ -136,7 +154,11 @@ WITH sent AS (
         (sent.status = 'accepted')::integer AS accepted, (n.status = 'pending')::integer AS pending
 ) SELECT notification.tally(pending, -attempting, -accepted, 1 - pending, 0, 0, 0, 0) FROM returned
 """
-"""Marks a mail as bounced. `tally` adds the given deltas to the notice counts, one for each status."""
+"""Marks mail $1 as bounced: it is retried at time $3, or refused if $3 is null.
+
+`tally` adds its arguments to the counts of pending, attempting, accepted and refused notices; the other four
+counts stay.
+"""
 _UNKNOWN_ATTEMPTS: Final = "SELECT count(*) FROM notification.attempts WHERE outcome = 'unknown'"
 
 
@@ -264,11 +286,7 @@ class PostgresDeliveries:
         return {row[0]: row[1] for row in await self._read(query, target, organizer)}
 
     async def resume(self, target: str, now_ms: int) -> None:
-        """Make the pending notices of a target due now, except for follow-ups that were never claimed.
-
-        Follow-ups are scheduled mails, such as payment reminders. Their partition is at most
-        `FOLLOW_UP_PARTITION_BASE`.
-        """
+        """Make the pending notices of a target due now, except for follow-ups that were never claimed."""
         await self._write(_RESUME, (target, now_ms))
 
     async def mark_returned(self, notice: str, detail: str, due_ms: int | None = None) -> None:

@@ -1,6 +1,8 @@
-"""Converts the console's time slot dialogs into event patches.
+"""Converts the console's time slot dialogs into bodies for the API's PATCH request on an event.
 
-A slot is a bookable time, such as an appointment, and a row is the consecutive slots of one programme item.
+A slot is a bookable time, and a row is the consecutive slots of one programme item. For example, the row
+"Mathematics" at a parents' evening has twelve 10-minute slots from 17:00.
+
 Slots sold as add-ons get one ticket type (API: `categories`) per price. The capacity pools of ticket types
 that need a slot are resized with the slots, so that only the slots limit the sale.
 """
@@ -17,7 +19,8 @@ from veltrix.console.common.forms import slugify, unique_key
 from veltrix.console.common.pages import Fields
 from veltrix.console.common.slot_rows import SlotRowView
 from veltrix.console.common.ticket_types import currency_of, ticket_types, vat_rate, venue_pool
-from veltrix.console.tickets.form_values import Row, default_text, edited_text
+from veltrix.console.tickets.form_values import Row as FormValues
+from veltrix.console.tickets.form_values import default_text, edited_text
 from veltrix.console.tickets.patches import default_payment
 from veltrix.console.tickets.slot_times import RowTimes, require_number, row_times
 from veltrix.domain import limits
@@ -31,17 +34,19 @@ _Body = dict[str, Any]
 
 
 def row_fields(event: EventOut, view: SlotRowView) -> Fields:
+    """Return the initial values of the dialog that edits a row. A ticked checkbox has the value "1"."""
     item, row, slots = view
     day_offset = date.fromisoformat(slots[0].start_time[:10]) - date.fromisoformat(event.starts_at[:10])
     return {
         "title": default_text(item.title),
         "place": default_text(row.place),
+        # The day's key in a multi-day event, or else its number, counted from 1.
         "day": row.day or str(item.day if row.weekdays else day_offset.days + 1),
         "time": item.time,
-        "until": slots[-1].end_time[11:16],
+        "until": slots[-1].end_time[11:16],  # HH:MM of the ISO timestamp
         "minutes": str(row.minutes) if row.count > 1 else "",
         "capacity": str(row.capacity),
-        "once": "1" if row.once else "",
+        "once": "1" if row.once else "",  # at most one slot of this row per ticket
         **{f"weekday.{number}": "1" for number in row.weekdays},
     }
 
@@ -62,14 +67,14 @@ def parse_row_titles(lines: str, used_keys: set[str]) -> list[tuple[str, str, st
     for line in nonempty_lines:
         title, comma, location = line.replace("\t", ",").rpartition(",")
         title, location = (title.strip(), location.strip()) if comma else (location, "")
-        # Leave four characters for a numeric suffix.
+        # Leave four characters for a numeric suffix. The outer `slugify` drops a hyphen at the cut.
         key = unique_key(slugify(slugify(title)[: limits.SLOT_ROW_KEY_MAX_CHARS - 4]) or "slots", used_keys)
         used_keys.add(key)
         rows.append((key, title, location))
     return rows
 
 
-def add_rows_patch(event: EventOut, form: Row, addon_title: str) -> _Body:
+def add_rows_patch(event: EventOut, form: FormValues, addon_title: str) -> _Body:
     """Return a patch that adds a row of slots for each line of the field `titles`. Raises `Problem`."""
     used_keys = {item.slots.key for item in event.programme if item.slots}
     used_keys |= {entry.key for entry in event.check_in_lists} | {day.key for day in event.days}
@@ -84,7 +89,7 @@ def add_rows_patch(event: EventOut, form: Row, addon_title: str) -> _Body:
     return _patch(event, body)
 
 
-def change_row_patch(event: EventOut, form: Row, row: SlotRowOut, times: RowTimes) -> _Body:
+def change_row_patch(event: EventOut, form: FormValues, row: SlotRowOut, times: RowTimes) -> _Body:
     """Return the patch that applies the form to an existing row. Raises `Problem`."""
     body = _editable_fields(event)
     item = _fill_item(_programme_item(body, row), times, form, form.text("title"), form.text("place"))
@@ -101,15 +106,18 @@ def close_slots_patch(event: EventOut, row: SlotRowOut, numbers: Collection[int]
     item["slots"]["closed"] = sorted(closed)
     if event.status == "draft" and len(closed) == row.count:
         body["programme"].remove(item)
-        used = {key for other in _slot_rows(body) for key in other["categories"]}
-        extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
-        unused = (set(row.categories) & extras) - used
-        body["categories"] = [type_body for type_body in body["categories"] if type_body["key"] not in unused]
-        unused -= {pool for type_body in body["categories"] for pool in type_body["pools"]}
-        body["pools"] = [pool for pool in body["pools"] if pool["key"] not in unused]
+        slot_type_keys = {key for other in _slot_rows(body) for key in other["categories"]}
+        addon_keys = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
+        unused_keys = (set(row.categories) & addon_keys) - slot_type_keys
+        body["categories"] = [
+            type_body for type_body in body["categories"] if type_body["key"] not in unused_keys
+        ]
+        # An add-on's pool has the add-on's key. Remove the pool too, unless another ticket type uses it.
+        unused_keys -= {pool for type_body in body["categories"] for pool in type_body["pools"]}
+        body["pools"] = [pool for pool in body["pools"] if pool["key"] not in unused_keys]
         for type_body in body["categories"]:
-            if type_body.get("days") == [] and not used:
-                del type_body["days"]
+            if type_body.get("days") == [] and not slot_type_keys:
+                del type_body["days"]  # the ticket was valid only for slots, and none is left
     return _patch(event, body)
 
 
@@ -125,7 +133,7 @@ def _programme_item(body: _Body, row: SlotRowOut) -> _Body:
     return next(item for item in body["programme"] if item.get("slots", {}).get("key") == row.key)
 
 
-def _ticket_type_keys(event: EventOut, body: _Body, form: Row, title: str) -> list[str]:
+def _ticket_type_keys(event: EventOut, body: _Body, form: FormValues, title: str) -> list[str]:
     """Return the ticket type keys for new rows, adding an add-on to `body` if necessary."""
     tickets = [type_body for type_body in body["categories"] if type_body["addon_to"] is None]
     if form.text("kind") == AS_ENTRY_TIME:
@@ -160,7 +168,7 @@ def _ticket_type_keys(event: EventOut, body: _Body, form: Row, title: str) -> li
     return [key]
 
 
-def _fill_item(item: _Body, times: RowTimes, form: Row, title: str, location: str) -> _Body:
+def _fill_item(item: _Body, times: RowTimes, form: FormValues, title: str, location: str) -> _Body:
     if not title:
         raise invalid_body(FieldFault("/title", "missing"))
     item.pop("next_date", None)

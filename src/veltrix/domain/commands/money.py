@@ -1,8 +1,8 @@
-"""The commands for payments, refunds and invoices. `veltrix.domain.decider` decides them.
+"""The commands for payments, refunds and invoices. `veltrix.domain.decider` accepts or refuses them.
 
-Field names are stored: `seat` is a ticket's number, `person` the keyed hash of the contact's e-mail address,
-and `practice` marks test mode. `announced` suppresses the usual notice because another mail informs the
-contact. "Rules 10" is version 10 of the business rules.
+Commands are stored in the log, so their field names cannot change. In all of them, `person` is the keyed hash
+of the contact's e-mail address, and amounts are in minor units, such as cents. An occurrence is one date of
+an event series. "Rules 10" is version 10 of the business rules.
 """
 
 from __future__ import annotations
@@ -41,10 +41,13 @@ class RecordPayment:
     refund_failed: bool | UnsetType = UNSET
     """Whether the amount is that of a refund that failed."""
     practice: bool | UnsetType = UNSET
+    """Whether the payment was simulated in Veltrix's own test mode."""
     mistaken: bool | UnsetType = UNSET
     """Whether a negative amount reverses a payment that was recorded by mistake."""
     moved: bool | UnsetType = UNSET
-    """Whether a single mail announces the payment for several occurrences."""
+    """Whether to suppress the usual mail: the money moves with a change of date, or one mail announces the
+    payment for several occurrences.
+    """
     day: str | UnsetType = UNSET
     """The local date of the payment, if earlier than today."""
     told: bool | UnsetType = UNSET
@@ -58,15 +61,12 @@ class RecordPayment:
     device: str | UnsetType = UNSET
     """The id of the door staff's device that took the payment."""
     test: bool | UnsetType = UNSET
-    """The payment was made with a provider's test key."""
+    """Whether a real payment provider took the payment, but with a test key."""
 
 
 @dataclass(frozen=True, slots=True)
 class ReversePayment:
-    """Reverse money that was recorded by mistake, only from `payment` if that is given.
-
-    With `accept_less`, the amount does not become due again.
-    """
+    """Reverse a payment that was recorded by mistake."""
 
     registration: str
     person: str
@@ -74,31 +74,36 @@ class ReversePayment:
     source: MoneySource
     reference: str = ""
     announced: bool = False
+    """Whether to suppress the usual mail, because another mail informs the contact."""
     accept_less: bool = False
+    """Whether to waive the amount, which otherwise becomes due again."""
     payment: str | UnsetType = UNSET
+    """If set, only money of the payment with this id is reversed."""
     device: str | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)
 class RecordRefund:
-    """Record a refund that the organizer has made, only from `payments` if any are given.
-
-    A payment with the same `reference` is refunded first, as is the price of the ticket `seat`. With
-    `accept_less`, the remaining tickets' prices drop by the amount. `day` is the local date of the refund, if
-    earlier than today. `after_restore` suppresses the notice, because the refund is being recorded again.
-    """
+    """Record a refund that the organizer has made."""
 
     registration: str
     person: str
     amount_minor: int
     source: MoneySource
     reference: str = ""
+    """A payment with the same reference is refunded first."""
     payments: tuple[str, ...] = ()
+    """The ids of the payments that may be refunded; empty for all."""
     accept_less: bool = False
+    """Whether the prices of the remaining tickets drop by the amount."""
     day: str = ""
+    """The local date of the refund, if earlier than today."""
     announced: bool = False
+    """Whether to suppress the usual mail, because another mail informs the contact."""
     after_restore: bool | UnsetType = UNSET
+    """Whether the refund is recorded again after a backup was restored, which sends no mail."""
     seat: int | UnsetType = UNSET
+    """The number of the ticket whose price is refunded first."""
     only_seats: tuple[int, ...] | UnsetType = UNSET
     """Only money that was paid for these tickets is refunded."""
     device: str | UnsetType = UNSET

@@ -1,7 +1,7 @@
 """The Grafana dashboard for the start of a popular event's sale, when many people register at once.
 
-The positional arguments of `Panel` are its title, a description of normal values, the unit, the queries, and
-the name of the alert whose runbook applies.
+Each order is a command. It is "accepted" once it is stored in the log, and "decided" once the processing
+service has confirmed, waitlisted or refused it. A panel's `runbook` names the alert whose instructions apply.
 """
 
 from __future__ import annotations
@@ -25,56 +25,59 @@ _NOW: Final = Row(
     [
         Panel(
             "Commands of the busiest event",
-            "as expected for the event",
-            Unit.REQUESTS_PER_SECOND,
-            [Query('max(veltrix_hot_event_commands_per_second{rank="1"})')],
-            "VeltrixTurnedAway",
-            Kind.STAT,
+            normal_values="as expected for the event",
+            unit=Unit.REQUESTS_PER_SECOND,
+            queries=[Query('max(veltrix_hot_event_commands_per_second{rank="1"})')],
+            runbook="VeltrixTurnedAway",
+            kind=Kind.STAT,
             description="/hot-events of a registration process names it.",
         ),
         Panel(
             "Accepted",
-            "as many as requested",
-            Unit.REQUESTS_PER_SECOND,
-            [Query("sum(rate(veltrix_commands_accepted_total[1m]))")],
-            "VeltrixAppendsFail",
-            Kind.STAT,
+            normal_values="as many as requested",
+            unit=Unit.REQUESTS_PER_SECOND,
+            queries=[Query("sum(rate(veltrix_commands_accepted_total[1m]))")],
+            runbook="VeltrixAppendsFail",
+            kind=Kind.STAT,
         ),
         Panel(
             "Decided",
-            "as fast as accepted, or catching up",
-            Unit.REQUESTS_PER_SECOND,
-            [Query("sum(rate(veltrix_decisions_total[1m]))")],
-            "VeltrixDecidingStopped",
-            Kind.STAT,
+            normal_values="as fast as accepted, or catching up",
+            unit=Unit.REQUESTS_PER_SECOND,
+            queries=[Query("sum(rate(veltrix_decisions_total[1m]))")],
+            runbook="VeltrixDecidingStopped",
+            kind=Kind.STAT,
         ),
         Panel(
             "Undecided commands",
-            "below 100,000",
-            Unit.NUMBER,
-            [Query("sum(max by (partition) (veltrix_undecided_commands or veltrix_undecided_estimate))")],
-            "VeltrixLag",
-            Kind.STAT,
-            good_below(100_000, 500_000),
+            normal_values="below 100,000",
+            unit=Unit.NUMBER,
+            queries=[
+                Query("sum(max by (partition) (veltrix_undecided_commands or veltrix_undecided_estimate))")
+            ],
+            runbook="VeltrixLag",
+            kind=Kind.STAT,
+            thresholds=good_below(warning=100_000, bad=500_000),
             description="Above half a million for one event, requests are rejected.",
         ),
         Panel(
             "Longest wait",
-            "below ten seconds",
-            Unit.SECONDS,
-            [Query(f"max({OLDEST_UNDECIDED_AGE})")],
-            "VeltrixOldestUndecided",
-            Kind.STAT,
-            good_below(10, 60),
+            normal_values="below ten seconds",
+            unit=Unit.SECONDS,
+            queries=[Query(f"max({OLDEST_UNDECIDED_AGE})")],
+            runbook="VeltrixOldestUndecided",
+            kind=Kind.STAT,
+            thresholds=good_below(warning=10, bad=60),
         ),
+        # Encryption keys for personal data are fetched in advance. Without any, orders are rejected.
         Panel(
             "Keys in reserve",
-            "above 5,000",
-            Unit.NUMBER,
-            [Query('min(veltrix_keys_reserved{service=~"registration|embedded"})')],
-            "VeltrixKeysRunOut",
-            Kind.STAT,
-            good_above(5_000, 10_000),
+            normal_values="above 5,000",
+            unit=Unit.NUMBER,
+            queries=[Query('min(veltrix_keys_reserved{service=~"registration|embedded"})')],
+            runbook="VeltrixKeysRunOut",
+            kind=Kind.STAT,
+            thresholds=good_above(bad=5_000, warning=10_000),
         ),
     ],
 )
@@ -83,26 +86,26 @@ _LOAD: Final = Row(
     [
         Panel(
             "Commands of the ten busiest events",
-            "one far above the others after its opening",
-            Unit.REQUESTS_PER_SECOND,
-            [Query("max by (rank) (veltrix_hot_event_commands_per_second)", "rank {{rank}}")],
-            "VeltrixTurnedAway",
+            normal_values="one far above the others after its opening",
+            unit=Unit.REQUESTS_PER_SECOND,
+            queries=[Query("max by (rank) (veltrix_hot_event_commands_per_second)", "rank {{rank}}")],
+            runbook="VeltrixTurnedAway",
         ),
         Panel(
             "Waiting requests, and their limit",
-            "below the limit",
-            Unit.NUMBER,
-            [
+            normal_values="below the limit",
+            unit=Unit.NUMBER,
+            queries=[
                 Query("sum(veltrix_http_held_requests)", "held"),
                 Query('sum(veltrix_bound_max{bound="held_requests"})', "bound"),
             ],
-            "VeltrixBoundReached",
+            runbook="VeltrixBoundReached",
         ),
         Panel(
             "Wait for a decision",
-            "99 of 100 below a second",
-            Unit.SECONDS,
-            [
+            normal_values="99 of 100 below a second",
+            unit=Unit.SECONDS,
+            queries=[
                 Query(
                     f"histogram_quantile({share}, "
                     "sum by (le) (rate(veltrix_decision_wait_seconds_bucket[$__rate_interval])))",
@@ -110,26 +113,26 @@ _LOAD: Final = Row(
                 )
                 for share, name in ((0.5, "median"), (0.99, "99 of 100"))
             ],
-            "VeltrixOldestUndecided",
-            thresholds=good_below(1, 10),
+            runbook="VeltrixOldestUndecided",
+            thresholds=good_below(warning=1, bad=10),
         ),
         Panel(
             "Undecided commands by partition",
-            "decreases after the first minutes",
-            Unit.NUMBER,
-            [
+            normal_values="decreases after the first minutes",
+            unit=Unit.NUMBER,
+            queries=[
                 Query(
                     "topk(3, max by (partition) (veltrix_undecided_commands))",
                     "partition {{partition}}",
                 )
             ],
-            "VeltrixLag",
+            runbook="VeltrixLag",
         ),
         Panel(
             "Confirmed, waitlisted, refused",
-            "first confirmed, then waitlisted, then refused as full",
-            Unit.PER_SECOND,
-            [
+            normal_values="first confirmed, then waitlisted, then refused as full",
+            unit=Unit.PER_SECOND,
+            queries=[
                 Query(
                     'sum by (outcome) (rate(veltrix_decisions_total{outcome="accepted"}[$__rate_interval]))',
                     "{{outcome}}",
@@ -140,52 +143,52 @@ _LOAD: Final = Row(
                     "refused: {{reason}}",
                 ),
             ],
-            "VeltrixQuarantined",
+            runbook="VeltrixQuarantined",
         ),
         Panel(
             "Rejected requests",
-            "none",
-            Unit.REQUESTS_PER_SECOND,
-            [
+            normal_values="none",
+            unit=Unit.REQUESTS_PER_SECOND,
+            queries=[
                 Query(
                     "sum by (reason) (rate(veltrix_http_turned_away_total[$__rate_interval]))",
                     "{{reason}}",
                 )
             ],
-            "VeltrixTurnedAway",
+            runbook="VeltrixTurnedAway",
         ),
         Panel(
             "CPU of the busiest process",
-            "below 90 %",
-            Unit.RATIO,
-            [
+            normal_values="below 90 %",
+            unit=Unit.RATIO,
+            queries=[
                 Query(
                     'max by (service) (rate(process_cpu_seconds_total{job="veltrix"}[$__rate_interval]))',
                     "{{service}}",
                 )
             ],
-            "VeltrixEventLoopLag",
-            thresholds=good_below(0.8, 0.95),
+            runbook="VeltrixEventLoopLag",
+            thresholds=good_below(warning=0.8, bad=0.95),
         ),
         Panel(
             "Live updates",
-            "the number of viewers",
-            Unit.NUMBER,
-            [Query("sum(veltrix_http_stream_clients)", "clients")],
-            "VeltrixBoundReached",
+            normal_values="the number of viewers",
+            unit=Unit.NUMBER,
+            queries=[Query("sum(veltrix_http_stream_clients)", "clients")],
+            runbook="VeltrixBoundReached",
         ),
         Panel(
             "Notices",
-            "accepted soon after they are planned",
-            Unit.PER_SECOND,
-            [
+            normal_values="accepted soon after they are planned",
+            unit=Unit.PER_SECOND,
+            queries=[
                 Query("sum(rate(veltrix_notices_planned_total[$__rate_interval]))", "planned"),
                 Query(
                     'sum(rate(veltrix_notice_attempts_total{outcome="accepted"}[$__rate_interval]))',
                     "accepted",
                 ),
             ],
-            "VeltrixNoticesLate",
+            runbook="VeltrixNoticesLate",
         ),
     ],
 )

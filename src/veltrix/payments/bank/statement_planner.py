@@ -1,8 +1,9 @@
-"""Decides what to do with each payment of a bank statement, without changing anything.
+"""Decides what to do with each payment of an uploaded bank statement, without changing anything.
 
-A row that was imported before is either known or still under review. A new payment is recorded if its
-reference and amount are unambiguous and it resembles no payment in another file. Any other becomes a
-"question", an unmatched payment that the organizer reviews.
+Buyers write a payment reference into their transfer, which identifies an event and a registration. A new
+payment is recorded if its reference and amount are unambiguous and it resembles no payment in another file.
+Otherwise it becomes a "question": an unmatched payment that the organizer reviews. Statements may overlap, so
+payments from earlier imports must be recognized.
 """
 
 from __future__ import annotations
@@ -51,6 +52,7 @@ class StatementPlan:
 
     plans: list[Plan]
     history: dict[str, Record[SeenPayment]]
+    """The payments that earlier imports saw, by the hash of their row."""
     questions: QuestionIndex
 
 
@@ -74,19 +76,25 @@ class StatementPlanner:
         self._returned = returned
 
     async def plan(self, scope: StatementScope, payments: Sequence[StatementPayment]) -> StatementPlan:
+        """Plan the import of `payments` for the events in `scope`.
+
+        Every plan that concerns these events starts with the action `RECORD`. Each check looks at the plans
+        that still have this action, and may change it.
+        """
         history = await self._history.load_for_days(scope.organizer, {payment.day for payment in payments})
         questions = await self._questions.index(scope.organizer)
         matches = await self._matcher.match(scope, payments)
-        ids = IdAllocator(
+        id_allocator = IdAllocator(
             self._queries, scope.organizer, (record.value for record in history.values()), questions
         )
-        legacy = LegacyImports(
-            self._questions, self._refund_accounts, scope, questions, ids, self._clock.now_ms()
+        legacy_imports = LegacyImports(
+            self._questions, self._refund_accounts, scope, questions, id_allocator, self._clock.now_ms()
         )
         plans = [_new_plan(payment, history.get(payment.key), matches) for payment in payments]
 
         async def check_earlier_imports(plan: Plan) -> None:
-            if await ids.is_recorded(plan.seen.command):
+            """Change the action if an earlier import recorded the payment or created a question for it."""
+            if await id_allocator.is_recorded(plan.seen.command):
                 plan.action = Action.ALREADY_RECORDED
             else:
                 _apply_questions(plan, scope, questions)
@@ -95,15 +103,16 @@ class StatementPlanner:
 
         await run_concurrently(check_earlier_imports, plans_with_action(Action.RECORD, plans))
         # Add the ids that releases up to 0.7.0 used for these payments, then check again.
-        await legacy.recognize(plans_with_action(Action.RECORD, plans))
+        await legacy_imports.recognize(plans_with_action(Action.RECORD, plans))
         await run_concurrently(check_earlier_imports, plans_with_action(Action.RECORD, plans))
         _flag_possible_duplicates(plans, history)
+        # An incoming payment may be a refund that the recipient's bank has sent back.
         await self._returned.recognize(scope, plans_with_action(Action.RECORD, plans), questions)
         currencies = {scope.currency, *map(currency_of, scope.events_in_scope())}
         for plan in plans_with_action(Action.RECORD, plans):
             _classify(plan, scope, currencies)
         await self._suggest(scope, plans, questions)
-        await _reserve_ids(plans, ids, questions)
+        await _reserve_ids(plans, id_allocator, questions)
         return StatementPlan(plans, history, questions)
 
     async def _suggest(self, scope: StatementScope, plans: Sequence[Plan], questions: QuestionIndex) -> None:
@@ -112,25 +121,25 @@ class StatementPlanner:
         Registrations that the file already references are not suggested for other payments.
         """
         review_plans = plans_with_action(Action.QUEUE_FOR_REVIEW, plans)
-        debtors = dict[str, DebtorIndex]()
+        debtors_by_currency = dict[str, DebtorIndex]()
         if any(not plan.matches for plan in review_plans):
             balances = {match.balance for plan in plans for match in plan.matches}
             referenced_ids = (registration for balance in balances for registration in balance.registrations)
-            debtors = await self._matcher.debtors(scope, referenced_ids)
+            debtors_by_currency = await self._matcher.debtors(scope, referenced_ids)
         for plan in review_plans:
-            payment, plan.question_event = plan.payment, scope.fallback_event
+            payment = plan.payment
+            plan.question_event = scope.fallback_event
             if plan.matches:
+                # If the buyer has moved to another date, `current` is the registration for that date.
                 plan.question_event = plan.matches[0].current.event
                 if plan.reason is not Reason.OTHER_CURRENCY:
                     plan.suggestion = _suggest_by_reference(plan)
             elif plan.refund is not None:
-                plan.question_event, part = (
-                    plan.refund.event,
-                    Part(plan.refund.registration, payment.amount_minor),
-                )
+                plan.question_event = plan.refund.event
+                part = Part(plan.refund.registration, payment.amount_minor)
                 plan.suggestion = MatchSuggestion((part,), "reference", plan.question_event)
-            elif index := debtors.get(payment.currency):
-                suggestion = index.suggest(payment.amount_minor, f"{payment.payer} {payment.text}")
+            elif debtor_index := debtors_by_currency.get(payment.currency):
+                suggestion = debtor_index.suggest(payment.amount_minor, f"{payment.payer} {payment.text}")
                 if suggestion.parts and not questions.is_settled(plan.seen.questions, suggestion.event):
                     plan.suggestion, plan.question_event = suggestion, suggestion.event
 
@@ -138,11 +147,12 @@ class StatementPlanner:
 def _new_plan(
     payment: StatementPayment, stored: Record[SeenPayment] | None, matches: ReferenceMatches
 ) -> Plan:
+    """Return a payment's initial plan. `stored` is its history record, if it was imported before."""
     references = [(event, number) for event, numbers in payment.references.items() for number in numbers]
     matches_in_scope = [
         matches.in_scope[reference] for reference in references if reference in matches.in_scope
     ]
-    # Two events can have the same references. Then the one in the scope is meant.
+    # A reference starts with its event's key. If two events share a key, the one in the scope is meant.
     event_keys_in_scope = {event_key(match.referenced.event) for match in matches_in_scope}
     other_references = (
         reference
@@ -152,10 +162,10 @@ def _new_plan(
     other_event = next((matches.out_of_scope[reference] for reference in other_references), "")
     return Plan(
         payment,
-        SeenPayment.from_payment(payment) if stored is None else copy(stored.value),
-        matches_in_scope,
-        other_event,
-        Action.OTHER_EVENT if other_event and not matches_in_scope else Action.RECORD,
+        seen=SeenPayment.from_payment(payment) if stored is None else copy(stored.value),
+        matches=matches_in_scope,
+        other_event=other_event,
+        action=Action.OTHER_EVENT if other_event and not matches_in_scope else Action.RECORD,
         is_partial=bool(other_event),
     )
 

@@ -1,10 +1,12 @@
 """Sends refunds of online payments to the original payment method.
 
-Each registration's account shows what is owed; a `PaymentShare` is one registration's share of the payment. A
-refund takes four steps, each of which may be repeated after a crash: store it in the payment's record,
-reserve its amount (`BeginRefund`), request ("order") it from the provider, and record the result
-(`EndRefund`). A failed refund is owed again, and the organizer must resolve it. Refunds owed at the same time
-for several occurrences are combined into one refund at the provider.
+One payment may cover several registrations, such as three dates of a course. Each registration's
+`PaymentShare` shows how much is owed back. Refunds that are owed at the same time are combined into one
+request (a "refund order") to the provider.
+
+A refund takes four steps, each of which may be repeated after a crash: store it in the payment's record,
+reserve its amount (`BeginRefund`), request it from the provider, and record the result (`EndRefund`). A
+failed refund is owed again, and the organizer must resolve it.
 
 If the organizer's balance at the provider is too low, the refund stays pending until the provider pays it
 out. If the payment is charged back meanwhile, the refund is cancelled where the provider allows that.
@@ -101,51 +103,57 @@ class OnlineRefundProcessor:
     def add_late(
         self, payment: PaymentRecord, payment_id: str, late: Sequence[tuple[PaymentShare, int]]
     ) -> None:
-        """Request refunds of amounts that arrived too late. The caller stores `payment`."""
+        """Request refunds of money that arrived too late, given as (share, amount) pairs.
+
+        The caller stores `payment`.
+        """
         parts = [
-            self.add(payment, payment_id, amount_minor, RefundReason.TOO_LATE, holding.registration)
-            for holding, amount_minor in late
+            self.add(payment, payment_id, amount_minor, RefundReason.TOO_LATE, share.registration)
+            for share, amount_minor in late
         ]
-        holdings = {holding.registration.id: holding for holding, _ in late}
-        if _may_combine(payment, holdings, holdings):
+        shares = {share.registration.id: share for share, _ in late}
+        if _may_combine(payment, shares, owed=shares):
             _combine(parts)
 
     async def advance(
         self,
         record: Record[PaymentRecord],
-        holdings: Mapping[str, PaymentShare],
+        shares: Mapping[str, PaymentShare],
         account: StoredProviderAccount,
         *,
         may_send: bool = True,
     ) -> tuple[Record[PaymentRecord], bool]:
-        """Advance the payment's refunds. If `may_send` is false, only read from the provider.
+        """Add the refunds that are owed, synchronize with the provider, and send the unsent refunds.
 
-        Returns the record and whether all work is done. Even then, the payment stays due until the caller has
-        indexed it and called `schedule_poll`.
+        `shares` is keyed by registration id. If `may_send` is false, the provider is only read.
+
+        Returns the saved record (the previous one after a write conflict) and whether all work is done.
+        Unfinished work is saved with a delay, after which this method is called again. A finished payment
+        stays scheduled too, until the caller has indexed it and called `schedule_poll`.
         """
         draft = Record(deepcopy(record.value), record.document)
-        if _are_outdated(holdings, draft.value):
+        if _are_outdated(shares, draft.value):
             return await self._store(draft, _RETRY_DELAY_MS) or record, False
-        resume_from_accounts(draft, holdings)
-        # What is owed can only be read from holdings that include the result of every refund.
-        is_complete = may_send and not _requested(draft.value) and not draft.value.refunds_unread
-        if is_complete and (owed := await self._owed_after_failures(draft, holdings)) is not None:
-            if self._should_wait_to_combine(draft.value, holdings, owed):
+        resume_from_accounts(draft, shares)
+        # The shares show what is owed only if no refund is unsent or still to be read from the provider.
+        can_finish = may_send and not _requested(draft.value) and not draft.value.refunds_unread
+        if can_finish and (owed := await self._owed_after_failures(draft, shares)) is not None:
+            if self._should_wait_to_combine(draft.value, shares, owed):
                 return await self._store(draft, limits.REFUND_GATHER_MS) or record, False
-            if added := self._request_owed(draft, holdings, owed):
+            if added_count := self._request_owed(draft, shares, owed):
                 if (stored := await self._store(draft, due_in_ms=0)) is None:
                     return record, False
                 record = stored
                 draft = Record(deepcopy(stored.value), stored.document)
-                is_complete = len(_requested(draft.value)) == added
+                can_finish = len(_requested(draft.value)) == added_count  # none has failed at once
         else:
-            is_complete = False
-        if (due_in_ms := await self._sync(draft, holdings, account, may_cancel=may_send)) is not None:
+            can_finish = False
+        if (due_in_ms := await self._sync(draft, shares, account, may_cancel=may_send)) is not None:
             return await self._store(draft, due_in_ms) or record, False
         for parts in _requested_orders(draft.value).values() if may_send else ():
-            await self._send(draft, parts, holdings, account)
-            is_complete = is_complete and all(refund.state in ACCEPTED_REFUND_STATES for refund in parts)
-        if not is_complete:
+            await self._send(draft, parts, shares, account)
+            can_finish = can_finish and all(refund.state in ACCEPTED_REFUND_STATES for refund in parts)
+        if not can_finish:
             now_ms = self._clock.now_ms()
             waits_ms = [
                 max(_RETRY_DELAY_MS, refund.not_before_ms - now_ms) for refund in _requested(draft.value)
@@ -159,11 +167,11 @@ class OnlineRefundProcessor:
         return await self._records.change(record, record.value, due_ms=self.next_poll_ms(record)) or record
 
     async def notify_payer(
-        self, record: Record[PaymentRecord], refund: OnlineRefund, holding: PaymentShare
+        self, record: Record[PaymentRecord], refund: OnlineRefund, share: PaymentShare
     ) -> None:
         """Mail the payer if the regular refund mail cannot reach them (see `payer_mails.py`)."""
         try:
-            await self._payer_mails.notify(record, refund, holding)
+            await self._payer_mails.notify(record, refund, share)
         except PortError as error:  # the refund goes on without its mail
             _log.warning("payer_not_told", refund=refund.id, error=str(error))
 
@@ -197,21 +205,21 @@ class OnlineRefundProcessor:
     async def _sync(
         self,
         draft: Record[PaymentRecord],
-        holdings: Mapping[str, PaymentShare],
+        shares: Mapping[str, PaymentShare],
         account: StoredProviderAccount,
         *,
         may_cancel: bool,
     ) -> int | None:
         """Synchronize the record and the accounts with the provider's refunds.
 
-        Returns None once they agree, or else the delay in ms before a retry with reloaded holdings.
+        Returns None once they agree, or else the delay in ms before a retry with reloaded shares.
         """
         payment = draft.value
         if not (payment.refunded_minor or payment.refunds_unread):
             return None
-        if not await self._takeover.book(draft, holdings):
+        if not await self._takeover.book(draft, shares):
             return _RETRY_DELAY_MS
-        if _are_outdated(holdings, payment):
+        if _are_outdated(shares, payment):
             return 0
         await self._throttle(draft.document.organizer)
         provider = self._accounts.providers[payment.provider]
@@ -224,18 +232,18 @@ class OnlineRefundProcessor:
                 raise
             refusal = ProviderRefund("", RefundState.FAILED, str(error))
             for parts in _requested_orders(payment).values():
-                await self._send(draft, parts, holdings, account, refusal)
+                await self._send(draft, parts, shares, account, refusal)
             return _RETRY_DELAY_MS if _requested(payment) else 0
         if may_cancel and payment.is_overdrawn:
             provider_refunds = [
                 await self._cancel_if_waiting(draft, account, remote) for remote in provider_refunds
             ]
-        if not await self._record_provider_states(draft, holdings, account, provider_refunds):
+        if not await self._record_provider_states(draft, shares, account, provider_refunds):
             return _RETRY_DELAY_MS
-        if _are_outdated(holdings, payment):
+        if _are_outdated(shares, payment):
             return 0
         before = deepcopy(payment.refunds)
-        payment.refunds_unread = await self._takeover.take_over(draft, holdings, provider_refunds)
+        payment.refunds_unread = await self._takeover.take_over(draft, shares, provider_refunds)
         if not payment.refunds_unread:
             return None
         return _RETRY_DELAY_MS if payment.refunds == before else 0
@@ -256,7 +264,7 @@ class OnlineRefundProcessor:
     async def _record_provider_states(
         self,
         draft: Record[PaymentRecord],
-        holdings: Mapping[str, PaymentShare],
+        shares: Mapping[str, PaymentShare],
         account: StoredProviderAccount,
         provider_refunds: Sequence[ProviderRefund],
     ) -> bool:
@@ -265,17 +273,17 @@ class OnlineRefundProcessor:
         by_order = {(remote.order, remote.amount_minor): remote for remote in provider_refunds}
         for refund in draft.value.refunds:
             remote = by_id.get(refund.provider_id) if refund.state in ACCEPTED_REFUND_STATES else None
-            if remote and not await self._record_result(draft, refund, holdings[refund.registration], remote):
+            if remote and not await self._record_result(draft, refund, shares[refund.registration], remote):
                 return False
         for order_id, parts in _requested_orders(draft.value).items():
             if ordered := by_order.get((order_id, draft.value.ordered_minor(order_id))):
-                await self._send(draft, parts, holdings, account, ordered)
+                await self._send(draft, parts, shares, account, ordered)
                 if order_id in _requested_orders(draft.value):
                     return False
         return True
 
     async def _owed_after_failures(
-        self, draft: Record[PaymentRecord], holdings: Mapping[str, PaymentShare]
+        self, draft: Record[PaymentRecord], shares: Mapping[str, PaymentShare]
     ) -> Counter[str] | None:
         """Update the failed refunds, and return the amounts to refund by registration id.
 
@@ -283,9 +291,9 @@ class OnlineRefundProcessor:
         still missing from the record.
         """
         owed = Counter(
-            {registration_id: holding.line.automatic_minor for registration_id, holding in holdings.items()}
+            {registration_id: share.line.automatic_minor for registration_id, share in shares.items()}
         )
-        for failure in await self._failures.for_payment(draft, holdings):
+        for failure in await self._failures.for_payment(draft, shares):
             refund = failure.refund
             registration = failure.holding.registration
             refund.registration = registration.id
@@ -298,38 +306,37 @@ class OnlineRefundProcessor:
                 owed[registration.id] -= failure.owed_minor
             refund.seen = failure.is_settled
         # Unary plus drops the amounts that are not positive.
-        if +owed and await self._takeover.has_unrecorded_failure(draft, holdings):
+        if +owed and await self._takeover.has_unrecorded_failure(draft, shares):
             return None
         return +owed
 
     def _should_wait_to_combine(
-        self, payment: PaymentRecord, holdings: Mapping[str, PaymentShare], owed: Mapping[str, int]
+        self, payment: PaymentRecord, shares: Mapping[str, PaymentShare], owed: Mapping[str, int]
     ) -> bool:
         """Whether to wait for more refunds, because a booking's other dates may be about to be cancelled."""
-        if not _may_combine(payment, holdings, owed):
+        if not _may_combine(payment, shares, owed):
             return False
-        changed_ms = max(holding.registration.changed_ms for holding in holdings.values())
+        changed_ms = max(share.registration.changed_ms for share in shares.values())
         return abs(self._clock.now_ms() - changed_ms) < limits.REFUND_GATHER_MS and any(
-            holding.unsent_minor and registration_id not in owed
-            for registration_id, holding in holdings.items()
+            share.unsent_minor and registration_id not in owed for registration_id, share in shares.items()
         )
 
     def _request_owed(
-        self, draft: Record[PaymentRecord], holdings: Mapping[str, PaymentShare], owed: Mapping[str, int]
+        self, draft: Record[PaymentRecord], shares: Mapping[str, PaymentShare], owed: Mapping[str, int]
     ) -> int:
         """Add a refund for each owed amount, and return their number. Charged-back amounts fail at once."""
         payment = draft.value
         counts = Counter(refund.registration for refund in payment.refunds)
         ids = [registration_id for registration_id in owed if counts[registration_id] < limits.REFUNDS_MAX]
         for registration_id in ids:
-            registration = holdings[registration_id].registration
+            registration = shares[registration_id].registration
             is_charged_back = payment.is_charged_back(owed[registration_id])
             refund = self.add(
                 payment, draft.id, owed[registration_id], _reason_for(registration), registration
             )
             if is_charged_back:
                 refund.state, refund.detail = RefundState.FAILED, _CHARGED_BACK
-        if _may_combine(payment, holdings, owed):
+        if _may_combine(payment, shares, owed):
             _combine(_requested(payment))
         return len(ids)
 
@@ -337,7 +344,7 @@ class OnlineRefundProcessor:
         self,
         draft: Record[PaymentRecord],
         parts: Sequence[OnlineRefund],
-        holdings: Mapping[str, PaymentShare],
+        shares: Mapping[str, PaymentShare],
         account: StoredProviderAccount,
         result: ProviderRefund | None = None,
     ) -> None:
@@ -348,19 +355,19 @@ class OnlineRefundProcessor:
         """
         reserved: list[tuple[OnlineRefund, PaymentShare]] = []
         for refund in parts:
-            if holding := await self._reserve_amount(draft, refund, holdings[refund.registration]):
-                reserved.append((refund, holding))
+            if share := await self._reserve_amount(draft, refund, shares[refund.registration]):
+                reserved.append((refund, share))
             elif refund.state is RefundState.REQUESTED:  # the command is pending, so the sum is unknown
                 return
         if (
             reserved
             and (result := result or await self._request_from_provider(draft, parts, account)) is not None
         ):
-            for refund, holding in reserved:
-                await self._record_result(draft, refund, holding, result)
+            for refund, share in reserved:
+                await self._record_result(draft, refund, share, result)
 
     async def _reserve_amount(
-        self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: PaymentShare
+        self, draft: Record[PaymentRecord], refund: OnlineRefund, share: PaymentShare
     ) -> PaymentShare | None:
         payment = draft.value
         earlier = payment.refunds[: payment.refunds.index(refund)]
@@ -368,7 +375,7 @@ class OnlineRefundProcessor:
         if sent_minor + refund.amount_minor > payment.amount_minor:  # two were requested concurrently
             refund.state, refund.detail = RefundState.FAILED, "more would go back than was paid"
             return None
-        return await self._begin(draft, refund, holding) if refund.recorded else holding
+        return await self._begin(draft, refund, share) if refund.recorded else share
 
     async def _request_from_provider(
         self, draft: Record[PaymentRecord], parts: Sequence[OnlineRefund], account: StoredProviderAccount
@@ -402,18 +409,16 @@ class OnlineRefundProcessor:
             return ProviderRefund("", RefundState.FAILED, str(error))
 
     async def _begin(
-        self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: PaymentShare
+        self, draft: Record[PaymentRecord], refund: OnlineRefund, share: PaymentShare
     ) -> PaymentShare | None:
         """Reserve the refund's money.
 
-        Returns the new holding, or None if the command is pending or refused.
+        Returns the updated share, or None if the command is pending or refused.
         """
         is_by_organizer = refund.reason is RefundReason.DECIDED
         command = replace(
-            begin_command(draft, refund, holding.registration),
-            owed_only=not (
-                is_by_organizer or (refund.reason is RefundReason.TOO_LATE and holding.is_inactive)
-            ),
+            begin_command(draft, refund, share.registration),
+            owed_only=not (is_by_organizer or (refund.reason is RefundReason.TOO_LATE and share.is_inactive)),
             accept_less=refund.accept_less,
             seat=refund.seat,
             announced=_is_announced(draft.value, refund),
@@ -426,13 +431,13 @@ class OnlineRefundProcessor:
             refund.nothing_owed, refund.seen = is_by_organizer, not is_by_organizer
             refund.is_unannounced = is_by_organizer
             return None
-        return _holding_after(draft, holding, decided)
+        return _holding_after(draft, share, decided)
 
     async def _record_result(
         self,
         draft: Record[PaymentRecord],
         refund: OnlineRefund,
-        holding: PaymentShare,
+        share: PaymentShare,
         result: ProviderRefund,
     ) -> bool:
         """Record the provider's result in the registration, then in the payment's record.
@@ -441,22 +446,22 @@ class OnlineRefundProcessor:
         """
         has_failed = result.state is RefundState.FAILED
         is_paid_out = result.state in ACCEPTED_REFUND_STATES and not result.awaits_balance
-        is_sending = holding.has_refund(refund.id, RefundStatus.SENDING)
+        is_sending = share.has_refund(refund.id, RefundStatus.SENDING)
         is_sent = is_paid_out and is_sending
         is_charged_back = has_failed and is_sending and draft.value.is_overdrawn
         if is_sent or (has_failed and refund.recorded):
             status = RefundStatus.SENT if is_sent else RefundStatus.FAILED
             command = replace(
-                end_command(draft, refund, holding.registration, status),
+                end_command(draft, refund, share.registration, status),
                 announced=is_charged_back
-                or (is_sent and _is_announced(draft.value, refund) and not holding.line.by_previous_holder),
+                or (is_sent and _is_announced(draft.value, refund) and not share.line.by_previous_holder),
             )
             decided = await self._submit(draft, command, f"{refund.id}/{status}")
             if decided is None:
                 return False
-            holding = _holding_after(draft, holding, decided)
+            share = _holding_after(draft, share, decided)
             if has_failed and refund.reason is RefundReason.DECIDED:
-                refund.nothing_owed = not (holding.line.owed_minor or holding.line.undecided_minor)
+                refund.nothing_owed = not (share.line.owed_minor or share.line.undecided_minor)
         should_notify = (has_failed and not is_charged_back) or (
             is_paid_out and refund.shown_state not in ACCEPTED_REFUND_STATES
         )
@@ -465,7 +470,7 @@ class OnlineRefundProcessor:
         refund.awaits_balance = result.awaits_balance
         refund.provider_id = result.id or refund.provider_id
         if should_notify:
-            await self.notify_payer(draft, refund, holding)
+            await self.notify_payer(draft, refund, share)
         return True
 
 
@@ -480,13 +485,13 @@ def _requested_orders(payment: PaymentRecord) -> dict[str, list[OnlineRefund]]:
     return orders
 
 
-def _may_combine(payment: PaymentRecord, holdings: Mapping[str, PaymentShare], owed: Iterable[str]) -> bool:
+def _may_combine(payment: PaymentRecord, shares: Mapping[str, PaymentShare], owed: Iterable[str]) -> bool:
     """Whether the refunds may be sent as one.
 
     Every registration needs an account, because until then a rollback to release 0.7.0 is possible, which
     would send each part again.
     """
-    accounts = [holdings[registration_id].registration.account for registration_id in owed]
+    accounts = [shares[registration_id].registration.account for registration_id in owed]
     return len(payment.dates) > 1 and bool(accounts) and all(account is not UNSET for account in accounts)
 
 
@@ -497,18 +502,18 @@ def _combine(parts: Sequence[OnlineRefund]) -> None:
             part.id = f"{parts[0].order_id}{PART_SEPARATOR}{number}"
 
 
-def _are_outdated(holdings: Mapping[str, PaymentShare], payment: PaymentRecord) -> bool:
+def _are_outdated(shares: Mapping[str, PaymentShare], payment: PaymentRecord) -> bool:
     return any(
-        registration_id not in holdings or holdings[registration_id].registration.version < version
+        registration_id not in shares or shares[registration_id].registration.version < version
         for registration_id, version in payment.versions.items()
     )
 
 
 def _holding_after(
-    draft: Record[PaymentRecord], holding: PaymentShare, decided: DecidedCommand
+    draft: Record[PaymentRecord], share: PaymentShare, decided: DecidedCommand
 ) -> PaymentShare:
     after = draft.value.note_decision(decided)
-    return holding if after is None else holding_of(holding.event, after, draft.id)
+    return share if after is None else holding_of(share.event, after, draft.id)
 
 
 def _is_announced(payment: PaymentRecord, refund: OnlineRefund) -> bool:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain.credentials import Signer
 from veltrix.payments.online.records import Stage
@@ -18,6 +20,9 @@ from veltrix.web.outage_retries import is_brief_outage
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query
+
+_JUST_REGISTERED: Final = "&done=register"
+"""The query parameter that tells the order page that the order has just been placed."""
 
 
 class CheckoutRedirect:
@@ -47,14 +52,16 @@ class CheckoutRedirect:
         access = await self._registrations.resolve_for_page(request)
         order = access.registration
         if not awaits_online_payment(order):
-            return self._pages.redirect(request, f"/r/{access.link}", "&done=register")
+            return self._pages.redirect(request, f"/r/{access.link}", _JUST_REGISTERED)
         response = await self._start_payment(request, access)
         secure = self._settings.current.base_url.startswith("https:")
+        # This cookie lets the event page warn before the same person registers twice.
         response.headers.append(
             self._recent_cookie.set_cookie_header(
                 request.headers, order.event, order.person, order.decided_ms, secure=secure
             )
         )
+        # This cookie lets a buyer who comes back without paying replace the order.
         response.headers.append(self._reservations.set_cookie_header(order, secure=secure))
         return response
 
@@ -62,21 +69,28 @@ class CheckoutRedirect:
         event = access.cached_event.event
         order_path = f"/r/{access.link}"
         if seat_warnings(access.registration, event.spec):
-            return self._pages.redirect(request, order_path, "&done=register")
-        identity = self._pages.request(access, "pay", {"key": f"first payment of {access.registration.id}"})
+            # Before paying, the buyer should see that a chosen seat was replaced or the seats are apart.
+            return self._pages.redirect(request, order_path, _JUST_REGISTERED)
+        # The idempotency key is fixed, so that a reload starts no second payment.
+        idempotent_request = self._pages.request(
+            access, "pay", {"key": f"first payment of {access.registration.id}"}
+        )
         try:
-            record = await self._pay_pages.begin(request, access, identity)
+            payment_record = await self._pay_pages.begin(request, access, idempotent_request)
         except Problem as problem:
             if is_brief_outage(problem):
                 raise
             # The order's page has a button to try again.
-            return self._pages.redirect(request, order_path, "&done=register")
-        # The Content Security Policy forbids redirecting a form submission to another site.
+            return self._pages.redirect(request, order_path, _JUST_REGISTERED)
+        # The Content Security Policy forbids redirecting a form submission (marked by `form=1`) to another
+        # site. Such a request gets a page that forwards the buyer instead.
         if (
-            record.value.url
-            and record.value.stage is Stage.OPEN
+            payment_record.value.url
+            and payment_record.value.stage is Stage.OPEN
             and "form" not in lenient_query(request.scope)
         ):
-            return HttpResponse(303, b"", [(b"location", record.value.url.encode()), *SECURITY_HEADERS])
+            return HttpResponse(
+                303, b"", [(b"location", payment_record.value.url.encode()), *SECURITY_HEADERS]
+            )
         await self._pages.load_branding(request, event.organizer, event.id)
-        return self._pay_pages.forward_to_provider(request, record, order_path)
+        return self._pay_pages.forward_to_provider(request, payment_record, order_path)

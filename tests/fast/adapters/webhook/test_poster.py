@@ -1,8 +1,8 @@
 """Tests of `WebhookPoster`, the webhook HTTP client, against local receivers.
 
-An attempt ends as ACCEPTED, NOT_SENT (safe to retry), REFUSED (final) or UNKNOWN (the receiver may have
-processed it). `acts` provides the behaviours of a receiver, and `receiver.forged` counts requests with an
-invalid signature.
+A receiver records each request and verifies its signature. It responds with 204, unless it is given a
+behaviour from the module `acts`. The outcome (`attempt.sent`) is ACCEPTED, NOT_SENT (safe to retry), REFUSED
+(final) or UNKNOWN (the receiver may have processed the request).
 """
 
 from __future__ import annotations
@@ -38,9 +38,15 @@ _numbers = itertools.count(1)
 
 
 def make_post(url: str, **changes) -> WebhookPost:
-    """Return a webhook request with a new notice id."""
+    """Return a webhook request with a new id. `changes` overrides its fields."""
     post = WebhookPost(
-        f"ntc_{next(_numbers):032x}", "ep_" + "0" * 32, url, BODY, (SECRET,), int(time.time()), TRACE
+        notice=f"ntc_{next(_numbers):032x}",
+        endpoint="ep_" + "0" * 32,
+        url=url,
+        body=BODY,
+        secrets=(SECRET,),
+        at_s=int(time.time()),
+        trace=TRACE,
     )
     return replace(post, **changes)
 
@@ -78,13 +84,14 @@ async def test_post_follows_standard_webhooks_format(poster):
 
 
 async def test_v2a_post_verifies_with_public_key_of_endpoint(poster):
+    """The scheme "v2a" has the Ed25519 signatures that the Standard Webhooks libraries verify."""
     secret = new_secret(Scheme.V2A, SeededRandomBytes())
     async with running_receiver() as receiver:
         post = make_post(receiver.url, secrets=(SECRET, secret))
         assert (await poster.post(post)).sent is SendOutcome.ACCEPTED
     headers, body = receiver.requests[0]
-    library = WebhookAsymmetric(post.endpoint, [verification_key(secret)])
-    assert library.verify(body, dict(headers)) == json.loads(BODY)
+    reference_verifier = WebhookAsymmetric(post.endpoint, [verification_key(secret)])
+    assert reference_verifier.verify(body, dict(headers)) == json.loads(BODY)
 
 
 async def test_retry_keeps_webhook_id_and_has_new_timestamp(poster):
@@ -120,7 +127,7 @@ async def test_2xx_is_accepted_410_is_final_and_other_statuses_are_retryable(pos
         attempt = await poster.post(make_post(receiver.url))
     assert (attempt.sent, attempt.code) == (sent, status)
     assert attempt.gone is (status == 410)
-    assert attempt.excerpt == ("" if status == 304 else "because")
+    assert attempt.excerpt == ("" if status == 304 else "because")  # a 304 response has no body
     assert len(receiver.ids) == 1
 
 

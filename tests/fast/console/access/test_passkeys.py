@@ -1,6 +1,6 @@
 """Tests of the validation, limits and ownership of passkeys (WebAuthn) in the organizer console.
 
-The imported `send` submits a credential to the passkey sign-in form.
+`sign_in()` returns the simulated browser of a new team member, by default an owner.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.console.passkeys import submit_credential
+from veltrix.console.access.passkeys import Passkey
 from veltrix.domain import limits
 from veltrix.ports.members import Role
 
@@ -29,21 +30,23 @@ async def test_malformed_credential_is_refused_with_error_page(credential):
 
 
 async def test_passkeys_are_limited_and_private_to_each_member():
-    """The test reaches the passkey store through the account page's handler, and fills it to Ada's limit."""
+    """Ada's passkeys are written directly to the store, which the test finds through the page's handler."""
     async with running_console() as (platform, sign_ins, sign_in):
         ada, bo = await sign_in(), await sign_in(Role.MANAGER)
-        owner, manager = await sign_ins.members.members("acme")
-        (pages,) = {
+        first, second = await sign_ins.members.members("acme")
+        ada_id = first.id if first.role is Role.OWNER else second.id
+        (account_pages,) = {
             inspect.unwrap(operation.handler).__self__
             for endpoint in platform.service.app.paths.routes
             for operation in endpoint.operations.values()
             if operation.name == "console_account"
         }
-        records = pages._passkeys._records
+        passkey_store = account_pages._passkeys._records
         for number in range(limits.PASSKEYS_PER_MEMBER_MAX):
-            value = records._type(f"Key {number}", b"c", b"k")
-            about = owner.id if owner.role is Role.OWNER else manager.id
-            await records.add(records.new("acme", f"k{number}", value, number, about=about))
+            passkey = Passkey(f"Key {number}", credential=b"c", public_key=b"k")
+            await passkey_store.add(
+                passkey_store.new("acme", f"k{number}", passkey, created_ms=number, about=ada_id)
+            )
         assert "Key 3" in await ada.open("/console/account")
         assert "Too many passkeys" in await ada.send({"name": "x"}, "/console/account/passkey")
         assert "Key 3" not in await bo.open("/console/account")

@@ -1,9 +1,7 @@
 """Tests that each payment stays with its provider account when the organizer changes the account or key.
 
-`shop.double` is a fake Stripe or Mollie, a buyer's `page` is their checkout there, and `shop.settle()` lets
-webhooks and background work finish. A ticket costs €25, of which a cancellation refunds €20. `shop.connect`
-switches to a new account and returns the previous fake. `balance` returns the lines of the workbook's
-"Provider balance" sheet, keyed by their first word.
+`shop.double` is the fake Stripe or Mollie account in use. `shop.connect` switches to a new one and returns
+the previous one. A ticket costs €25, of which a cancellation refunds €20, and Stripe's fee is 2%.
 """
 
 import pytest
@@ -12,34 +10,43 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import balance, restorable_shop
 
 MARCH, APRIL = "2031-03", "2031-04"
+# `balance` returns the euro amounts on the monthly export's "Provider balance" sheet, keyed by the first word
+# of their label.
+BALANCE_BEFORE_CONNECTING = "Earlier"  # "Earlier balance of a newly connected account"
+LAST_ACCOUNT_SHARE = "Of"  # "Of the closing balance, at …"
+AT_UNREAD_ACCOUNTS = "At"  # "At accounts without a statement"
 
 
 @pytest.mark.parametrize("unreadable", [(), ("account",)])
 @in_simulated_time
 async def test_a_second_account_has_its_own_balance_and_refunds(unreadable):
-    """If the key may not read the account's id, the earlier payments tell the accounts apart.
-
-    The "Earlier" line is the €100 already in the second account, and "Of" is that account's share of the
-    closing balance.
-    """
+    """If the key may not read the account's id, the earlier payments tell the accounts apart."""
     async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         await shop.skip_days(30)
         await shop.books(MARCH)
         first_provider = await shop.connect("rk_live_2", unreadable_resources=unreadable)
+        # The second account received €100 long before it was connected.
         shop.double.record_transaction("charge", 10_000)
         shop.double.balance_transactions[0].at_s = 1
-        await shop.buy("Bo", 2)
+        await shop.buy("Bo", seats=2)
         await shop.cancel(ada)
-        first_provider.refund_in_dashboard(ada.page, 100)
+        first_provider.refund_in_dashboard(session=ada.page, amount=100)  # €1 more for Ada
+        # Deliver the webhooks of both accounts, and let background work finish.
         shop.double.notices += first_provider.notices
         await shop.settle()
         books = await shop.books(APRIL)
         assert balance(books) == {
-            "Opening": 24.5, "Payments": 50, "Refunds": -21, "Fees": -1, "Earlier": 100, "Closing": 152.5,
-            "Of": 149,
-        }  # fmt: skip
-        assert [row[2] * 100 for row in books.sheet("Provider balance")[-2:]] == [
+            "Opening": 24.5,
+            "Payments": 50,
+            "Refunds": -21,
+            "Fees": -1,
+            BALANCE_BEFORE_CONNECTING: 100,
+            "Closing": 152.5,
+            LAST_ACCOUNT_SHARE: 149,
+        }
+        account_rows = books.sheet("Provider balance")[-2:]
+        assert [euros * 100 for _label, _currency, euros in account_rows] == [
             first_provider.balance,
             shop.double.balance,
         ]
@@ -67,13 +74,18 @@ async def test_a_new_key_of_the_same_account_continues_its_books(unreadable):
 
 @in_simulated_time
 async def test_money_at_a_removed_account_is_not_reported_as_a_difference():
-    """The "At" line deducts the €24.50 that remains at the removed account."""
+    """Ada's €25, less the fee, remain at the removed account."""
     async with restorable_shop() as shop:
         await shop.buy("Ada")
         await shop.platform.organizer.delete("/v1/payment-account")
         await shop.connect("rk_live_2")
         await shop.buy("Bo")
-        assert balance(await shop.books(MARCH)) == {"Payments": 50, "Fees": -1, "At": -24.5, "Closing": 24.5}
+        assert balance(await shop.books(MARCH)) == {
+            "Payments": 50,
+            "Fees": -1,
+            AT_UNREAD_ACCOUNTS: -24.5,
+            "Closing": 24.5,
+        }
 
 
 @pytest.mark.parametrize("may_register", [True, False])
@@ -84,7 +96,7 @@ async def test_saving_a_stripe_key_registers_the_webhook_once(may_register):
         await shop.platform.organizer.delete("/v1/payment-account")
         shop.double.read_only_resources = () if may_register else ("webhook_endpoints",)
         for _ in range(2):
-            account = await shop.save_account(notice_secret="")
+            account = await shop.save_account(notice_secret="")  # no webhook secret is entered
         assert account["notice_secret_set"] == (shop.double.endpoint == account["notice_url"]) == may_register
         if may_register:
             assert sum("url" in request.sent for request in shop.double.received_requests) == 1

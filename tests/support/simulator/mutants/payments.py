@@ -51,7 +51,7 @@ MUTANTS = (
             Patch(
                 "veltrix.payments.online.refunds",
                 "if counts[registration_id] < limits.REFUNDS_MAX]",
-                "if _reason_for(holdings[registration_id].registration) is not RefundReason.GIVEN_BACK]",
+                "if _reason_for(shares[registration_id].registration) is not RefundReason.GIVEN_BACK]",
             ),
         ),
         features=("online",),

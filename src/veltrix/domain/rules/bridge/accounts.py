@@ -1,9 +1,13 @@
-"""Derives an `Account` for a registration that was last changed by rules versions 1 to 10.
+"""Derives an `Account` for a registration that was last changed by versions 1 to 10 of the business rules.
 
-These versions stored no account, only lists of received and refunded `Money`, in which `of_giver` marks a
-previous holder's payment. Apart from VAT rates, the result depends only on the registration. The journal rows
-that are converted from old history therefore add up to the account with which the current rules continue.
-`Registration.seats` holds the tickets, and `kept_minor` is a cancellation fee.
+An account lists the charges, the payments, and the funds that say what each part of a payment is for. For
+example, two €20 tickets and a €50 payment give two charges and three funds: €20 for each ticket's price
+(`Pot.PRICE`), and €10 to refund (`Pot.OWED`). Charges and payers are identified by order ids, and each
+successive holder of a registration has their own.
+
+The old rules stored only lists of received (`payment.money`) and refunded (`payment.returned`) amounts. Apart
+from VAT rates, the derived account depends only on the registration, so it agrees with the accounting journal
+that is converted from the same history.
 """
 
 from __future__ import annotations
@@ -62,16 +66,14 @@ def derive_account(registration: Registration, rates: Callable[[Ticket], Rates])
 
 
 def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates]) -> Account | None:
-    """Derive the account quickly if the registration is unpaid or exactly paid by one payment, else return
-    None.
-    """
-    order = order_of(registration)
+    """Derive the account quickly if nothing was paid, or one payment covers it exactly; else return None."""
+    holder_order_id = order_of(registration)
     charged_order_id = charged_order(registration)
     charges = []
     total_minor = 0
     for ticket in registration.seats:
         if ticket.kept_minor or ticket.held_until_ms is not None:
-            return None
+            return None  # the ticket has a cancellation fee, or a payment deadline of its own
         if ticket.price_minor and is_charged(registration, ticket):
             charges.append(
                 TicketCharge(
@@ -86,42 +88,54 @@ def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates])
             total_minor += ticket.price_minor
     payment = registration.payment
     if payment is UNSET or not (payment.paid_minor or payment.returned):
-        return Account(order, tuple(charges))
+        return Account(holder_order_id, tuple(charges))
     if payment.returned or not payment.money or payment.paid_minor != total_minor:
         return None
     money = payment.money[0]
-    if money.amount_minor != total_minor or money.of_giver:
+    if money.amount_minor != total_minor or money.of_giver:  # the "giver" is a previous holder
         return None
     received_id = _payment_id(registration, money)
     received = ReceivedPayment(
-        received_id, order, money.source, money.reference, money.at_ms or 0, money.day or "", total_minor
+        received_id,
+        payer=holder_order_id,
+        source=money.source,
+        reference=money.reference,
+        at_ms=money.at_ms or 0,
+        day=money.day or "",
+        arrived_minor=total_minor,
     )
     funds = [
-        Funds(received_id, Pot.PRICE, charge.seat, charged_order_id, "", charge.amount_minor)
+        Funds(
+            received_id, Pot.PRICE, charge.seat, charged_order_id, refund="", amount_minor=charge.amount_minor
+        )
         for charge in charges
     ]
-    return Account(order, tuple(charges), tuple(funds), (received,))
+    return Account(holder_order_id, tuple(charges), tuple(funds), (received,))
 
 
 def _full_account(registration: Registration, rates: Callable[[Ticket], Rates]) -> Account:
     """Derive the account in the general case, with fees, refunds and any number of payments."""
     books = Bookkeeper(Account(order_of(registration)))
-    order = charged_order(registration)
+    charged_order_id = charged_order(registration)
     for ticket in registration.seats:
         books.rates[ticket.number] = ticket.category, rates(ticket)
         if is_charged(registration, ticket):
-            books.charge(Claim(ticket.number, order, Pot.PRICE), ticket.price_minor)
-        books.charge(Claim(ticket.number, order, Pot.FEE), ticket.fee_minor)
+            books.charge(Claim(ticket.number, charged_order_id, Pot.PRICE), ticket.price_minor)
+        books.charge(Claim(ticket.number, charged_order_id, Pot.FEE), ticket.fee_minor)
     if registration.payment is not UNSET:
         balances = _add_payments(books, registration)
+        # Money beyond the charges either awaits the organizer's decision or must be refunded.
         undecided, owed = _split_excess(registration, balances)
         _allocate_payments(books, registration, balances - undecided - owed, owed)
-        _add_refundable(books, registration, order, undecided, owed)
+        _add_refundable(books, registration, charged_order_id, undecided, owed)
     return books.account()
 
 
 def open_account(spec: EventSpec, before: Registration, after: Registration) -> None:
-    """Give the next version of a registration its account, if it has none yet and needs one."""
+    """Convert a registration with prices or money when the current rules first change it.
+
+    The new version, `after`, gets the account derived from `before` and loses the fields that it replaces.
+    """
     if before.account is not UNSET:
         return
     payment = before.payment
@@ -131,13 +145,15 @@ def open_account(spec: EventSpec, before: Registration, after: Registration) -> 
     if after.account is UNSET:
         after.account = account_of(spec, before)
     if after.payment is not UNSET:
-        opened = after.payment.opened
-        if opened is not UNSET and opened.of_giver:
-            opened = replace(opened, of_giver=UNSET, payer=previous_order(before))
-        after.payment = replace(after.payment, money=UNSET, returned=UNSET, opened=opened)
-    promised = unrecorded_promises(spec, before) if has_money else {}
+        open_checkout = after.payment.opened
+        if open_checkout is not UNSET and open_checkout.of_giver:
+            open_checkout = replace(open_checkout, of_giver=UNSET, payer=previous_order(before))
+        after.payment = replace(after.payment, money=UNSET, returned=UNSET, opened=open_checkout)
+    promised_refunds = unrecorded_promises(spec, before) if has_money else {}
     after.seats = tuple(
-        replace(ticket, paid_by=UNSET, promised_minor=promised.get(ticket.number, ticket.promised_minor))
+        replace(
+            ticket, paid_by=UNSET, promised_minor=promised_refunds.get(ticket.number, ticket.promised_minor)
+        )
         for ticket in after.seats
     )
 
@@ -233,7 +249,10 @@ def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]
         existing_parts = books.refunds[derived_id].parts if derived_id in books.refunds else ()
         parts = (
             *existing_parts,
-            *(Funds(payment, Pot.OWED, 0, order, "", minor) for payment, minor in refunded.items()),
+            *(
+                Funds(payment, Pot.OWED, seat=0, order=order, refund="", amount_minor=minor)
+                for payment, minor in refunded.items()
+            ),
         )
         books.refunds[derived_id] = Refund(
             derived_id,
