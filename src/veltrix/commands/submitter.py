@@ -78,8 +78,7 @@ class RandomBytes:
 
 
 class CommandSubmitter:
-    """Submits commands. Callers use the public attributes to build one: `reserve` and `random_bytes` provide
-    the key and nonce for personal data. `gateway` appends a command without building a response."""
+    """Submits commands, and holds the services that handlers need to prepare a command."""
 
     def __init__(
         self,
@@ -94,11 +93,16 @@ class CommandSubmitter:
         origins: Origins,
     ) -> None:
         self.gateway = gateway
+        """Appends a command without building a response."""
         self.reserve = reserve
+        """Provides unused keys for encrypting personal data. `random_bytes` provides the nonces."""
         self.random_bytes = random_bytes
         self.announcer = announcer
+        """Schedules a command's follow-up work, such as a refund, in advance, so that it survives a crash."""
         self.mail_limit = mail_limit
+        """Limits the mails that visitors can trigger to one mailbox."""
         self.origins = origins
+        """Identifies a buyer's network and mailbox, for the limit on unpaid tickets."""
         self._responses = responses
         self._links = links
         self._clock = clock
@@ -143,6 +147,7 @@ class CommandSubmitter:
     def command_id(self, identity: RequestIdentity, cached_event: CachedEvent) -> str:
         """The id of a command about an existing event."""
         if identity.credential == PUBLIC_CREDENTIAL and identity.route == REGISTER_ROUTE:
+            # A fast path for public orders: the same id as below, with all parts but the key already hashed.
             return cached_event.public_ids.of(identity.key)
         return command_id(
             (

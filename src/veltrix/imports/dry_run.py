@@ -37,7 +37,7 @@ from veltrix.schemas.registration_requests import RegisterBody
 from veltrix.web.problems import Problem
 
 # A placeholder for the encrypted personal data, which the rules never read.
-_EMPTY_PAYLOAD: Final = EncryptedPayload("", "", 1, b"")
+_EMPTY_PAYLOAD: Final = EncryptedPayload(key_id="", command="", form_version=1, sealed=b"")
 
 
 class DryRun:
@@ -94,20 +94,30 @@ class DryRun:
         arrangement: Arrangement | UnsetType,
         seat_planner: SeatPlanner | None,
     ) -> tuple[Decision, Registration | None]:
-        """The decision about a row, and its registration if accepted."""
+        """Return the decision about a row of the imported file, and its registration if it is accepted.
+
+        `arrangement` overrides the event's payment terms: free, paid elsewhere, or to be paid later.
+        """
+        # `row.person` is the keyed hash of the row's e-mail address.
         if row.person not in self._event_state.people:
             self._event_state.people[row.person] = await self._load_person(row.person)
         event = self._cached_event.event
         now_ms = self._clock.now_ms()
         request = replace(request, seats=with_whole_groups(event.spec, request.seats))
         type_keys = tuple(ticket.category for ticket in request.seats)
-        body = Register(row.person, _EMPTY_PAYLOAD, type_keys, form_version, None, Source.IMPORT)
+        body = Register(row.person, _EMPTY_PAYLOAD, type_keys, form_version, source=Source.IMPORT)
         body.arrangement = arrangement
         add_ticket_choices(request, body)
         if seat_planner:
             seat_planner.fill_seat_requests(body)
         envelope = Envelope(
-            row.command, event.organizer, event.id, body, Actor.ORGANIZER, now_ms, row.command
+            id=row.command,
+            organizer=event.organizer,
+            event=event.id,
+            body=body,
+            actor=Actor.ORGANIZER,
+            stamp_ms=now_ms,
+            fingerprint=row.command,  # a placeholder for the hash of the request
         )
         # `judge` applies the rules and updates the state. `own_seq` identifies the change made for this row,
         # as opposed to waitlist promotions in the same decision.

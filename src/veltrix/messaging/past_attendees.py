@@ -90,13 +90,14 @@ class PastAttendees:
 
     async def opted_in_ids(self, cached_event: CachedEvent) -> Sequence[str]:
         """The ids of an event's active registrations that opted in, in order of arrival."""
+        # A draw (ticket lottery) reorders registrations. `undrawn_order` keeps their original order.
         query = PeopleQuery(
             Filter(cached_event.event.id, ACTIVE), answer=(NEWS_QUESTION, "true"), undrawn_order=True
         )
         while True:
             matches = await self._people.find(query)  # waits briefly while the search index is loading
             if matches.complete:
-                return matches.registrations[::-1]
+                return matches.registrations[::-1]  # the search returns the newest first
 
     async def recipients(
         self, event: CachedEvent, past_events: Sequence[CachedEvent], event_index: int, ids: Sequence[str]

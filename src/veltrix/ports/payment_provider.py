@@ -1,7 +1,7 @@
-"""The interface to a payment provider with a hosted checkout page.
+"""The interface to a payment provider with a hosted checkout page, such as Stripe or Mollie.
 
-Only `look` is authoritative for a payment's state. The provider's webhooks (called notices here) and the
-browser's return merely trigger a call to it.
+Veltrix trusts only the payment state that it fetches from the provider (`PaymentProvider.look`). A webhook
+(called a notice here) or the buyer's return from the checkout merely triggers that fetch.
 """
 
 from __future__ import annotations
@@ -25,9 +25,10 @@ class RateLimit:
 
     @property
     def buyers_per_s(self) -> float:
-        """The sustainable rate of buyers.
+        """The number of buyers a second that the account can sustain.
 
-        Each needs two requests to different endpoints: checkout and confirmation.
+        Each buyer needs two requests to different endpoints: checkout and confirmation. As a safety margin,
+        Veltrix uses only the fraction `PROVIDER_RATE_USED` of the limit.
         """
         return limits.PROVIDER_RATE_USED * min(self.endpoint, self.total / 2)
 
@@ -95,11 +96,12 @@ class MovementKind(StrEnum):
 
 
 class Detour(StrEnum):
-    """`reserve`: the provider withholds the amount, or releases it. `bypass`: the movement has no amount,
-    because the money of its payment never reaches the balance, as with PayPal at Mollie."""
+    """A way in which money deviates from the usual path through the account's balance to a payout."""
 
     RESERVE = "reserve"
+    """The provider withholds the amount as a reserve, or releases it."""
     BYPASS = "bypass"
+    """The money never reaches the balance, as with PayPal at Mollie, so the movement has no amount."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,13 +194,16 @@ class ProviderPayment:
 
 @dataclass(frozen=True, slots=True)
 class RefundOrder:
-    """A refund to make. `id` is ours: ordering it twice gives the same refund. `attempt` rises after an
-    unknown outcome. `payment` is our id of the payment, and `reference` the provider's."""
+    """A request to refund all or part of a payment."""
 
     id: str
+    """Veltrix's refund id. Repeating the request returns the same refund."""
     attempt: int
+    """A counter that is incremented after an unknown outcome."""
     payment: str
+    """Veltrix's payment id."""
     reference: str
+    """The provider's identifier of the payment, from `ProviderPayment.reference`."""
     amount_minor: int
     currency: str
 

@@ -2,8 +2,7 @@
 
 The rules are applied at startup according to each `Operation` declaration, so no handler can forget them.
 Each rule wraps the handler, and adds its parameters, headers and error codes (`problems`) to the declaration,
-from which `/openapi.json` is built. A `keyed` operation accepts an Idempotency-Key, and `open_to` says who
-may call it without an API key.
+from which `/openapi.json` is built.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ _EDIT_METHODS: Final = ("PUT", "PATCH")
 _REGISTRATION_PATH: Final = "/v1/registrations/{ref}"
 _ETAG_VALUES: Final = 10**9  # `If-Match` takes nine digits
 _DRY_RUN: Final = re.compile(rb'(?i)(?:^|[&"])(dry[-_]?run)\b(?!"?\s*[=:]\s*"?(?:false|0|no|null)\b)')
-"""Finds the request for a dry run in a query or a body."""
+"""Matches `dry_run`, `dry-run` or `dryRun` in a query or a JSON body, unless it is false, 0, no or null."""
 
 
 def apply_api_rules(
@@ -56,10 +55,12 @@ def apply_api_rules(
             if (write_method, path) in by_route
         ]
         edit = next((write for write in writes if write.method in _EDIT_METHODS), None)
-        # An editable resource gets an ETag, and the operations that change it get If-Match.
+        # An editable resource gets an ETag, and the operations that change it get If-Match. An edit that is
+        # `open_to` callers without an API key must opt in by declaring `if_match`.
         if edit is not None and (edit.if_match or not edit.open_to):
             if not read.etag:
-                read, by_route[edit.method, path] = _with_etag(read, edit), _with_etag(edit, edit)
+                read = _with_etag(read, edit)
+                by_route[edit.method, path] = _with_etag(edit, edit)  # the edit returns the new ETag
             for write in writes:
                 if not write.if_match:
                     by_route[write.method, path] = _with_if_match(by_route[write.method, path], read, locks)
@@ -79,6 +80,7 @@ def apply_api_rules(
 
 def _with_dry_run_check(operation: Operation, body_max_bytes: int) -> Operation:
     """Refuse a dry run that the operation would ignore. Declared bodies refuse unknown fields themselves."""
+    # A ticket scan also changes data, but has a scan id instead of an Idempotency-Key.
     is_change = operation.accepts_idempotency_key or operation.idempotency is Idempotency.SCAN
     if not is_change or any(param.name == "dry_run" for param in operation.query):
         return operation

@@ -43,7 +43,8 @@ from veltrix.formatting.email_addresses import (
     ],
 )
 def test_canonical_form_ignores_case_spaces_and_unicode_spelling(first, second):
-    assert canonical_email(first) == canonical_email(second) is not None
+    assert canonical_email(first) is not None
+    assert canonical_email(first) == canonical_email(second)
 
 
 @pytest.mark.parametrize(
@@ -56,7 +57,8 @@ def test_canonical_form_ignores_case_spaces_and_unicode_spelling(first, second):
     ],
 )
 def test_domains_that_idna_2008_distinguishes_stay_distinct(first, second):
-    assert None is not canonical_email(first) != canonical_email(second) is not None
+    assert None not in (canonical_email(first), canonical_email(second))
+    assert canonical_email(first) != canonical_email(second)
     assert mailable_email(first) != mailable_email(second)
     assert not same_email(first, second)
 
@@ -117,6 +119,7 @@ def test_cleaning_keeps_case_and_script_while_mailing_uses_an_ascii_domain():
         ("a..b@example.org", "email_name_dots"),
         (".a@example.org", "email_name_dots"),
         ("a.@example.org", "email_name_dots"),
+        # The limits are in bytes: 64 for the name, and 63 for each label of the domain.
         ("x" * 65 + "@example.org", "email_name_long"),
         ("ä" * 33 + "@example.org", "email_name_long"),
         ("a@" + "b." * 130 + "org", "email_long"),

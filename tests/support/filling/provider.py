@@ -21,7 +21,9 @@ class Provider(StripeDouble):
     """
 
     mode = "live"
-    """Live with any key: data recorded up to release 0.9.0 has a test key, but represents real sales."""
+    """The mode is not derived from the key, because sample data up to release 0.9.0 made its live sales
+    with `TEST_KEY`.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -41,8 +43,10 @@ class Provider(StripeDouble):
         if self.read_only and request.method != "GET":
             self.refused_changes += 1
             return 429, {}
-        with self.lock, self.in_test_mode() if request.secret == TEST_KEY != self.secret else nullcontext():
-            return super().answer(request)
+        with self.lock:
+            is_test_request = request.secret == TEST_KEY and self.secret != TEST_KEY
+            with self.in_test_mode() if is_test_request else nullcontext():
+                return super().answer(request)
 
     def has_expired(self, page: Payment) -> bool:
         """Never expire a session, because a saved state is loaded long after it was recorded."""
@@ -77,7 +81,7 @@ class Provider(StripeDouble):
     def restore(self, state: dict[str, Any]) -> None:
         """Load a snapshot that `state` returned."""
         if any(saved["id"].startswith("cs_test_") for saved in state["payments"]):
-            self.secret = TEST_KEY
+            self.secret = TEST_KEY  # old sample data; see `mode`
         for saved in state["payments"]:
             refunds = [Refund(**refund) for refund in saved["refunds"]]
             self.payments[saved["id"]] = Payment(**saved | {"refunds": refunds})

@@ -19,7 +19,7 @@ NOTICE_URL = "https://tickets.example.org/payment-notices/some/acme"
 def make_check(check_id="chk_1", currency="EUR", notice_url=NOTICE_URL):
     return Check(
         check_id,
-        account_ms=0,
+        account_ms=0,  # when the account was saved
         started_ms=round(time.time() * 1000),
         currency=currency,
         notice_url=notice_url,
@@ -38,7 +38,8 @@ async def replay(report):
         # Repeat the last recorded response for any further requests.
         return queue.popleft() if len(queue) > 1 else queue[0]
 
-    provider = {"stripe": Stripe, "mollie": Mollie}[report["provider"]]("")
+    provider_class = {"stripe": Stripe, "mollie": Mollie}[report["provider"]]
+    provider = provider_class(url="")  # no base URL, so `send` gets paths
     provider._http._transport.send = send
     states = {step["name"]: step["state"] for step in report["steps"]}
     methods = [name.removeprefix("method/") for name in states if name.startswith("method/")]
@@ -49,6 +50,7 @@ async def replay(report):
     account.books_secret = "access_1" if "GET /v2/balances/primary" in responses else ""
     check = make_check(report["id"], report["currency"], report["notice_url"])
     check.started_ms = round(datetime.fromisoformat(report["started_at"]).timestamp() * 1000)
+    # Webhooks are not replayed. If one arrived, record it for the test payment that the check refunds.
     check.webhooks = {f"{check.id}-refunded"} if states.get("test_webhook") == "passed" else set()
     run = CheckRun(provider, account, check, check.started_ms)
     await run.start()

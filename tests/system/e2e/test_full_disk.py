@@ -1,4 +1,7 @@
-"""Tests that commands exit with code 3 and a remedy on a full disk, using a small real file system."""
+"""Tests that commands exit with code 3 and a remedy on a full disk, using a small real file system.
+
+The marker `alike` runs a test only on the first kind of file system, unless pytest is given `--full`.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,11 @@ SIZE_MIB = 24
 
 @pytest.fixture(params=["tmpfs", "ext4"])
 def tiny_disk(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
-    """A small disk. On ext4 with blocks of 1 KiB, a file that SQLite maps into memory can lack blocks."""
+    """Mount a small file system.
+
+    On ext4 with 1 KiB blocks, parts of a file that SQLite maps into memory may have no disk space allocated.
+    Writing to them on a full disk would kill the process with SIGBUS.
+    """
     mounted = tmp_path / "disk"
     mounted.mkdir()
     if request.param == "tmpfs":
@@ -76,7 +83,7 @@ async def test_serve_and_audit_report_a_full_disk_and_work_once_space_is_freed(t
 
 @pytest.mark.alike
 async def test_a_disk_without_inodes_is_full(tiny_disk: Path) -> None:
-    """There are bytes left, but no further file can be made: SQLite needs two for each database."""
+    """Space is left, but SQLite cannot create the `-wal` and `-shm` files of a database."""
     platform = ServerProcess(tiny_disk / "data")
     await platform.start()
     assert await platform.stop() == 0

@@ -2,6 +2,10 @@
 
 A notice is a stored message awaiting delivery. Most are triggered by a fact, a recorded change of an event or
 registration; direct mails are sent by a feature itself. Templates are in `formatting/templates/mails`.
+
+A spec begins with the mail's `Layout` and the registration status to assume in previews. By default, a layout
+has amounts (`sums`) and the order's link, and passes the tickets to organizers' custom templates (`seats`).
+`spec.py` documents all options.
 """
 
 from __future__ import annotations
@@ -28,10 +32,16 @@ from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.orders.registration import RegistrationStatus as Status
 
 _TICKET_CODES_LAYOUT: Final = Layout(cover=True, tickets=True, codes=True, method=REQUEST)
+"""Shows the cover picture and the tickets with their codes, and attaches an iCalendar REQUEST (an
+invitation).
+"""
 _HOLD_LAYOUT: Final = Layout(tickets=True, deadline=True)
+"""Lists the reserved tickets, and says when the reservation expires."""
 _TICKETS_LAYOUT: Final = Layout(tickets=True)
 _ENDED_LAYOUT: Final = Layout(ended=True)
+"""For a recipient whose tickets are gone."""
 _MONEY_LAYOUT: Final = Layout(ended=None)
+"""For mails about payments. With `ended=None`, the registration determines whether the tickets are gone."""
 
 _DEFAULT_SPEC: Final = MailSpec()
 _DIRECT: Final = MailSpec(source=Source.DIRECT, priority=Priority.URGENT)
@@ -97,6 +107,7 @@ class NoticeKind(StrEnum):
     )
     # This mail includes no user input, since a stranger may have entered the address.
     UNVERIFIED = "unverified", MailSpec(Layout(seats=False), Status.UNVERIFIED, priority=Priority.TICKET)
+    # The following mails are about a draw (a ticket lottery). An entry is an order that takes part in it.
     ENTERED = (
         "entered",
         MailSpec(_TICKETS_LAYOUT, Status.ENTERED, fact=FactKind.REGISTRATION_ENTERED, for_entrants=True),
@@ -105,6 +116,7 @@ class NoticeKind(StrEnum):
         "entry_withdrawn",
         MailSpec(_ENDED_LAYOUT, Status.CANCELLED, reason=facts.ENTRY_WITHDRAWN, is_receipt=True),
     )
+    # Sent to the previous address after an entry's e-mail address has changed.
     ENTRY_READDRESSED = (
         "entry_readdressed",
         MailSpec(

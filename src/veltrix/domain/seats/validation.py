@@ -1,4 +1,4 @@
-"""Keeps an event's pools (capacities shared by ticket types) consistent with its seating plan.
+"""Keeps an event's pools (capacities shared by ticket types) consistent with its seating plan (`Hall`).
 
 Sales are limited by the pools, so each pool of the plan must have exactly the capacity of its seats.
 """
@@ -29,6 +29,9 @@ def with_hall_capacities(spec: EventSpec, before: EventSpec | None) -> EventSpec
 
 
 def check_hall(spec: EventSpec) -> Iterator[Fault]:
+    """Yield the faults in the plan's text, in the capacities of its pools, and in the ticket types' use of
+    them.
+    """
     try:
         hall = hall_of(spec)
     except HallError as error:
@@ -40,6 +43,7 @@ def check_hall(spec: EventSpec) -> Iterator[Fault]:
         if PoolSpec(key, capacity) not in spec.pools:
             yield Fault("pools", "hall_capacity", {"given": key, "capacity": capacity})
     for ticket_type in spec.categories:
+        # A ticket gets one seat, so it may use at most one of the plan's pools. An add-on may use none.
         if len(hall.capacities.keys() & ticket_type.pools) > (1 if ticket_type.addon_to is None else 0):
             yield Fault(f"categories.{ticket_type.key}.pools", "hall_pools")
 

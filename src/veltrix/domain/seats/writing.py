@@ -1,4 +1,13 @@
-"""Writes a seating plan as short text, from which `parse_hall` reads the same plan."""
+"""Writes a seating plan as short text, from which `parse_hall` reads the same plan.
+
+An example, with explanations on the right:
+
+    = Stalls          a section
+    best B            the section's best row
+    [premium]         the pool (capacity) from which the following seats are sold
+    A-C: 1-4 _ 5-8    three equal rows, each with nine cells: eight seats and a gap
+    D: 1w 2c 3-9/2    a wheelchair space, its companion seat, and the seats 3, 5, 7 and 9
+"""
 
 from __future__ import annotations
 
@@ -16,7 +25,8 @@ def write_hall(sections: Iterable[Section]) -> str:
             lines += ["", f"= {section.name}"]
         if section.best is not None:
             lines.append(f"best {section.best}")
-        for (pool, seats, is_table), rows in groupby(
+        # Consecutive rows with the same pool and cells share one line.
+        for (pool, cells_text, is_table), rows in groupby(
             section.rows, lambda row: (*_write_cells(row), row.is_table)
         ):
             if pool and pool != current_pool:
@@ -24,7 +34,7 @@ def write_hall(sections: Iterable[Section]) -> str:
                 current_pool = pool
             mark = TABLE_MARK if is_table else ""
             names = _ranges([row.name.removeprefix(mark) for row in rows], steps=(1, -1))
-            lines.append(f"{', '.join(mark + name for name in names)}: {seats}")
+            lines.append(f"{', '.join(mark + name for name in names)}: {cells_text}")
     return "\n".join(lines).lstrip() + "\n"
 
 
@@ -42,6 +52,7 @@ def _write_cells(row: Row) -> tuple[str, str]:
         if seat_pool != pool and kind not in WHEELCHAIR_KINDS:
             words.append(f"[{seat_pool}]")
             pool = seat_pool
+        # The value of a seat's kind is its suffix, such as "w".
         words += [
             text + kind for text in _ranges([seat.number for seat in cells if seat], steps=(1, -1, 2, -2))
         ]
@@ -66,6 +77,7 @@ def _ranges(names: list[str], steps: tuple[int, ...]) -> Iterator[str]:
 
 def _distance(first: str, second: str) -> int | None:
     """Return the distance between two names, or None if they cannot be in one range."""
+    # A range consists of numbers with up to four digits and no leading zero, or of single letters.
     both = first + second
     if all(name.isdecimal() and len(name) <= 4 and str(int(name)) == name for name in (first, second)):
         return int(second) - int(first)

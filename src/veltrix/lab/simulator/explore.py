@@ -77,14 +77,16 @@ FEATURES: Final = {
   often erase people.
 - `conference`: events have workshops, codes and payments.
 - `online`: everything in a conference is paid online.
-- `invoices`: people want invoices for that. `bookings`: they also book several events together.
-  `cards`: they also have passes with several visits. `rebookings`: they also move tickets within a series.
+- `invoices`: online buyers request invoices.
+- `bookings`: online buyers book several events together.
+- `cards`: online buyers have passes for several visits.
+- `rebookings`: online buyers move tickets to another date of a series.
 - `courses`: two more events have days, approval, invitations, guests, a link to join and a limit on unpaid
   seats. They need the newest rules, so these runs have no rolling upgrade.
 - `draws`: two more events have a draw. These runs have no courses, and no rolling upgrade either.
 - `slots`: one more event has time slots. These runs have no rolling upgrade.
 - `spots`: one more event has reserved seats. These runs have no rolling upgrade.
-- `errands`: people run the errands of `errands.toml`. These runs have no rolling upgrade.
+- `errands`: clients run scripted API calls from `errands.toml`. These runs have no rolling upgrade.
 - `quotas`: mail goes through the organizer's account, which has a quota, an outage and bounces.
 
 Runs with a rolling upgrade start with the previous rules, the others with the newest."""
@@ -92,6 +94,7 @@ _REQUIRED_FEATURE: Final = {"online": "conference"} | dict.fromkeys(
     ("invoices", "bookings", "cards", "rebookings", "courses", "errands"), "online"
 )
 DISASTERS_SHARE: Final = 0.15
+"""The share of seeds that simulate a disaster: an hours-long outage, or a restore from a backup."""
 FIRST_DISASTER_SEED: Final = 10_000
 """The first seed that can have a disaster, courses or draws.
 
@@ -115,6 +118,7 @@ _FIRST_SEEDS: Final = {
 def features_of(seed: int) -> frozenset[str]:
     """Return what the run of a seed has: some of `FEATURES`, or `disaster` and one of `DISASTERS`."""
     chance = RandomStreams(seed)
+    # `dice(name)` returns an independent random generator for each name.
     if seed >= FIRST_DISASTER_SEED and (dice := chance.dice("which disaster")).random() < DISASTERS_SHARE:
         return frozenset({"disaster", dice.choice(DISASTERS)})
     features = {name for name, share in FEATURES.items() if chance.dice(name).random() < share}
@@ -142,7 +146,7 @@ class Run:
     story: list[str] = field(default_factory=list)
     """The log of injected faults."""
     reached: Counter[str] = field(default_factory=Counter)
-    """How often each fault, `buggify` site and `sometimes` mark was reached."""
+    """How often the run reached each fault, each injection site in the code, and each coverage mark."""
     requests: int = 0
     simulated_s: float = 0.0
     steps: int = 0

@@ -71,7 +71,7 @@ from veltrix.texts import DEFAULT, LANGUAGES, texts
 _SAMPLE_REGISTRATION_ID: Final = "reg_00000000000000000000000000000000"
 _SAMPLE_EVENT_ID: Final = "evt_00000000000000000000000000000000"
 _SAMPLE_SIGNER: Final = Signer(b"a key that opens no door at all.")
-_SAMPLE_TICKET_CODE: Final = _SAMPLE_SIGNER.ticket(_SAMPLE_EVENT_ID, 1, 1)
+_SAMPLE_TICKET_CODE: Final = _SAMPLE_SIGNER.ticket(_SAMPLE_EVENT_ID, seat=1, holder=1)
 _SAMPLE_TIME_MS: Final = 1_900_000_000_000
 _compile_cached = lru_cache(limits.MESSAGES_CACHED)(CustomText)
 
@@ -94,7 +94,7 @@ class TemplatePreviews:
 
     def faults(self, draft: Draft) -> list[Fault]:
         """Return the faults in a draft's kind and language, or else the first fault in its text."""
-        faults = [fault.fault for fault in check_kind_and_locale(draft)]
+        faults = [error.fault for error in check_kind_and_locale(draft)]
         if faults:
             return faults
         try:
@@ -125,7 +125,7 @@ class TemplatePreviews:
 
     def message_faults(self, draft: Draft) -> list[Fault]:
         """Return the faults in a message's language and the first fault in its text."""
-        faults = [fault.fault for fault in check_locale(draft)]
+        faults = [error.fault for error in check_locale(draft)]
         try:
             compile_message(draft).render_samples()
         except TemplateFault as error:
@@ -144,12 +144,21 @@ class TemplatePreviews:
         # Build a stand-in notice with sequence number 0, under which `MessageTexts.of` caches the drafts.
         # `registration.box` is the contact's encrypted personal data.
         notice = Notice(
-            *("ntc_sample", event.organizer, event.id, MESSAGE_PARTITION, 0, NoticeKind.MESSAGE.value),
-            *(registration.id, registration.person, "", registration.box.key_id, _SAMPLE_TIME_MS),
+            id="ntc_sample",
+            organizer=event.organizer,
+            event=event.id,
+            partition=MESSAGE_PARTITION,
+            seq=0,
+            kind=NoticeKind.MESSAGE.value,
+            registration=registration.id,
+            recipient=registration.person,
+            channel="",
+            key_id=registration.box.key_id,
+            created_ms=_SAMPLE_TIME_MS,
         )
         fact = Fact(FactKind.REGISTRATION_CHANGED, event.id, event.organizer)
         person = Person(reader.name, reader.email, reader.locale)
-        data = NoticeData(notice, 0, fact, registration, registration.box, event, person)
+        data = NoticeData(notice, notice.seq, fact, registration, registration.box, event, person)
         renderer = Renderer(
             self.sender,
             _SAMPLE_SIGNER,
@@ -177,9 +186,9 @@ class TemplatePreviews:
         variant = Variant(
             NoticeKind.MESSAGE,
             registration.status,
-            seat is not None,
-            locale,
-            event.changed_ms,
+            is_attendee=seat is not None,
+            locale=locale,
+            today_ms=event.changed_ms,
             join_url=join_url,
         )
         try:
@@ -219,13 +228,13 @@ class TemplatePreviews:
             tickets=[
                 TicketLine(
                     number,
-                    number,
-                    ticket_type.key,
-                    ticket_type.price_minor,
-                    ticket_type.currency,
-                    "",
-                    attendee,
-                    _SAMPLE_TICKET_CODE,
+                    position=number,
+                    ticket_kind=ticket_type.key,
+                    price_minor=ticket_type.price_minor,
+                    currency=ticket_type.currency,
+                    status_label="",
+                    attendee=attendee,
+                    code=_SAMPLE_TICKET_CODE,
                 )
                 for number, attendee in enumerate(("", "Robin"), start=1)
             ],

@@ -89,7 +89,7 @@ class JobOut(msgspec.Struct):
     counts: dict[str, int]
     file: JobFile | None
     problem: str | None
-    mails: int | UnsetType = UNSET
+    mails: int | UnsetType = UNSET  # the number of mails that the job sends
     give_back_minor: int | UnsetType = UNSET
     unsent_minor: int | UnsetType = UNSET
     record_minor: int | UnsetType = UNSET
@@ -101,7 +101,8 @@ class JobOut(msgspec.Struct):
     stalled_since: str | UnsetType = UNSET
     indivisible: bool | UnsetType = UNSET
     idempotency_key: str | UnsetType = UNSET
-    seats: int | UnsetType = UNSET
+    seats: int | UnsetType = UNSET  # the number of tickets that a `release_unpaid` job cancels
+    # The payment accounts, such as "mollie", whose statement is missing from an accounting export.
     missing_statements: list[str] | UnsetType = UNSET
 
 

@@ -25,15 +25,14 @@ from veltrix.web.problems import Problem
 
 
 class StoredPayload(NamedTuple):
-    """An encrypted payload and the keyed hash of its owner's address (`person`).
-
-    `is_guest` marks the data of a single ticket's attendee. The ledger's decisions do not record such keys.
-    """
+    """One version of a person's encrypted data."""
 
     event: str
     encrypted: EncryptedPayload
     person: str | None
+    """The keyed hash of the person's e-mail address, if known."""
     is_guest: bool
+    """Whether the data belongs to the attendee of a single ticket, and not to the order's contact."""
 
 
 async def stored_payloads(

@@ -66,6 +66,7 @@ class DrawView:
     proof_json: str
     round_url: str
     is_revealed: bool
+    """Whether everything that is needed to verify the draw has been published."""
     is_unlisted: bool
     """Whether the visitor's entry is missing from the final list of participants."""
     entry: str
@@ -73,7 +74,9 @@ class DrawView:
     place: int | None
     """The rank that the visitor's entry drew."""
     outcome: str
+    """The published outcome of the visitor's entry, or empty."""
     removals: str
+    """A sentence on how many entries were withdrawn, cancelled, erased or changed before the draw closed."""
     explanation: list[str]
     steps: list[Step]
     caveats: list[str]
@@ -111,7 +114,8 @@ class DrawPages:
     @html_page("GET", "/r/{link}/draw", "drawCheckPage", Audience.HOLDER, *LINK_ERRORS)
     async def entry_page(self, request: HttpRequest) -> HttpResponse:
         access = await self._registrations.resolve_for_page(request)
-        view = await self._queries.event(access.registration.event)  # the cache may lack the secret yet
+        # Bypass the event cache, whose copy may be from before the draw's secret was revealed.
+        view = await self._queries.event(access.registration.event)
         if view is None:
             raise Problem("unknown_event")
         return await self._render(request, view.event, f"/r/{access.link}", access.registration)
@@ -124,6 +128,7 @@ class DrawPages:
         proof = draw_proof(event, fmt.now_ms, self._settings.current.beacon_public_key)
         words = texts(fmt.language, "draw_check")
         draw = _view(event, proof, registration, back, words, fmt)
+        # While the draw is pending, a script compares this state with the API to notice its progress.
         followed = followed_draw(event, fmt.now_ms)
         return self._pages.page(request, "draw_check.html", draw=draw, words=words, followed=followed)
 

@@ -1,8 +1,10 @@
-"""The page to edit the names and answers of a registration, or of the single ticket that a link is for. An
-attendee also claims an unclaimed ticket here, by entering a name and an address.
+"""The page to edit the names and answers of a registration, or of the single ticket that a link is for.
 
-The form records which values it showed, so that saving does not overwrite concurrent changes to other fields.
-`access.seat` is the ticket number if the link is for a single ticket.
+An attendee also claims an unclaimed ticket here, by entering a name and an address.
+
+The hidden field `SEEN` holds hashes of the values that the form showed, so that saving does not overwrite
+concurrent changes to other fields. Answers are in the fields `q.KEY` for the registration, and `s0.q.KEY`,
+`s1.q.KEY` and so on for its tickets. `access.seat` is the ticket number if the link is for a single ticket.
 """
 
 from __future__ import annotations
@@ -101,6 +103,7 @@ class EditRegistrationPages:
                 return pages.redirect(request, f"/r/{access.link}", "&done=change")
             if access.is_unclaimed and body.contact is not None:  # mail the attendee in their own language
                 body.contact.locale = pages.mail_locale(request, access.cached_event.event)
+            # The identity makes a form that is submitted twice produce the same command id.
             identity = pages.request(access, "change", values)
             command = await self._corrections.build_command(body, access, identity)
             return await pages.submit_and_redirect(
@@ -113,6 +116,7 @@ class EditRegistrationPages:
     async def set_consent(self, request: HttpRequest) -> HttpResponse:
         """Give or withdraw a consent. That is possible as long as the registration exists."""
         values, access = await self._pages.read_registration_form(request)
+        # The question's key is untrusted input, so its length is capped.
         answers: dict[str, Any] = {values.get("question", "")[:64]: bool(values.get("allow"))}
         number = parse_ticket_number(values)
         body = ChangeBody(answers=answers)

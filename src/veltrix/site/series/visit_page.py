@@ -1,7 +1,8 @@
 """The form with which the holder of a pass (a ticket for several visits to a series) books one occurrence.
 
-If the occurrence has time slots or reserved seating, a dialog asks for them first. The form fields
-`s0.category` and `s0.spot` hold the ticket type and the seat.
+If the occurrence has time slots or reserved seating, a dialog asks for them first. A visit is a single
+ticket, so the dialog reuses the checkout's fields for ticket 0: `s0.category` is the ticket type, `s0.spot`
+the seat, and `s0.t.*` are the appointments (add-ons with a time slot).
 """
 
 from __future__ import annotations
@@ -45,6 +46,7 @@ class VisitPages:
         self._registration_pages = registration_pages
         self._passes = passes
 
+    # "card_too_early" is the error code for a visit within the buyer's withdrawal period.
     @html_page("POST", "/r/{link}/visits", "visitForm", Audience.CONTACT, "card_too_early")
     async def book(self, request: HttpRequest) -> HttpResponse:
         """Book an occurrence, and redirect to the pass's page.
@@ -58,7 +60,9 @@ class VisitPages:
             view = await self._passes.occurrence_for(access, values.get("event", ""))
             if "redraw" in values and (dialog := await self._render_dialog(request, access, view, values)):
                 return dialog
-            slots = slot_request(values, 0, values.get("s0.category", ""), view.event.spec)
+            slots = slot_request(
+                values, ticket_index=0, type_key=values.get("s0.category", ""), spec=view.event.spec
+            )
             appointments = [TimedAddOnIn(**addon) for addon in slots.get("timed_addons", ())]
             choice = VisitIn(
                 view.event.id,
@@ -99,9 +103,11 @@ class VisitPages:
         await pages.load_branding(request, event.organizer, event.id)
         spec = pages.translated(request, event).spec
         fmt = pages.formatter(request)
-        type_key = pass_terms_of(access.cached_event.event.spec, access.registration)[0].ticket
-        (type_key,) = ticket_types_at(view, [type_key])
+        pass_terms = pass_terms_of(access.cached_event.event.spec, access.registration)[0]
+        # The terms name the ticket type of a visit. Use its current price step, such as early bird.
+        (type_key,) = ticket_types_at(view, [pass_terms.ticket])
         hidden_fields = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": type_key}
+        # `full_minor` is the price before discounts.
         free_addons = [
             addon
             for addon in TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, view.pools).views()
@@ -113,7 +119,7 @@ class VisitPages:
         appointments = picker.addon_groups("s0.t.", type_key, free_addons, values.values())
         if spec.choose_spots and spec.hall:
             occupancy = await self._availability.occupancy(event)
-            seat_map = checkout_map(spec, occupancy, values | hidden_fields, fmt.language, None)
+            seat_map = checkout_map(spec, occupancy, values | hidden_fields, fmt.language, last_order=None)
         if not (entry_times or appointments or seat_map):
             return None
         return pages.render_form(
@@ -127,5 +133,5 @@ class VisitPages:
             entries=entry_times,
             appointments=appointments,
             seat_map=seat_map,
-            redrawing={},
+            redrawing={},  # the seat map's redraw button needs no extra HTML attributes
         )

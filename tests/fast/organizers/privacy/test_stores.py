@@ -91,6 +91,7 @@ EXEMPT_STORES_BY_REASON = {
     "has keyed hashes of a message's recipients, like its notices, and expires": """
         message-pin message-recipient
     """,
+    # The payer's name and IBAN are stored only as short digests, to recognize a repeated import.
     "has digests of three bytes, which identify nobody": "bank-payment",
     "loses its search terms when it ends": "job",
     "holds the kinds of records": "documents.documents",
@@ -114,7 +115,7 @@ def record_kinds():
         text = path.read_text("utf-8")
         for node in ast.walk(ast.parse(text)) if re.search(r"RecordStore(\[.*\])?\(", text) else ():
             if isinstance(node, ast.Call) and ast.unparse(node.func).startswith("RecordStore"):
-                kind = node.args[3]
+                kind = node.args[3]  # RecordStore(documents, signer, entropy, kind, type_)
                 name = ".".join(("veltrix", *path.relative_to(SOURCE).with_suffix("").parts))
                 module = importlib.import_module(name)
                 if isinstance(kind, ast.Name):
@@ -148,6 +149,7 @@ def plaintexts_in(content, keys, owners):
 
 
 def decrypt_layers(ciphertext, keys, owners):
+    """Decrypt recursively, trying every key with every (owner, name) pair that the data may be bound to."""
     for key in keys:
         for owner, name in owners:
             with suppress(DecryptionError):
