@@ -116,10 +116,10 @@ class InvitationReviews:
         is_change = not is_cancelled and changed_version > record.value.changed_version
         if is_change or (is_cancelled and not record.value.has_sent_cancellation):
             # Starting a job requires a caller, so build an internal key for the organizer.
-            key = ApiKey(_KIND, organizer, frozenset({Scope.WRITE}), "", now_ms)
+            key = ApiKey(_KIND, organizer, frozenset({Scope.WRITE}), secret_hash="", created_ms=now_ms)
             params = SendingParams(
-                1,
-                await self._store.last_number(organizer, record.id),
+                first=1,  # invitations are numbered, and this range covers all of them
+                last=await self._store.last_number(organizer, record.id),
                 is_cancellation=is_cancelled,
                 is_change=is_change,
             )

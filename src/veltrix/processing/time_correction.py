@@ -2,7 +2,10 @@
 
 Log time follows the clocks of the log and of the senders of commands, and never decreases by itself. So after
 a fast clock is fixed, a command must set log time back. `domain/decider.py` decides that command by comparing
-three clocks: the log's, the ledger's and the sender's.
+three clocks: the command log's, the ledger's (the database's) and the sender's.
+
+For example, a seat reserved for 15 minutes while log time was an hour ahead would stay reserved for up to 75
+minutes after the correction. So the deadlines of such reservations (holds) are corrected too.
 """
 
 from __future__ import annotations
@@ -74,10 +77,10 @@ class TimeCorrection:
         The jump gives the exact error, which log time only approximates.
         """
         now_s = self.clock.monotonic_s()
-        offset_ms = self.clock.now_ms() - round(now_s * 1000)
-        if self._offset_ms is not None and self._offset_ms - offset_ms > limits.TIME_BACK_MIN_MS:
-            self._last_backward_jump = now_s + limits.CLOCK_RETRY_S, self._offset_ms - offset_ms
-        self._offset_ms = offset_ms
+        clock_difference_ms = self.clock.now_ms() - round(now_s * 1000)
+        if self._offset_ms is not None and self._offset_ms - clock_difference_ms > limits.TIME_BACK_MIN_MS:
+            self._last_backward_jump = now_s + limits.CLOCK_RETRY_S, self._offset_ms - clock_difference_ms
+        self._offset_ms = clock_difference_ms
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Yield a diagnosis if log time was corrected within the last hour."""

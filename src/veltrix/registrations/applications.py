@@ -60,8 +60,8 @@ class ApplicationOperations:
         "The registration is confirmed, or held for `approval_days` until it is paid. Without free seats it"
         " joins the end of the waitlist. If that is not possible, nothing changes. A declined application"
         " can be approved too.",
-        Audience.NOBODY,
-        {},
+        Audience.NOBODY,  # nobody without an API key
+        {},  # the example body
         *_PROBLEMS,
         Refusal.FULL,
         Refusal.ALREADY_REGISTERED,
@@ -81,14 +81,14 @@ class ApplicationOperations:
             # Erased data decrypts to None.
             if None in await decrypt_payloads(self._vault, registration.event, [registration.box]):
                 raise Problem("person_erased")
-            command = Approve(registration.id, registration.person)
+            command = Approve(registration.id, declined_person=registration.person)
         return await self._registrations.submit_action(request, "approve", access, command, body)
 
     @change_operation(
         "decline",
         "Decline an application (organizers only)",
         "The applicant is notified, and can apply again.",
-        Audience.NOBODY,
+        Audience.NOBODY,  # nobody without an API key
         {"note": "We hope to see you next year."},
         *_PROBLEMS,
         body_required=False,

@@ -44,7 +44,7 @@ class Meaning(StrEnum):
 
 
 class Layout(msgspec.Struct, forbid_unknown_fields=True):
-    """The headings and vocabulary of one kind of list. `layouts.toml` documents the fields."""
+    """The headings and vocabulary of one kind of list."""
 
     name: str = ""
     marks: list[list[str]] = []
@@ -54,15 +54,25 @@ class Layout(msgspec.Struct, forbid_unknown_fields=True):
     lists_tickets: bool = False
     """Whether one cell may list several tickets."""
     method_headings: list[str] = []
+    """Headings under which "cash" may only say how somebody intends to pay."""
     filler_words: list[str] = []
+    """Words to ignore when looking for a heading's topic, such as "how" and "many"."""
     endings: list[str] = []
+    """Suffixes that may follow a stem, such as "led" in "Cancelled on"."""
     qualifiers: list[str] = []
+    """Words that may accompany a stem, such as "on" in "Cancelled on"."""
     stems: dict[str, list[str]] = {}
+    """For each field, the word stems that identify its heading, such as "cancel"."""
     topics: dict[str, list[str]] = {}
+    """For each topic of a column, the words that name it, such as "kids" for children."""
     cues: dict[str, list[str]] = {}
+    """Named regular expressions for free text, such as "pay later" for unpaid."""
     numbers: dict[str, list[str]] = {}
+    """Numbers written as words."""
     columns: dict[str, list[str]] = {}
+    """For each field, its known headings in order of preference."""
     words: dict[Meaning, list[str]] = {}
+    """For each meaning, the cell texts that express it."""
 
     def meanings(self) -> dict[str, Meaning]:
         """The meaning of each word, by its `layout_key`."""

@@ -28,14 +28,30 @@ def make_trace(
         facts=1,
     )
     return CommandTrace(
-        *(7, "register", "cmd", "", 100, 101, decision, True, list(notices)),
+        offset=7,
+        kind="register",
+        command="cmd",
+        trace_id="",
+        received_ms=100,
+        append_ms=101,
+        decision=decision,
+        published=True,
+        notices=list(notices),
         committed_ms=committed_ms,
         published_ms=published_ms,
     )
 
 
 def make_notice(planned_ms: int | None, *attempts: AttemptRow) -> NoticeTrace:
-    return NoticeTrace("ntc", "confirmed", "email", "accepted", "", planned_ms, list(attempts))
+    return NoticeTrace(
+        "ntc",
+        kind="confirmed",
+        channel="email",
+        status="accepted",
+        detail="",
+        planned_ms=planned_ms,
+        attempts=list(attempts),
+    )
 
 
 def step_durations(steps: list[Step]) -> list[tuple[str, int | None]]:

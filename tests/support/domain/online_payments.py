@@ -21,6 +21,6 @@ def record_provider_payment(partition, registration, amount_minor, payment=FIRST
         amount_minor,
         f"ref {payment}",
         MoneySource.PROVIDER,
-        question=payment,
+        question=payment,  # the pending payment that this command resolves
     )
     return partition.submit(body, registration.event, actor=Actor.SYSTEM)

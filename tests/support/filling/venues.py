@@ -1,4 +1,8 @@
-"""Creates sample data for numbered seats, time slots and day tickets, sold online and at the box office."""
+"""Creates sample data for numbered seats, time slots and day tickets, sold online and at the box office.
+
+The first argument of `platform.api` is the caller: the organizer "acme", the "door" staff, or an anonymous
+visitor. `record_example` saves a buyer's private link, which no list in the API would reveal later.
+"""
 
 from __future__ import annotations
 
@@ -8,9 +12,13 @@ from tests.support.filling.conference import TRANSFER
 from tests.support.filling.platform import RemotePlatform
 from tests.support.slots import programme_item
 
+ANONYMOUS = ""
 HALL = "= Stalls\n[front]\nbest B\nA-B: 1-3 _ 4-6\nC: 1w 2c 3-4 5-6x\n= Balcony\n[back]\nA: 1-3/2\nB: 2-1"
-"""A seating plan in Veltrix's text format: `=` starts a section, and `[…]` names the pool of the next
-rows.
+"""A seating plan that uses most of the syntax in docs/api/seating.md.
+
+`=` starts a section, `[…]` names the capacity pool of the next rows, and `best` the preferred row. In a row,
+`_` is an aisle, `w` a wheelchair space, `c` its companion's seat, `x` blocks seats, and `/2` skips every
+other number.
 """
 
 
@@ -54,7 +62,7 @@ async def _opera(platform: RemotePlatform) -> str:
         group_order["id"], "payments", {"amount_minor": 8100, "source": "transfer"}, who="acme"
     )
     await platform.post_action(group_order["link"], "cancel", {"seat": group_order["seats"][2]["number"]})
-    platform.record_example("", ref=group_order["link"])
+    platform.record_example(ANONYMOUS, ref=group_order["link"])
     return event
 
 
@@ -93,7 +101,9 @@ async def _festival(platform: RemotePlatform) -> None:
         waitlist={"size": 5},
     )
     path = f"/v1/events/{event}"
-    first, second, third = [slot["key"] for slot in (await platform.api("", "GET", f"{path}/slots"))["items"]]
+    first, second, third = [
+        slot["key"] for slot in (await platform.api(ANONYMOUS, "GET", f"{path}/slots"))["items"]
+    ]
 
     async def book(name: str, slot: str, *addons: str) -> dict[str, Any]:
         tour = {"category": "tour", "slot": slot}
@@ -121,4 +131,4 @@ async def _festival(platform: RemotePlatform) -> None:
         return view["registration"]["status"] == "cancelled"
 
     await platform.until(is_cancelled)
-    platform.record_example("", ref=swapper["link"])
+    platform.record_example(ANONYMOUS, ref=swapper["link"])

@@ -1,7 +1,8 @@
 """Steps of the random payment scenarios for approvals, draws (lotteries), waitlists and overdue transfers.
 
 Each step sends requests through `player`, makes its random choices with `choose`, and may return invariant
-violations. `skip_unless` skips a step that is impossible in the current state.
+violations. `skip_unless` skips a step that is impossible in the current state. A request whose sender is None
+comes from the organizer.
 """
 
 import re
@@ -21,6 +22,7 @@ async def order_party(player: Player, choose: Chooser):
     """Place an order, confirm the address if needed, and compare the price with the checkout page."""
     skip_unless(len(player.world.purchases) < PURCHASES_MAX)
     event = player.events[0]
+    # Take the next unused name. Passing it through `choose` records it for replays.
     name = choose(player.world.unused_names()[:1])
     skip_unless(not event.cancelled)
     tickets = choose(PARTIES).split()
@@ -69,7 +71,7 @@ async def answer_application(player: Player, choose: Chooser):
 async def await_draw(player: Player, _choose: Chooser):
     skip_unless(player.transport.can_skip_time and _with_status(player, "entered"))
     player.narrate("The draw takes place.")
-    player.transport.skip(timedelta(DRAW_DAYS, hours=1))
+    player.transport.skip(timedelta(days=DRAW_DAYS, hours=1))
 
 
 async def add_seats(player: Player, _choose: Chooser):
@@ -81,7 +83,7 @@ async def add_seats(player: Player, _choose: Chooser):
 async def pass_week(player: Player, _choose: Chooser):
     skip_unless(player.transport.can_skip_time)
     player.narrate("A week passes.")
-    player.transport.skip(timedelta(7, hours=1))
+    player.transport.skip(timedelta(days=7, hours=1))
 
 
 async def release_overdue(player: Player, choose: Chooser):

@@ -32,7 +32,13 @@ async def begin_bank_refund(platform, registration_id, amount_minor):
     registration = await platform.ledger.registration(registration_id)
     payments = tuple(payment.id for payment in registration.account.payments)
     command = BeginRefund(
-        registration.id, registration.person, "rfd_1", amount_minor, MoneySource.TRANSFER, "", payments
+        registration.id,
+        registration.person,
+        refund="rfd_1",
+        amount_minor=amount_minor,
+        source=MoneySource.TRANSFER,
+        reference="",
+        payments=payments,
     )
     envelope = Envelope(
         command_id((new_idempotency_key(),)),
@@ -40,11 +46,11 @@ async def begin_bank_refund(platform, registration_id, amount_minor):
         registration.event,
         command,
         Actor.ORGANIZER,
-        platform.clock.now_ms(),
-        "",
+        stamp_ms=platform.clock.now_ms(),
+        fingerprint="",
     )
     # Append the command directly to the log, and wait up to 30 seconds for its decision.
     result = await platform.service.foundation.submitter.gateway.append_and_wait(
-        envelope, partition_of(registration.event), 30, ""
+        envelope, partition_of(registration.event), 30, trace=""
     )
     assert result.decision.refusal is None, result.decision.detail

@@ -30,6 +30,8 @@ Address = tuple[str, int]
 TIMEOUT_MESSAGE: Final = "did not answer in time"
 _RETRY_S: Final = 0.1
 
+# Returns (is a standby, system identifier, timeline). The timeline is the first eight hex digits of the
+# current WAL file's name, or 0 on a standby.
 _SERVER_STATE: Final = """
 SELECT pg_is_in_recovery(), {system}, CASE WHEN pg_is_in_recovery() THEN 0
     ELSE ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::bigint END

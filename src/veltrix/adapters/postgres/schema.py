@@ -44,7 +44,10 @@ class Schema:
 
 
 async def examine_schema(settings: PostgresSettings, *, vault: bool) -> Schema:
-    """Inspect a database. Raises `Mismatch` for an incompatible schema, `Unavailable`, or `Rejected`."""
+    """Inspect a database. Raises `Mismatch` for an incompatible schema, `Unavailable`, or `Rejected`.
+
+    `vault` is true for the database of encryption keys, and false for the main database (the ledger).
+    """
     link = await find_primary(settings, settings.application, settings.addresses())
     connection = link.connection
     try:
@@ -57,6 +60,7 @@ async def examine_schema(settings: PostgresSettings, *, vault: bool) -> Schema:
                 for row in await connection.fetch(query)
             }
             missing = {*REQUIRED_CONSTRAINTS, *REQUIRED_INDEXES} - present
+            # A constraint that a pending migration will add does not count as missing.
             pending_sql = "".join(migration.text for migration in changes.migrations)
             missing = {name for name in missing if f"CONSTRAINT {name} " not in pending_sql}
     except Exception as error:

@@ -43,6 +43,7 @@ class MailTextPages:
         templates = await visitor.api.read(TemplateList, "/v1/templates")
         query = visitor.query
         if query.get("kind") in templates.kinds and query.get("locale"):
+            # 35 characters are enough for a language tag.
             return visitor.redirect(
                 f"/console/templates/{query['kind']}/{quote(query['locale'][:35], safe='')}"
             )
@@ -79,7 +80,7 @@ class MailTextPages:
         path = _api_path(visitor)
         if action == "delete" and not has_confirmed(fields):
             return ask_confirmation(visitor, None, {"action": action}, "delete_template", people=0)
-        if fields.get("own_html") == "":
+        if fields.get("own_html") == "":  # the checkbox for custom HTML is unticked
             fields["html"] = ""
         body = _body(fields)
         try:
@@ -132,6 +133,7 @@ class MailTextPages:
             "template.html",
             problem,
             fields=fields,
+            # The test mail's recipient is `to` in the API, but `email` in the form.
             faults={pointer.strip("/").replace("to", "email"): text for pointer, text in faults.items()},
             saved=saved,
             seen=fields.get("seen")

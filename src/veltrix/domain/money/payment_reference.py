@@ -67,6 +67,8 @@ def payers_by_number(registration: Registration) -> dict[int, str]:
     """
     orders = _holder_orders(registration)
     buyers = () if registration.account is UNSET else registration.account.buyers
+    # Holders are numbered from 1. If the first recorded order is not the original buyer's, an unrecorded
+    # transfer came before it, and both people saw the first reference.
     version = next((buyer.holder for buyer in buyers if buyer.order == orders[0]), registration.holder)
     if registration.held_since(version) != 1:
         orders[0] = ""

@@ -25,6 +25,11 @@ _OVER_QUOTA_RESPONSES: Final = (
     Attempt(SendOutcome.NOT_SENT, "RCPT: 450 4.7.1", code=450, own_fault=True, ambiguous=True),
     Attempt(SendOutcome.NOT_SENT, "DATA: 550 5.4.5", code=550, is_server_unavailable=True),
 )
+"""The ways in which providers refuse mail over the quota.
+
+The first two are `ambiguous`: they look like a problem of this one mail (`own_fault`). Only the third clearly
+concerns the whole account.
+"""
 _BOUNCE_REPORT_TEMPLATE: Final = (
     b"Content-Type: multipart/report; report-type=delivery-status; boundary=b\r\n\r\n"
     b"--b\r\nContent-Type: message/delivery-status\r\n\r\nReporting-MTA: dns; mail.example\r\n\r\n"
@@ -42,12 +47,12 @@ class MailProvider:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._dice = dice = cluster.chance.dice("mail provider")
-        self._quota = dice.choice(_QUOTAS_PER_MINUTE)
-        self._over_quota_response = dice.choice(_OVER_QUOTA_RESPONSES)
-        self._budget = dice.choice((UNLIMITED, UNLIMITED, MailBudget(per_minute=self._quota)))
-        self._outage_start_s = dice.uniform(0, _OUTAGE_MAX_S)
-        self._outage_end_s = self._outage_start_s + dice.uniform(0, _OUTAGE_MAX_S)
+        self._dice = random = cluster.chance.dice("mail provider")
+        self._quota = random.choice(_QUOTAS_PER_MINUTE)
+        self._over_quota_response = random.choice(_OVER_QUOTA_RESPONSES)
+        self._budget = random.choice((UNLIMITED, UNLIMITED, MailBudget(per_minute=self._quota)))
+        self._outage_start_s = random.uniform(0, _OUTAGE_MAX_S)
+        self._outage_end_s = self._outage_start_s + random.uniform(0, _OUTAGE_MAX_S)
         self._attempts_by_minute = Counter[float]()
         self.reports_pending = 0
         self.refused: set[str] = set()
@@ -67,12 +72,13 @@ class MailProvider:
         if 0 < self._quota < self._attempts_by_minute[now_s // 60]:
             return self._over_quota_response
         attempt: Attempt = await cluster.channel.send(mail)
-        recipient_dice = cluster.chance.dice(f"mailbox of {mail.recipient}")
+        recipient_random = cluster.chance.dice(f"mailbox of {mail.recipient}")
         if attempt.sent is SendOutcome.REFUSED:
             self.refused.add(mail.notice)
-        elif attempt.sent is not SendOutcome.NOT_SENT and recipient_dice.random() < _BOUNCE_SHARE:
+        elif attempt.sent is not SendOutcome.NOT_SENT and recipient_random.random() < _BOUNCE_SHARE:
             self.reports_pending += 1
-            _ = loop.spawn(loop.outside, self._bounce(mail, recipient_dice.choice((b"5.1.1", b"5.2.2"))))
+            # The mailbox either does not exist (5.1.1) or is full (5.2.2).
+            _ = loop.spawn(loop.outside, self._bounce(mail, recipient_random.choice((b"5.1.1", b"5.2.2"))))
         return attempt
 
     async def lift_quota(self) -> None:

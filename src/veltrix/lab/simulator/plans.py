@@ -59,11 +59,12 @@ THEATRE_SHARE: Final = 0.6
 MUSEUM_SHARE: Final = 0.6
 """The share of clients that come for time slots, in runs with slots."""
 ERRANDS_SHARE: Final = 0.2
-"""The share of clients that run an errand, in runs with errands."""
+"""The share of clients that play a scripted sequence of API calls from `errands.toml`, if enabled."""
 DRAWS_SHARE: Final = 0.6
 """The share of clients that come for a draw, in runs with draws."""
 
 _CLIENT_DICE: ContextVar[LightRandom] = ContextVar("_DRAWN")
+"""The random number generator of the client that the current task simulates."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +110,7 @@ class Plan:
 
 
 class PlannedNemesis(Nemesis):
-    """Injects the faults of a plan."""
+    """A fault injector ("nemesis") that follows a plan."""
 
     planned: Sequence[Strike] = ()
 

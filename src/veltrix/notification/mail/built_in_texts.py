@@ -26,12 +26,12 @@ _MAIL_BLANKS: Final = (
     "payment",
     "seats",
     "unsubscribe",
-    "giver",
-    "earlier",
+    "giver",  # who registered the recipient, or transferred the ticket to them
+    "earlier",  # the URL of the recipient's earlier registration for the event
     "decline_note",
     "entry_id",
     "entry_code",
-    "place",
+    "place",  # the rank of the recipient's entry in a ticket lottery
 )
 """The names of a mail's blanks. The next three tuples name the blanks of parts of a mail.
 
@@ -64,7 +64,7 @@ class MailText(NamedTuple):
 
 
 class BuiltInTexts:
-    """The templates of every kind of notice and language."""
+    """The templates of every kind of notice and language. In file names, `{}` stands for txt or html."""
 
     def __init__(self) -> None:
         self._rendered: dict[tuple[object, ...], tuple[str, str, str]] = {}

@@ -41,6 +41,7 @@ class RandomWalk:
         self.journal = JournalSums()
         terms = PaymentTerms(at_door=True, transfer=TRANSFER, online=OnlinePayment())
         steps = self.random.choice([REFUND_STEPS, ()])
+        # The capacities are so large that neither tickets nor add-ons sell out.
         self.events = [
             paid_conference(
                 self.partition, slug=slug, payment=terms, refund_steps=steps, seats=500, places=500
@@ -101,7 +102,7 @@ class RandomWalk:
         due_minor = self.sums(registration).due_minor
         source = self.random.choice(list(MoneySource))
         amount_minor = self.random.choice([due_minor, due_minor, due_minor // 3, 1_500]) or 700
-        # `asked` counts the commands so far, and serves as a unique number.
+        # The number of commands so far makes the payment's id unique.
         reference = payment_id(str(self.partition.envelope_count)) if source is MoneySource.PROVIDER else ""
         if self.send(
             registration,

@@ -1,9 +1,8 @@
 """Tests for `Nemesis`, which injects faults into a simulated cluster in virtual time.
 
-A strike is one injected fault. `calm()` ends the faults and heals at least one host of each kind. In
-production code, a site is a `buggify()` call that can inject a fault, and a mark is a `sometimes()` call on a
-rare path. `reached` counts the faults, sites and marks that occurred, and `complaints` lists invariant
-violations.
+A strike is one injected fault. `end_faults()` heals at least one host of each kind. In production code, a
+site is a `buggify()` call that can inject a fault, and a mark is a `sometimes()` call on a rare path.
+`reached` counts the faults, sites and marks that occurred, and `complaints` lists invariant violations.
 """
 
 from __future__ import annotations
@@ -83,7 +82,7 @@ def test_each_fault_is_recorded_and_cleans_up_after_itself(name: str):
 
 @pytest.mark.parametrize("name", sorted(FAULTS))
 def test_each_fault_cleans_up_when_cancelled(name: str):
-    """Crashed hosts are the exception: `calm()` normally restarts them."""
+    """Crashed hosts are the exception: `end_faults()` normally restarts them."""
     cluster = empty_cluster(seed=3)
     context = FaultContext(cluster, cluster.channel)
 
@@ -126,7 +125,7 @@ def test_skipping_a_strike_does_not_change_the_schedule():
     assert scheduled_strikes(None) == scheduled_strikes(set()) == scheduled_strikes({0, 3})
 
 
-def test_calm_heals_one_host_of_each_kind_and_may_leave_others_broken():
+def test_end_faults_heals_one_host_of_each_kind_and_may_leave_others_broken():
     failure_modes: set[str] = set()
     for seed in range(12):
         cluster = empty_cluster(seed)

@@ -19,13 +19,7 @@ from veltrix.texts import texts
 TIMES = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00", "returning": True}
 
 
-async def open_and_check(browser, url, name):
-    """Open a page and check its layout and accessibility. `name` is an unused label for screenshots."""
-    await browser.open(url)
-    await check_page(browser)
-
-
-@pytest.mark.alike
+@pytest.mark.alike  # only the first case runs, unless --full is given
 @pytest.mark.parametrize("language", ["de", "en", "fr"])
 async def test_course_and_pass_pages_fit_a_phone_and_are_accessible(tab, language):
     async with served_console() as (platform, url, sign_in_link):
@@ -47,24 +41,25 @@ async def test_course_and_pass_pages_fit_a_phone_and_are_accessible(tab, languag
         draft = await platform.organizer.post("/v1/events", json=EVENT | {"slug": "draft"} | TIMES)
         draft_series = await create_weekly_series(platform, event=draft.json()["id"])
         first_draft = (await fetch_dates(platform, draft_series))[0]["event"]
-        for name, path in {
-            "series": f"/console/series/{series}",
-            "people": f"/console/series/{series}/attendees",
-            "money": f"/console/series/{series}/money",
-            "rule": f"/console/series/{series}/calendar",
-            "passes": f"/console/series/{series}/options/passes",
-            "cards": f"/console/events/{pass_event}",
-            "owner": f"/console/events/{pass_event}/people/{pass_holder['id']}",
-            "person": f"/console/events/{event}/people/{booking['id']}",
-            "drafts": f"/console/series/{draft_series}",
-            "open": f"/console/series/{draft_series}/later?what=open&event={first_draft}",
-            "page": f"/e/acme/{series}",
-            "sale": f"/e/{pass_event}",
-            "dates": f"/e/acme/{series}/dates",
-            "own": f"{booking_path}?all=1",
-            "card": f"/r/{pass_link}?all=1",
-        }.items():
-            await open_and_check(tab, url + path, f"{name}-{language}")
+        for path in (
+            f"/console/series/{series}",
+            f"/console/series/{series}/attendees",
+            f"/console/series/{series}/money",
+            f"/console/series/{series}/calendar",
+            f"/console/series/{series}/options/passes",
+            f"/console/events/{pass_event}",
+            f"/console/events/{pass_event}/people/{pass_holder['id']}",
+            f"/console/events/{event}/people/{booking['id']}",
+            f"/console/series/{draft_series}",
+            f"/console/series/{draft_series}/later?what=open&event={first_draft}",
+            f"/e/acme/{series}",
+            f"/e/{pass_event}",
+            f"/e/acme/{series}/dates",
+            f"{booking_path}?all=1",
+            f"/r/{pass_link}?all=1",
+        ):
+            await tab.open(url + path)
+            await check_page(tab)
         await tab.open("about:blank")
 
 
