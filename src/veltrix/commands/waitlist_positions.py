@@ -24,14 +24,7 @@ _PAGE_SIZE: Final = 5_000
 
 
 class _CachedWaitlist:
-    """The cached waitlist of one event.
-
-    - `arrivals`: the sorted arrival numbers of the waitlisted registrations.
-    - `addons`: the sorted (arrival number, ticket number) pairs of each add-on type.
-    - `versions`: each registration's latest version, because a reply may arrive after newer facts.
-    - `buffered_updates`: updates buffered while the waitlist is loading; None afterwards.
-    - `load_finished`: set when loading has finished or failed.
-    """
+    """The cached waitlist of one event."""
 
     __slots__ = (
         "addons",
@@ -46,11 +39,16 @@ class _CachedWaitlist:
     def __init__(self, partition: int) -> None:
         self.partition = partition
         self.arrivals: list[int] = []
+        """The sorted arrival numbers of the waitlisted registrations."""
         self.addons: dict[str, list[tuple[int, int]]] = {}
+        """The sorted (arrival number, ticket number) pairs for each `kind`: add-on type and time slot."""
         self.addons_by_registration: dict[str, list[Ticket]] = {}
         self.versions: dict[int, int] = {}
+        """Each registration's latest version, by arrival number. Updates can arrive out of order."""
         self.buffered_updates: list[Registration] | None = []
+        """The updates that arrive while the waitlist is loading; None afterwards."""
         self.load_finished = asyncio.Event()
+        """Set when loading has finished or failed."""
 
     def put(self, registration: Registration) -> None:
         """Update the lists from a registration. Idempotent."""

@@ -1,5 +1,8 @@
 """Finds the organizer's to-do items (tasks) that need separate queries for each event.
 
+A task such as "3 applications to answer" has cases, here the ids of three registrations. Most cases come from
+the event's search index, which lists the newest first.
+
 `compute` finds the tasks that change only when the event publishes a fact (the record of a committed change),
 so `TaskList` caches them until the next fact. `poll` finds the tasks that can change at any time.
 """
@@ -51,9 +54,7 @@ class EventTaskFinder:
     async def compute(self, event: Event) -> tuple[list[Task], int, int, list[int]] | None:
         """Compute the event's cacheable tasks and totals, or return None while the search index is loading.
 
-        The result holds the tasks, the amount paid outside test mode (`practice`), the number of test
-        tickets, and the hours (as timestamps in ms) in which unpaid bank transfer orders expire without a
-        grace period.
+        Return (tasks, real money paid, number of test mode tickets, `expiries_ms` for `poll`).
         """
         async with self.indexes.open(event.id) as index:
             totals = await index.totals(event.id)
@@ -61,6 +62,7 @@ class EventTaskFinder:
                 return None
             tasks = [await self._refunds(event, index)]
             money = totals.counted["money"]
+            # Refunds for tickets that were paid outside Veltrix.
             external_refunds = await index.find(
                 PeopleQuery(Filter(event.id), pending=Pending.REFUND_ELSEWHERE)
             )
@@ -69,6 +71,7 @@ class EventTaskFinder:
                     Task.from_cases(TaskKind.REFUNDS_ELSEWHERE, event.id, external_refunds.registrations)
                 )
             if event.status in UPCOMING and event.spec.slot_rows:
+                # Orders with a ticket that needs a time slot and has none.
                 order_ids = (
                     await index.find(PeopleQuery(Filter(event.id), pending=Pending.SLOT))
                 ).registrations
@@ -103,7 +106,7 @@ class EventTaskFinder:
         if event.status in UPCOMING and event.spec.form.file_keys:
             tasks.append(await self._missing_files(event))
         if event.status is EventStatus.CANCELLED and not event.spec.archived:
-            tasks.append(Task(TaskKind.MONEY_KEPT, event.id, money.get("payers", 0)))
+            tasks.append(Task(TaskKind.MONEY_KEPT, event.id, money.get("payers", 0)))  # orders to refund
         test_mode = totals.counted["practice"]
         paid_minor = money.get("paid", 0) - test_mode.get("paid", 0)
         return [task for task in tasks if task.count], paid_minor, test_mode.get("tickets", 0), expiries_ms
@@ -143,7 +146,10 @@ class EventTaskFinder:
         )
 
     async def poll(self, event: Event, expiries_ms: Sequence[int]) -> AsyncIterator[Task]:
-        """Yield the tasks whose causes publish no fact, and so must be polled."""
+        """Yield the tasks whose causes publish no fact, and so must be polled.
+
+        `expiries_ms` are the hours in which unpaid bank transfer orders expire without a grace period.
+        """
         spec = event.spec
         if spec.ends_ms() > self.ports.clock.now_ms():
             bounced = sorted(await self.bounces.bounced_registrations(event.id))

@@ -28,15 +28,16 @@ WAITING, CONFIRMED = RegistrationStatus.WAITLISTED, RegistrationStatus.CONFIRMED
 
 
 def make_registration(arrival, status=WAITING):
+    """Return a registration without tickets, whose personal data consists of placeholders."""
     identity = entity_id(REGISTRATION, arrival, 0, str(arrival))
     return Registration(
         identity,
         EVENT_ID,
         arrival,
         status,
-        "p",
-        EncryptedPayload("k", "c", form_version=1, sealed=b""),
-        (),
+        person="p",
+        box=EncryptedPayload("k", "c", form_version=1, sealed=b""),
+        seats=(),
         decided_ms=0,
         changed_ms=0,
     )
@@ -116,7 +117,11 @@ def with_addons(arrival, *addons, status=CONFIRMED):
 
 
 async def test_addon_waitlist_is_per_ticket_type_and_ordered_by_request():
-    """Add-ons that are granted or cancelled, or whose main ticket is waitlisted, are not counted."""
+    """Add-ons that are granted or cancelled, or whose main ticket is waitlisted, are not counted.
+
+    "rust" is a workshop. The result `{5: 1, 6: 0}` means that one add-on waits ahead of ticket number 5, and
+    none ahead of number 6.
+    """
     first = with_addons(1, (2, "rust", 1, "waiting"), (3, "dinner", 1, "given"))
     second = with_addons(2, (5, "rust", 2, "waiting"), (6, "dinner", 2, "waiting"))
     queries = BlockingQueries([first, second, with_addons(3, (8, "rust", 3, "waiting"), status=WAITING)])

@@ -1,8 +1,8 @@
 """Tests that an encryption key is kept while stored data uses it, and that unused keys are destroyed.
 
-Personal data in a command is encrypted (`box`) under a key in the vault. A sweep destroys the keys of refused
-commands, but an invoice correction shares its key with the stored invoice. With `RECEIPTS`, an invoice is
-only requested (`invoice_wish`) until the order is paid.
+Personal data in a command is an encrypted payload (`box`), usually under a new key in the vault. If the
+command is refused or quarantined (set aside after an error), a sweep destroys that key. However, a command
+that corrects an invoice reuses the stored invoice's key, so destroying it would make the invoice unreadable.
 """
 
 from dataclasses import replace
@@ -28,8 +28,11 @@ from veltrix.domain.state import PartitionState
 from veltrix.encoding.wire import decode_command
 from veltrix.processing.key_ownership import abandoned_keys
 
+INVOICE_NUMBER_PREFIX = "PARTY-"
+FAR_FUTURE_MS = 2**52
 BOB = {"name": "Bob", "email": "bob@example.org"}
 RECEIPTS = SELLER | {"receipts": True}
+"""Invoice settings under which an order stores only a request (`invoice_wish`) until it is paid."""
 
 
 async def refusal_of(platform, event, command, version=None):
@@ -68,18 +71,18 @@ async def test_version_conflict_destroys_a_new_key_but_not_a_shared_one(details,
         shared = (stored.invoice_wish or stored.invoices[0]).box
         [(new_key, _)] = await platform.vault.reserve(1)
         for box in (shared, replace(shared, key_id=new_key)):
-            command = IssueInvoice(stored.id, "PARTY-", "en", box)
+            command = IssueInvoice(stored.id, INVOICE_NUMBER_PREFIX, "en", box)
             assert await refusal_of(platform, event, command, stored.version + 1) is Refusal.VERSION_CONFLICT
         assert await platform.vault.existing([shared.key_id, new_key]) == {shared.key_id}
         assert [key_id for _, key_id in await swept_keys(platform.ledger)] == [new_key]
 
 
 async def test_the_sweep_keeps_the_key_of_a_correction_with_another_refusal():
-    """Such refusals of 0.8.0 are still in the ledger, and are swept again after each start."""
+    """Release 0.8.0 left refused corrections in the ledger, and each start sweeps them again."""
     async with invoicing_platform() as (platform, event):
         stored = await order_with_invoice(platform, event)
         await platform.organizer.post(f"/v1/registrations/{stored.id}/cancel")
-        command = IssueInvoice(stored.id, "PARTY-", "en", stored.invoices[0].box)
+        command = IssueInvoice(stored.id, INVOICE_NUMBER_PREFIX, "en", stored.invoices[0].box)
         assert await refusal_of(platform, event, command) is Refusal.NOT_ACTIVE
         assert await swept_keys(platform.ledger) == []
 
@@ -91,11 +94,12 @@ async def test_a_quarantined_record_abandons_only_keys_that_cannot_be_in_use():
         register = decode_command(
             (await platform.log.read(partition=0, offset=stored.arrival, max_records=1, wait_s=0))[0].value
         )
-        command = IssueInvoice(stored.id, "PARTY-", "en", stored.invoices[0].box)
+        command = IssueInvoice(stored.id, INVOICE_NUMBER_PREFIX, "en", stored.invoices[0].box)
         correction = Envelope(
             "cmd_" + "1" * 32, "acme", event, command, Actor.SYSTEM, stamp_ms=0, fingerprint=""
         )
         state = PartitionState(partition=0, generation=0)
+        # Quarantine the order, its duplicate and the correction. Only the first has keys of its own.
         first, *others = (
             refuse_record(state, offset, Refusal.QUARANTINED, "", envelope).decision
             for offset, envelope in enumerate((register, register, correction))
@@ -117,7 +121,7 @@ async def test_a_requested_invoice_belongs_to_the_buyer_after_a_transfer(erased,
 
 async def run_retention(platform, event):
     """Go to the time when the only invoice key is due, and return whether it survives."""
-    [record] = await platform.documents.due("invoice_key", 2**52, limit=9)
+    [record] = await platform.documents.due("invoice_key", FAR_FUTURE_MS, limit=9)
     ahead_ms = record.due_ms + 1 - wall_clock.now_ms()
     wall_clock.advance(ahead_ms)
     await platform.service.features.invoices.keys.work.run_round()

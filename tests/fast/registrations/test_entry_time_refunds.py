@@ -16,6 +16,7 @@ async def test_refunding_another_day_keeps_the_price_of_an_entry_time(rules, ent
     Refunding the last day takes a third off the first ticket only. Version 12 of the decision rules wrongly
     reduced both. The final prices are read from the response to a small payment.
     """
+    # Merge settings from the combinatorial sales tests. `mixed_party` makes the first ticket an ordinary one.
     sale = BASE | FEATURES["entry time"] | Sale(mixed_party=True)
     async with running_platform(rules_version=rules) as platform:
         event = (
@@ -26,6 +27,7 @@ async def test_refunding_another_day_keeps_the_price_of_an_entry_time(rules, ent
             "registration"
         ]
         await platform.organizer.post(f"/v1/events/{event}/days/{LAST_DAY}/cancel", json={"refund": True})
+        # A later edit of the event must not affect the result.
         await platform.organizer.patch(f"/v1/events/{event}", json={"title": "Shorter Fair"})
         paid = await platform.organizer.post(
             f"/v1/registrations/{order['id']}/payments", json={"amount_minor": 100}

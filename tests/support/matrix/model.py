@@ -1,9 +1,12 @@
 """Computes the expected outcome of one test case (cell) of the combinatorial sales tests.
 
-A cell combines a way to get tickets, event features, and an interlude: a change to the event before the
-tickets are issued. The outcome is the checkout's result and price, adjusted by the way's differences in
-`exceptions.py`. An `item` is the JSON of one ordered ticket. The model follows the organizers' manual and
-imports nothing from Veltrix.
+A cell combines a way to get tickets (such as the waitlist), event features (such as entry times), and an
+interlude: something that happens before the tickets are issued (such as a cancelled day). `cell.before` and
+`cell.after` hold the settings of event and order on either side of the interlude.
+
+The model computes what the public checkout would do, and then applies the way's `differences` from it, which
+`exceptions.py` lists. A `Rule` among them is a special behaviour of that way, and a `Policy` is a restriction
+from which the way is exempt. The model follows the organizers' manual and imports nothing from Veltrix.
 """
 
 from __future__ import annotations
@@ -33,22 +36,26 @@ from tests.support.matrix.sales import (
 
 @dataclass(frozen=True)
 class Ticket:
-    """An expected ticket. `item` is its JSON in the order, and `starts` has the start time of each day."""
+    """An expected ticket."""
 
     item: Json
+    """The ticket's JSON in the order request."""
     price_minor: int
     starts: tuple[datetime, ...]
+    """The start time on each day for which the ticket is valid."""
     uses_code: bool
+    """Whether the order's access code applies to the ticket."""
     missing_answers: frozenset[str]
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """The expected tickets and total for each date. `refund_minor` is the refund for the first ticket."""
+    """The expected tickets and total price. If several dates are booked, they apply to each date."""
 
     tickets: tuple[Ticket, ...]
     total_minor: int
     refund_minor: int
+    """The refund in cents if the buyer then cancels the first ticket."""
 
 
 class Model:
@@ -78,22 +85,25 @@ class Model:
         tickets = [self._ticket(item) for item in usable if item]
         # Tickets that the buyer did not give up still count for a quantity discount.
         total = self._total(tickets, len(items))
-        returned = total - self._total(tickets[1:], len(items) - 1)
+        # Cancelling the first ticket may cost the others their discount, which reduces the refund.
+        first_ticket_value = total - self._total(tickets[1:], len(items) - 1)
         if Rule.RETURN_KEEPS_DISCOUNTS in self._differences:
-            returned = self._total(tickets[:1], len(items))
+            first_ticket_value = self._total(tickets[:1], len(items))
         terms = self._cell.before if Rule.KEEPS_TERMS in self._differences else self._sale
         refund_percent = terms.event["refund_steps"][0]["percent"]
-        return Outcome(tuple(tickets), total, ceil(Fraction(returned * refund_percent, 100)))
+        return Outcome(tuple(tickets), total, ceil(Fraction(first_ticket_value * refund_percent, 100)))
 
     def _requested_items(self) -> list[Json]:
-        lacking = lacking_fields(self._differences)
+        """Return the JSON of each ordered ticket, without the fields that the way does not support."""
+        omitted_fields = lacking_fields(self._differences)
         if Rule.AUTO_ASSIGNS_SEATS in self._differences:
-            lacking.append("spot")
+            omitted_fields.append("spot")  # the chosen seat
         if Rule.FORGETS_ANSWERS in self._differences:
-            lacking.append("answers")
-        items = without(self._sale.party, *lacking)
+            omitted_fields.append("answers")
+        items = without(self._sale.party, *omitted_fields)
         if Rule.OMITS_FILES in self._differences:
             items = without(items, FILE_QUESTION)
+        # A pass books only one ticket.
         return items[-1:] if self._cell.way is Way.PASS else items
 
     # Validity
@@ -117,6 +127,7 @@ class Model:
         needs_code = any("discount" not in code for code in sale.event.get("access_codes", ()))
         violated = {
             Policy.SALE_PERIOD: "windows" in sale.event,
+            # `plan` holds settings that exist from the start, and `change` those that are made later.
             Policy.TYPE_SALE_PERIOD: "closes_at" in self._interlude.plan.ticket_type,
             Policy.WITHDRAWN_TYPE: "closes_at" in self._interlude.change.ticket_type,
             Policy.HIDDEN_TYPE: "hidden" in sale.ticket_type
@@ -237,9 +248,8 @@ class Model:
                 percent = max(code_percent, self._quantity_percent(position, party_size))
             extras = sum(_price(self._sale.categories[extra["category"]]) for extra in extras_of(ticket.item))
             price = ticket.price_minor
-            if self._has_explicit_price(
-                ticket.item
-            ):  # gets no discount, but counts for the other tickets' discounts
+            if self._has_explicit_price(ticket.item):
+                # The ticket gets no discount, but counts for the other tickets' discounts.
                 price = ticket.item["price_minor"]
                 percent = 0
             total += (price * (100 - percent) + extras * (100 - code_percent)) // 100

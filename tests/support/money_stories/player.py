@@ -20,10 +20,12 @@ from tests.support.money_stories.transport import Response, Transport
 from tests.support.money_stories.world import ORGANIZER_IBAN, Person, Purchase, World
 
 PRICES = {"std": 4000, "vip": 7000, "kid": 2000, "meal": 1500, "parking": 900}
+"""The price of each ticket type and add-on. All amounts are in cents."""
 TAX_PERCENT = {"std": 19, "vip": 19, "kid": 7, "meal": 7, "parking": 19}
 TICKETS, ADDONS = ("std", "vip", "kid"), ("meal", "parking")
 REFUND_PERCENT = {"100 % refund": 100, "50 % refund": 50, "no refund terms": 0, "not returnable": 0}
 REFUND_HOURS = 24
+"""The refund terms apply until this many hours before the event."""
 DISCOUNT_CODE = "SPRING-SALE"
 LIMITED_CODE, LIMITED_USES, LIMITED_PRICE = "FIRST-TWO", 2, 1111
 """A code with limited uses. No other discount gives its price, so tickets bought with it can be counted."""
@@ -31,9 +33,13 @@ VENUE_FEATURES = ("seats", "slots", "limited code", "box office")
 HALL_SEATS, SLOT_CAPACITY, TOUR_PRICE = 6, 4, 1200
 SLOTS = {"entry": ("entry/1", "entry/2"), "tour": ("tour/1", "tour/2")}
 OCCURRENCES = 3
+"""The number of dates in a series."""
 DAYS = 7
+"""The number of days, one per week, of an event with several days."""
 ADMISSIONS = ("open", "open", "approval", "draw", "waitlist")
+"""The admission modes to choose from at random. "open" is listed twice to make it more likely."""
 DRAW_DAYS = 2
+"""The number of days from the story's start until a draw (ticket lottery) closes."""
 PASS_VISITS, PASS_PRICE = 3, 9000
 SELLER = {
     "name": "Example Society",
@@ -44,9 +50,11 @@ SELLER = {
     "vat_id": "DE123456788",
 }
 LINK = re.compile(r'(?:/r/|"link":")([a-z0-9]{30,})')
+"""Finds the secret token of a registration or order in a page, mail or JSON response."""
 ORDER_LINK = "c1"
 """The prefix of an order link, which a former holder keeps after transferring the tickets."""
 JOB_WAITS_MAX = 10
+"""How often an export job is polled before the story fails."""
 
 
 class ServerError(Exception):
@@ -55,20 +63,21 @@ class ServerError(Exception):
 
 @dataclass(frozen=True)
 class Setup:
-    """The event settings of one story.
-
-    `kind` is event, series, course or pass. `terms` is a key of `REFUND_PERCENT`. `admission` is empty or one
-    of `ADMISSIONS`, which also enables quantity discounts, prorated prices and grace periods. `venue` is a
-    subset of `VENUE_FEATURES`.
-    """
+    """The event settings of one story."""
 
     kind: str
+    """One of "event", "series", "course" and "pass"."""
     terms: str
+    """The refund terms, as a key of `REFUND_PERCENT`."""
     starts_in_days: int
     transfer_days: int
+    """The time allowed for a bank transfer."""
     has_days: bool = False
+    """Whether the event has several days."""
     admission: str = ""
+    """Empty, or one of `ADMISSIONS`. Each also enables quantity discounts, prorating and grace periods."""
     venue: tuple[str, ...] = ()
+    """A subset of `VENUE_FEATURES`."""
 
     def __str__(self) -> str:
         return (
@@ -85,6 +94,7 @@ class Actor:
 
     person: Person | None
     ref: str
+    """The person's link token or, for the organizer, the registration's id."""
     registration: Registration
 
     def __str__(self) -> str:
@@ -131,13 +141,7 @@ class SeenContent:
 
 
 class Player:
-    """The client and state of one story.
-
-    `sightings` and `transfer_parties` cover the current step only.
-    `link_owners` maps a link to the first person who saw it, and `registrations_by_link` to what it opens.
-    `paid_tickets` holds the tickets and prices seen while nothing was due. `journal_rows` holds every row as
-    first read.
-    """
+    """The client and state of one story."""
 
     def __init__(self, transport: Transport, setup: Setup, seed: int) -> None:
         self.transport, self.setup = transport, setup
@@ -147,13 +151,18 @@ class Player:
         self.pass_ticket_type = ""
         self.snapshot = Snapshot(self.world)
         self.sightings: list[SeenContent] = []
+        """What people were shown during the current step."""
         self.transfer_parties: set[Person] = set()
+        """The people involved in a ticket transfer during the current step."""
         self.link_owners: dict[str, Person] = {}
+        """The first person who saw each link."""
         self.ticket_owners: dict[str, Person] = {}
         self.registrations_by_link: dict[str, Registration] = {}
         self.former_holders: list[FormerHolder] = []
         self.paid_tickets: set[tuple[str, int, int]] = set()
+        """The (registration id, number, price) of the tickets that were seen while nothing was due."""
         self.journal_rows: dict[str, Json] = {}
+        """Each row of the accounting journal as it was first read, by id."""
         self.closed_months: dict[str, Books] = {}
         self.narration: list[str] = []
         self.responses = Counter[str]()

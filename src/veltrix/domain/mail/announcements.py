@@ -1,7 +1,8 @@
 """Records the previous time and place of an event, so that mails and pages can say what changed.
 
-The rules call these functions when an event gets new settings (`spec`). Single days and rows of bookable time
-slots can move too, which matters only to the people who have tickets for them.
+The rules call these functions when an event gets new settings: `event.spec` has the old ones, and `spec` the
+new ones. A single day or a slot row (a sequence of bookable time slots, such as a tour every 30 minutes) can
+move too, which matters only to the people who have tickets for it.
 """
 
 from __future__ import annotations
@@ -28,9 +29,10 @@ def announced_changes(
     silent: bool,
     has_registrations: bool,
 ) -> tuple[Change, ...]:
-    """Return `Event.changes` for a new specification.
+    """Return the new value of `Event.changes`, which keeps the latest change for each aspect and day.
 
-    If nothing is announced, `note` replaces the notes of earlier changes.
+    An aspect is the time or the place. `note` is the organizer's explanation, and a `silent` edit announces
+    nothing. If nothing is announced, a given `note` replaces the notes of the earlier changes.
     """
     if event.status is EventStatus.DRAFT or spec.sells_passes:
         return event.changes
@@ -50,6 +52,7 @@ def announced_changes(
         )
         for aspect, day in ([] if silent else _differences(old_spec, spec))
     }
+    # Keep the earlier changes, unless a new one supersedes them or their day was removed.
     earlier_changes = [
         replace(
             change,
@@ -69,12 +72,14 @@ def previous_times(event: Event, spec: EventSpec) -> tuple[PreviousTime, ...]:
     moved = {
         key: PreviousTime(key, event.version + 1, *old[key])
         for key in new
-        if old.get(key, new[key]) != new[key]
+        if old.get(key, new[key]) != new[key]  # a newly added day or row has not moved
     }
+    # Earlier moves are kept as long as their day or row exists and has not moved again.
     return tuple(({time.key: time for time in event.moves.previous if time.key in new} | moved).values())
 
 
 def _periods(spec: EventSpec) -> dict[str, tuple[int, int]]:
+    """Return the start and end in ms of each day, and of slot 1 of each slot row, by key."""
     days = {day.key: (day.starts_ms(spec.time_zone), day.ends_ms(spec.time_zone)) for day in spec.days}
     return days | {key: (slot.starts_ms, slot.ends_ms) for key, slot in reference_slots(spec).items()}
 

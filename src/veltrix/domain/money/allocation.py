@@ -1,14 +1,13 @@
 """Reconciles a registration's account with its tickets after every change to either.
 
-Rules change only tickets, prices and fees. `settle` derives the charges and allocates the money:
+The business rules change only tickets, prices and fees. `settle` then derives what is charged, and which
+money pays for what. For example, a buyer has paid €40 for two €20 tickets, and cancels one for a fee of €5.
+That ticket's €20 are released, €5 of them pay the fee, and €15 are owed to the buyer. Had no fee been set,
+the €20 would be "undecided" until the organizer chooses between fee and refund.
 
-1. Money stays with its ticket up to the amount charged. The rest is released.
-2. Unpaid charges take released, undecided and owed money, but a previous holder never pays for additions.
-3. A cancelled ticket's remaining money is undecided, unless its refund was promised. All else is owed.
-
-Undecided money awaits the organizer's choice between fee and refund, and owed money must be refunded (see
-`Pot`). A claim identifies a charge, and a position a part of a payment (see `bookkeeper.py`). `seat` fields
-hold ticket numbers, and a ticket's `kept_minor` is its cancellation fee.
+A `Pot` is such a use of money: price, fee, owed, undecided, or unassigned (new or just released).
+`books.charges` has an amount for each `Claim` (ticket, order and pot), and `books.funds` for each `Position`
+(the same, plus the payment). Both call the ticket's number `seat`.
 """
 
 from __future__ import annotations
@@ -29,6 +28,7 @@ from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration
 
 _ENDED: Final = frozenset({RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED})
 _NEVER_SEATED: Final = frozenset({AddOnStatus.FULL, AddOnStatus.EXPIRED})
+"""The statuses of add-ons that were never sold, and so can have no cancellation fee."""
 _POTS_FOR_PRICES: Final = (Pot.UNASSIGNED, Pot.OWED, Pot.UNDECIDED)
 """The pots whose money can pay a price, in order of preference."""
 _POTS_FOR_FEES: Final = (Pot.UNASSIGNED, Pot.UNDECIDED, Pot.OWED)
@@ -63,7 +63,7 @@ def settle(event: Event, registration: Registration, books: Bookkeeper | None = 
 
 
 def is_charged(registration: Registration, ticket: Ticket) -> bool:
-    """Whether the ticket's price is charged."""
+    """Whether the price is charged: the ticket has a seat, and no cancellation fee (`kept_minor`)."""
     return registration.status in SEATED and ticket.has_place and ticket.kept_minor is UNSET
 
 
@@ -76,7 +76,11 @@ def is_undecided(registration: Registration, ticket: Ticket) -> bool:
 
 
 def retainable_minor(registration: Registration, ticket: Ticket) -> int:
-    """Return the most that the organizer can still decide to retain for a ticket."""
+    """Return the most that the organizer can still decide to retain for a ticket.
+
+    That is a cancelled ticket's price less its promised refund, plus the undecided price difference after a
+    downgrade (a change to a cheaper ticket type).
+    """
     cancelled_minor = (
         ticket.price_minor - (ticket.promised_minor or 0) if is_undecided(registration, ticket) else 0
     )
@@ -84,7 +88,11 @@ def retainable_minor(registration: Registration, ticket: Ticket) -> int:
 
 
 def with_lower_fee(ticket: Ticket, waived_minor: int) -> Ticket:
-    """Return the ticket with fees waived: first the cancellation fee, then the downgrade fee."""
+    """Return the ticket with fees waived: first the cancellation fee, then the downgrade fee.
+
+    With fees of €5 and €4, waiving €7 leaves €0 and €2. An unset cancellation fee stays unset, and a
+    downgrade fee of 0 becomes unset.
+    """
     downgrade_waiver_minor = max(0, waived_minor - (ticket.kept_minor or 0))
     return replace(
         ticket,
@@ -94,7 +102,7 @@ def with_lower_fee(ticket: Ticket, waived_minor: int) -> Ticket:
 
 
 def rates_of(ticket_type: TicketType | None) -> Rates:
-    """Return a ticket type's VAT rates, each weighted by its share of the price."""
+    """Return a ticket type's VAT rates as (rate in basis points, weight of its share of the price)."""
     if ticket_type is None:
         return ((0, 1),)  # no VAT on the whole price
     if not ticket_type.tax_parts or not ticket_type.price_minor:
@@ -116,11 +124,14 @@ def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, 
     fee_minor = ticket.fee_minor
     if not (claims or price_minor or fee_minor):
         return
+    # `rates` holds (ticket type, VAT rates). A charged ticket keeps its rates until its type changes.
     if not claims or ticket.number not in books.rates or books.rates[ticket.number][0] != ticket.category:
         books.rates[ticket.number] = ticket.category, rates_of(event.spec.ticket_type(ticket.category))
+    # The amount by which each order's price falls, which determines its share of a new fee.
     fee_weights = Counter[str]()
     price_claims = [claim for claim in claims if claim.pot is Pot.PRICE]
     if _has_lapsed(event, registration, ticket):
+        # Remember the previous holders' charges, to restore them if the ticket is reinstated.
         for claim in price_claims:
             if claim.order != books.order:
                 books.lapsed.setdefault(claim, books.charges[claim])
@@ -187,7 +198,10 @@ def _release_excess(books: Bookkeeper, registration: Registration) -> None:
 
 
 def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
-    """Pay fees from their own ticket's money, and then all charges in ticket order."""
+    """Pay fees from their own ticket's money, and then all charges in ticket order.
+
+    A previous holder's money never pays for what a later holder has added.
+    """
     unpaid = Counter(books.charges)
     for position, amount_minor in books.funds.items():
         unpaid[position.claim] -= amount_minor

@@ -1,8 +1,10 @@
 """Derives the ids of orders, payments and refunds, and finds an order's buyer.
 
-An order is everything that one buyer bought in one purchase or added to it, at any occurrence. It keeps its
-id when tickets are transferred or rebooked. The recipient of a transfer gets a separate order for anything
-they add. `holder` is the holder version, a counter that starts at 1 and rises with each transfer.
+A registration holds tickets and can change hands, whereas an order stays with its buyer. If Ada transfers her
+registration to Bo and he adds a dinner, the ticket still belongs to Ada's order, and the dinner to a new
+order of Bo. An order can span several dates of a series, and keeps its id when tickets are rebooked.
+
+`holder` is the holder version, a counter that starts at 1 and rises with each transfer.
 """
 
 from __future__ import annotations
@@ -22,24 +24,24 @@ _DIGEST_BYTES: Final = 16
 
 
 class BuyerContact(NamedTuple):
-    """The contact data of an order's buyer.
-
-    `box` holds the buyer's current name and address, encrypted for the event of `registration`. `is_holder`
-    is false if the buyer has transferred the whole registration.
-    """
+    """The contact data of an order's buyer."""
 
     order: str
     registration: Registration
     holder: int
     person: str
+    """The keyed hash of the buyer's e-mail address."""
     box: EncryptedPayload
+    """The buyer's current name and address, encrypted for the event of `registration`."""
     is_holder: bool
+    """False if the buyer has transferred the whole registration."""
 
 
 def order_of(registration: Registration) -> str:
     """The order of the registration's present holder."""
     if registration.account is not UNSET:
         return registration.account.order
+    # Correcting an address also raises the holder version, so use the version at which this person began.
     return order_of_holder(registration, registration.held_since(registration.holder))
 
 
@@ -51,6 +53,7 @@ def order_of_holder(registration: Registration, holder: int) -> str:
 
 
 def order_of_purchase(booking_or_registration: str) -> str:
+    """The id of the first buyer's order: the given id with its prefix, such as "reg_", replaced."""
     return ORDER + booking_or_registration.partition("_")[2]
 
 
@@ -74,9 +77,9 @@ def buyer_orders(registration: Registration) -> list[str]:
     return [*(buyer.order for buyer in buyers), order_of(registration)]
 
 
-def only_payer(registration: Registration, named: Iterable[str]) -> str:
-    """Return the only order in `named` that has held these tickets, or "" unless there is exactly one."""
-    payers = set(named).intersection(buyer_orders(registration))
+def only_payer(registration: Registration, candidate_orders: Iterable[str]) -> str:
+    """Return the only candidate that has held these tickets, or "" unless there is exactly one."""
+    payers = set(candidate_orders).intersection(buyer_orders(registration))
     return payers.pop() if len(payers) == 1 else ""
 
 

@@ -1,8 +1,12 @@
 """Recognizes bank statement payments that releases up to 0.7.0 imported, so that they are not recorded twice.
 
-Those releases stored only ids, and different transfers can produce the same id (see `statement_ids.py`). If a
-payment is clearly the transfer behind an old id, it "claims" the id by storing it in `plan.seen`. Otherwise
-it becomes a "question", an unmatched payment that the organizer reviews.
+Organizers upload overlapping statements. The old releases remembered only an id for each payment, derived
+from its reference, amount and day (an `IdGroup`) and its position among equal payments. So a €25 transfer in
+a new file may be the one behind an old id, or a second transfer of €25 on the same day.
+
+Each payment in the file has a `Plan`, which says what the import will do with it. If the payment is clearly
+the old one, the plan claims the old id by storing it in its history record, `plan.seen`. If that is
+uncertain, the payment becomes a "question": an unmatched payment that the organizer reviews.
 """
 
 from __future__ import annotations
@@ -56,6 +60,7 @@ class LegacyImports:
         the scope count only if the payment was recorded there.
         """
         if plan.matches:
+            # The transfer's text refers to registrations. Reversing keeps the first one of each event.
             registration_by_event = {
                 match.referenced.event: match.referenced.id for match in reversed(plan.matches)
             }
@@ -67,7 +72,7 @@ class LegacyImports:
         return [
             group
             for group in groups
-            if (first_question := self._ids.ids_at(group, 1).question) in self._questions
+            if (first_question := self._ids.ids_at(group, position=1).question) in self._questions
             and (self._scope.includes(group.event) or self._questions.is_recorded([first_question]))
         ]
 
@@ -91,8 +96,10 @@ class LegacyImports:
         open_ids = [ids for ids in unclaimed if ids.question in self._questions.open]
         settled_ids = [ids for ids in unclaimed if ids.question not in self._questions.open]
         remaining_plans = await self._claim_open_questions(plans, open_ids)
+        # Stop if every payment has an old id, or if no old id is left, so that the other payments are new.
         if not remaining_plans or (not settled_ids and len(plans) - len(remaining_plans) == len(open_ids)):
             return
+        # With more payments than old ids, it is unknown which of the payments are the new ones.
         if len(remaining_plans) > len(settled_ids) or await self._may_be_new(
             group, remaining_plans, settled_ids
         ):

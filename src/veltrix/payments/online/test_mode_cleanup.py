@@ -1,8 +1,9 @@
-"""Deletes the tickets bought in test mode (without real money; stored as `practice`) once the organizer
-switches to another provider account.
+"""Deletes the tickets bought in test mode (without real money) once the organizer switches to another payment
+account.
 
-Each test payment lists its registrations. The switch makes the payment due, and the payment is deleted last,
-so a crash in between leaves it due for another attempt.
+The switch calls `schedule_deletion`, which marks each test payment as due for the background worker. The
+worker then calls `delete`. The payment's record is deleted after its registrations, so after a crash in
+between it is still due, and the worker tries again.
 """
 
 from __future__ import annotations
@@ -59,7 +60,12 @@ class TestModeCleanup:
                 current = await self._records.get(organizer, record.id)  # changed concurrently
 
     async def delete(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Delete what was bought with a payment, and then the payment."""
+        """Delete what was bought with a payment, and then the payment.
+
+        `_submit` derives a command's id from its last argument, so a retry executes nothing twice. It returns
+        None if the command has no result yet.
+        """
+        # A payment for several dates of a series has their registration ids as the keys of `dates`.
         registration_ids = [*record.value.dates] or [record.value.registration]
         payment = record.value
         if payment.stage in (Stage.WAITING, Stage.OPEN):
@@ -75,8 +81,7 @@ class TestModeCleanup:
             result = await self._submit(record, EndTestMode(deleted_id), f"practice/{deleted_id}")
             if result is None:
                 return await self._retry_later(record)
-            # Also delete the registrations to which tickets were transferred. `own` is the change that the
-            # command made.
+            # Also delete the registrations to which tickets were transferred.
             deleted = None if result.result_fact is None else result.result_fact.fact.registration
             registration_ids += [] if deleted is None else transferred_registration_ids(deleted)
         await self._records.remove(record.document.organizer, record.id)

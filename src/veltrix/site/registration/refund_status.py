@@ -23,6 +23,7 @@ class RefundStatus:
 
     async def refund_failed(self, _: HttpRequest, access: RegistrationAccess) -> str:
         """Return the key of the text that explains why an online refund failed, or "" if no refund failed."""
+        # The page shows one refund for the cancelled dates of a booking, so check each of those dates.
         for registration, event in await self._booked_occurrences.refund_group(access.registration):
             if not has_payments(event, registration):
                 continue
@@ -34,13 +35,18 @@ class RefundStatus:
         return ""
 
     async def chargebacks(self, access: RegistrationAccess) -> Counter[str]:
-        """Return the charged-back amounts that have not been offset yet, by payment id."""
+        """Return the charged-back amounts that have not been offset yet, by payment id.
+
+        In a chargeback, the payer's bank withdraws money. That money still counts as paid for the tickets
+        until it is offset, which means deducted from the registration's account.
+        """
         event = access.cached_event.event
         account = access.registration.account
         amounts = Counter[str]()
         if not has_payments(event, access.registration):
             return amounts
         for line in statement_of(event, access.registration).payments:
+            # This loop runs once for an online payment of which money is left, and otherwise not at all.
             for payment in await self._online_payments(event.organizer, [line] if line.held_minor else []):
                 amounts[line.payment.id] = payment.withdrawn_minor
         for dispute in account.disputes if account else ():
@@ -49,6 +55,7 @@ class RefundStatus:
         return +amounts
 
     async def _online_payments(self, organizer: str, lines: Iterable[PaymentLine]) -> list[PaymentRecord]:
+        """Load the record of each online payment among a statement's lines."""
         records = [
             await self._records.get(organizer, line.payment.reference)
             for line in lines

@@ -38,10 +38,11 @@ _NO_ORGANIZER: Final = ""
 """The organizer under which records are stored: none, because a phone has wallet passes of many
 organizers."""
 _SERIAL: Final = re.compile(r"(reg_[0-9a-f]{32})-([0-9]{1,9})-([0-9]{1,9})", re.ASCII)
+"""A serial number, with one group for each field of `WalletPassSerial`."""
 _GOOGLE_ID_PREFIX: Final = "google/"
 """The id prefix of the records of Google Wallet passes."""
 _ERASURE_MS: Final = 60_000
-"""How long it may take until an erasure has destroyed the keys."""
+"""How long it may take until an erased person's encryption keys are destroyed."""
 _IRRELEVANT_FACTS: Final = frozenset(
     {
         FactKind.SEAT_CHECKED_IN,
@@ -65,17 +66,17 @@ class WalletPassSerial(NamedTuple):
 
 
 class WalletPassRecord(msgspec.Struct, omit_defaults=True):
-    """An installed wallet pass. `phones` maps iPhone device ids to push tokens; Google needs none.
-
-    `shown` is a hash of its content since `changed_ms`, and `untold` are the devices not yet notified of that
-    content.
-    """
+    """The stored state of an installed wallet pass."""
 
     language: str
     phones: dict[str, str] = {}
+    """The push token of each iPhone, by device id. Google Wallet needs none."""
     shown: str = ""
+    """A hash of the latest content, with which changes are detected."""
     changed_ms: int = 0
+    """When the content last changed."""
     untold: list[str] = []
+    """The ids of the devices that have not been notified of that change yet."""
 
 
 class WalletDeviceRecord(msgspec.Struct):

@@ -17,8 +17,10 @@ from veltrix.lab.browsers.pages import Result
 
 FREE = {"categories": [{"key": "std", "title": "Standard"}]}
 PAID = {"payment": {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}}}
+EVENT_ID_OR_ORDER_LINK = r"evt_\w+|r1\w{20,}"
 COMPARED_HEADERS = {"idempotency-key", "if-match", "prefer", "content-type", "cookie"}
 SAVED_OFFLINE = "document.querySelector('[data-kept]')"
+"""A JavaScript condition that holds once the ticket page has been saved for offline use."""
 
 
 def normalize_requests(recorded):
@@ -30,7 +32,7 @@ def normalize_requests(recorded):
     return sorted(
         (
             request.method,
-            re.sub(r"evt_\w+|r1\w{20,}", "…", request.path),
+            re.sub(EVENT_ID_OR_ORDER_LINK, "…", request.path),
             sorted(name for name, _ in parse_qsl(request.query, keep_blank_values=True)),
             sorted(name for name, _ in parse_qsl(request.body.decode(), keep_blank_values=True)),
             sorted(COMPARED_HEADERS & request.headers.keys()),
@@ -54,7 +56,7 @@ async def test_a_simulated_browser_asks_for_the_same_as_chromium(
         event = await shop.platform.open_event(
             **changes, pools=pools, waitlist=None, seats_per_registration=4
         )
-        assert (await shop.browse(1, event)).results == {result: 1}
+        assert (await shop.browse(people=1, event=event)).results == {result: 1}
         simulated = normalize_requests(shop.requests)
         shop.requests.clear()
         with browser(tmp_path) as tab:
@@ -70,6 +72,7 @@ async def test_a_simulated_browser_asks_for_the_same_as_chromium(
                 await tab.until(SAVED_OFFLINE)
             with suppress(TimeoutError):  # the comparison says what is missing
                 await until(lambda: len(normalize_requests(shop.requests)) >= len(simulated))
+            # Wait until Chromium is idle and make one round trip, so that any extra request has arrived too.
             await tab.run("new Promise(requestIdleCallback).then(() => fetch('/healthz')).then(() => {})")
             assert (
                 normalize_requests([request for request in shop.requests if request.path != "/healthz"])
