@@ -54,7 +54,7 @@ class DoorPaymentIn(msgspec.Struct, forbid_unknown_fields=True):
     undo: bool = False
     offline: bool = False
     all_dates: bool = False
-    terminal: bool = False
+    terminal: bool = False  # paid at a card terminal instead of in cash
 
     @property
     def source(self) -> MoneySource:
@@ -138,7 +138,7 @@ class DoorPaymentOperations:
         # Schedule any background checks that the command needs, such as for a refund, before submitting it.
         await self._submitter.announcer.announce(event.organizer, registration, payment)
         # The fingerprint omits `offline`, because a phone that lost its network retries the same payment with
-        # that flag set.
+        # that flag set. It covers the signed amount, and `terminal` only for a card payment.
         content = fingerprint_content((_ROUTE, registration.id, str(amount_minor)), body.terminal or None)
         decided = await commands.submit("scan", payment, content)
         updated = registration_after(decided) or registration

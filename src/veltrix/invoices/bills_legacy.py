@@ -1,9 +1,11 @@
 """Computes invoice lines as versions 10 and earlier of the business rules (the "old rules") did.
 
-`bills` needs this for old data, and for partitions that are pinned to such a version. The old rules derived
-lines from tickets and payments. When a ticket was transferred, its lines were "split off": copied to the new
-registration (`Invoice.received`), which issues any later corrections to the original buyer. A line's `seats`
-are ticket numbers.
+`bills.py` needs this for old data, and for events that still run on such a version. An order can span several
+registrations, its `parts`. One of them, the billing registration, stores the invoice.
+
+For example, Ada has an invoice for tickets 1 and 2 (a line's `seats`), and transfers ticket 2 to Bob. The old
+rules "split off" its line: they stored a copy, marked `received`, as the first document of Bob's new
+registration. If ticket 2 is cancelled later, Bob's registration issues the credit note to Ada.
 """
 
 from __future__ import annotations
@@ -82,16 +84,18 @@ def split_off_tickets(parts: OrderParts) -> tuple[int, ...]:
 def split_off_corrections(order: str, parts: OrderParts) -> Iterator[tuple[Part, Invoice]]:
     """Yield the documents that the registrations of transferred tickets issued to this order's buyer."""
     billing = parts.billing.registration
-    keys = {invoice_payload(billing, invoice).key_id for invoice in invoices_of(billing, order)}
+    key_ids = {invoice_payload(billing, invoice).key_id for invoice in invoices_of(billing, order)}
     for part, _ in _receivers(parts):
         received, *issued = part.registration.invoices or ()
-        if invoice_payload(part.registration, received).key_id in keys:
+        # A copy shares the encryption key of its original, so the key shows which order it came from.
+        if invoice_payload(part.registration, received).key_id in key_ids:
             # Holder version 0 marks a document that is addressed to the original buyer.
             yield from ((part, invoice) for invoice in issued if invoice.holder == 0)
 
 
 def corrected_tickets(parts: OrderParts) -> set[int]:
     """Return the numbers of split-off tickets for which the new registration has issued a credit note."""
+    # The first document is the received copy, so a second one is a correction.
     corrected = (numbers for part, numbers in _receivers(parts) if len(part.registration.invoices or ()) > 1)
     return set[int]().union(*corrected)
 

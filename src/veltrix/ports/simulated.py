@@ -3,6 +3,18 @@
 `buggify(site)` asks whether to inject a fault that the contract allows, such as a delay or a small batch.
 `sometimes(mark)` records that a rare path was taken, so that a sweep can list those it never reached. Both
 cost a call and a comparison.
+
+Each name begins with the component that contains the hook. In the order in which a request passes them:
+
+- `directory` is the cache of events, and `reserve` the stock of unused encryption keys.
+- `desk` is the command gateway, which appends a command to the log and waits for its decision.
+- `processor` decides commands, and commits the resulting facts (changes) to the ledger (the database). A
+  processor is "fenced" when another one has taken over its partition of the log.
+- `relay` publishes the facts, from memory ("at hand") or from the ledger.
+- `planner` turns facts into notices (mails and webhooks). A "hint" is a publication that wakes the planner.
+- `fanout` creates notices for all of an event's people, and `dispatcher` claims notices and sends them.
+
+The `ticker` submits the commands that are due at a certain time.
 """
 
 from __future__ import annotations

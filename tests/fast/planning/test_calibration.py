@@ -20,7 +20,7 @@ CALM, ORDER_RUSH, PAGE_VIEW_RUSH = (3, 0.05), (500, 0.0), (0, 0.9)
 def activity_reader(*samples):
     """Return a reader that reports one (commands, CPU seconds) sample per call, and then `CALM`."""
     totals = [Activity(at_s=0, commands=0, cpu_s=0)]
-    upcoming = [(0, 0), *samples]
+    upcoming = [(0, 0), *samples]  # the first reading is only the baseline
 
     async def read():
         commands, cpu_s = upcoming.pop(0) if upcoming else CALM
@@ -62,6 +62,7 @@ def test_default_recovery_times_equal_the_longest_in_the_manual():
             re.search(rf"^\| {re.escape(FAULTS_BY_NAME[fault].description)} \|.*", manual, re.MULTILINE)[0]
             for fault in faults
         ]
+        # The fourth column, "deciding again", has three times, of which the last is the longest.
         return max(float(row.split("|")[4].split("/")[-1]) for row in rows)
 
     assert Recovery() == Recovery(longest_s(machine._PROCESS_FAULTS), longest_s(machine._NODE_FAULTS))

@@ -29,23 +29,23 @@ class Faults:
     accept_other_body: bool = False  # accept a reused idempotency key with a different body
     other_answer_on_retry: bool = False
     lose: int = 0  # acknowledge a registration without storing it
-    swap_name: int = 0
-    forget_cancel: bool = False
-    offsets_fall: bool = False
+    swap_name: int = 0  # store a wrong name
+    forget_cancel: bool = False  # acknowledge a cancellation without applying it
+    offsets_fall: bool = False  # number the commands in descending order
     swap_offsets: int = 0
     overtake: int = 0  # confirm regardless of the capacity and the waitlist
-    wrong_promotion: bool = False
-    refuse_with_room: int = 0
+    wrong_promotion: bool = False  # promote from the end of the waitlist
+    refuse_with_room: int = 0  # respond with "full" even if seats are free
     undecided: int = 0  # respond with 202 and a URL to poll
     undecided_forever: bool = False
-    throttle: int = 0
-    unavailable: int = 0
-    hang: int = 0
-    reset: int = 0
-    error: int = 0
-    garbage: int = 0
-    close_after: int = 0
-    in_small_pieces: bool = False
+    throttle: int = 0  # respond with 429
+    unavailable: int = 0  # respond with 503
+    hang: int = 0  # never respond
+    reset: int = 0  # abort the connection
+    error: int = 0  # respond with 500
+    garbage: int = 0  # respond with HTML instead of JSON
+    close_after: int = 0  # close the connection after responding
+    in_small_pieces: bool = False  # send chunked responses in several writes
 
 
 @dataclass
@@ -68,12 +68,16 @@ class FakeServer:
     faults: Faults = field(default_factory=Faults)
     one_per_email: bool = True
     strict: bool = True
+    """Whether newcomers must queue behind waitlisted registrations, even if they would fit."""
     spec: Json = field(default_factory=dict)
+    """The event's settings."""
     next_offset: int = 1
     next_ticket_number: int = 1
     registrations: Json = field(default_factory=dict)
     answers: Json = field(default_factory=dict)
+    """The request body, status and response for each idempotency key."""
     deferred: Json = field(default_factory=dict)
+    """The final status and response for each URL that a 202 told the client to poll."""
     fault_counters: Counter[str] = field(default_factory=Counter)
     connections: int = 0
     locales: set[str] = field(default_factory=set)

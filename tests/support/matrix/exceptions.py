@@ -41,20 +41,20 @@ class Policy(Enum):
 class Rule(Enum):
     """A rule that applies to a way but not to the checkout."""
 
-    KEEPS_LIST_PRICE = auto()
-    KEEPS_TERMS = auto()
-    DEDUCTS_REFUNDED_DAYS = auto()
-    PAYS_FOR_PAST_DAYS = auto()
-    STATED_PRICE = auto()
-    PREPAID = auto()
-    NO_CODE_FOR_NEW_TICKET = auto()
-    NO_MORE_EXPENSIVE_DATE = auto()
-    NEXT_PRICE_STEP = auto()
-    DROPS_LAPSED_PARTS = auto()
-    FORGETS_ANSWERS = auto()
-    RETURN_KEEPS_DISCOUNTS = auto()
-    OMITS_FILES = auto()
-    AUTO_ASSIGNS_SEATS = auto()
+    KEEPS_LIST_PRICE = auto()  # price changes since the order do not apply
+    KEEPS_TERMS = auto()  # changes of the refund terms since the order do not apply
+    DEDUCTS_REFUNDED_DAYS = auto()  # cancelled days are not charged
+    PAYS_FOR_PAST_DAYS = auto()  # there is no reduction for joining late
+    STATED_PRICE = auto()  # the request may set the price
+    PREPAID = auto()  # the ticket costs nothing, because a pass pays for it
+    NO_CODE_FOR_NEW_TICKET = auto()  # the order's access code does not apply to an added ticket
+    NO_MORE_EXPENSIVE_DATE = auto()  # moving to a date with a higher price is refused
+    NEXT_PRICE_STEP = auto()  # a sold-out step, such as early bird, is replaced by the next one
+    DROPS_LAPSED_PARTS = auto()  # tickets that can no longer be used are dropped, and the rest is accepted
+    FORGETS_ANSWERS = auto()  # the ticket loses its form answers
+    RETURN_KEEPS_DISCOUNTS = auto()  # returning one ticket does not reprice the others
+    OMITS_FILES = auto()  # uploaded files are not carried over
+    AUTO_ASSIGNS_SEATS = auto()  # a requested seat is ignored
 
 
 @dataclass(frozen=True)

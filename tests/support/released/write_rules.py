@@ -115,6 +115,7 @@ SEATING_RULES: Final = 12
 """The simulator's time slots, reserved seats and verifiable draws need this rules version."""
 
 SEEDS_OF_A_KIND: Final = 3
+"""The number of simulator runs for each kind of event."""
 SIMULATED_RECORDS: Final = 300
 """A recording has at least this many records of simulator runs."""
 
@@ -123,11 +124,17 @@ LONG_LOGS: Final = 8
 """Longer logs of tests are random and much alike, so only this many are candidates."""
 
 WALKS: Final = 20
+"""The number of random command sequences among the candidates."""
 VARIATIONS: Final = 600
+"""The number of randomly altered copies of chosen logs that are tried."""
 EVENT_VARIATIONS: Final = 1_500
+"""The number of copies with altered event settings that are tried."""
 UPGRADES: Final = 2
+"""How often each short chosen log is tried with an upgrade of the rules at a random point."""
 VARIED_LOG_RECORDS: Final = 30
+"""Only logs up to this length are altered or upgraded."""
 LOG_MAX_RECORDS: Final = 250
+"""Candidates are cut off after this many records."""
 _DOMAIN: Final = str(Path(domain.__file__).parent)
 
 

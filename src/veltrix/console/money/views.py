@@ -28,6 +28,7 @@ def event_name(visitor: Visitor, event: OtherEvent) -> str:
     """Return the event's title, with its start time if it is an occurrence of a series."""
     if not event.starts_at:
         return event.title
+    # `starts_at` is already the event's local time, so the zone is only a placeholder.
     return f"{event.title}, {visitor.fmt.when(event.starts_at, 'UTC', short=True)}"
 
 

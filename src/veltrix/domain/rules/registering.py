@@ -111,6 +111,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
     if (body.visit or body.order) and context.has(Fix.ANY_PRICE_STEP):
         type_keys = steps_with_room(context.event.spec, body.categories, context.event_state.free_seats())
         body = body if type_keys == body.categories else replace(body, categories=type_keys, prices=UNSET)
+    # Time slots are chosen now, but a failure is reported in its turn among the checks below.
     slot_refusal = None
     if context.event_state.has_slots or body.slots is not UNSET:
         with_slots = with_chosen_slots(context, body)
@@ -145,6 +146,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         return _create_application(context, body, registration)
     if _is_for_series(body) and (refusal := _bank_transfer_refusal(context, body, registration)):
         return _record_refusal(context, body, refusal)
+    # `origin` identifies the buyer's network and mailbox, each of which has a limit on unpaid tickets.
     if body.origin is not UNSET and (refusal := _limit_unpaid(context, body, registration)):
         return _record_refusal(context, body, refusal)
     if not is_seated:
@@ -169,6 +171,7 @@ def _appointment_refusal(context: Context, registration: Registration) -> StepRe
 
 
 def _is_added_while_closed(context: Context, body: Register) -> bool:
+    """Whether the sale is closed, but an organizer overrides that or the sales channel is exempt."""
     return context.event.status is EventStatus.CLOSED and (
         (body.while_closed is True and not context.by_registrant) or not context.enforces(Policy.OPEN_SALE)
     )
@@ -182,7 +185,15 @@ def _record_full_payment(context: Context, registration: Registration, source: M
         books = bookkeeper_of(registration)
         new_payment_id = payment_id(context.envelope.id)
         books.receive(
-            ReceivedPayment(new_payment_id, books.order, source, "", context.now_ms, "", total_minor)
+            ReceivedPayment(
+                new_payment_id,
+                payer=books.order,
+                source=source,
+                reference="",
+                at_ms=context.now_ms,
+                day="",
+                arrived_minor=total_minor,
+            )
         )
         registration.account = books.account()
 

@@ -30,10 +30,12 @@ NO_TERM: Final = Term(0, 0)
 
 @dataclass(slots=True)
 class CoordinatorBehaviour:
-    """How unreliable the coordinator is: the delay of notifications, and the share lost by compaction."""
+    """How unreliable the coordinator's notifications are."""
 
     late_s: float = 0.0
+    """The mean delay of a notification."""
     compacted: float = 0.0
+    """The probability that a notification is lost, as when etcd discards (compacts) its history."""
 
 
 @dataclass(slots=True)
@@ -110,7 +112,7 @@ class Elections:
         queue = self._queues.get(resource)
         if not queue or queue[0].granted != resource:
             return False
-        self._notify(queue[0], "")
+        self._notify(queue[0], resource="")  # tells the owner that it is granted nothing now
         return True
 
     def _renew(self, member: str) -> None:
@@ -120,7 +122,7 @@ class Elections:
             self.network.loop.schedule_after(self.server.process, LEASE_TTL_S / 4, self._expire_leases)
 
     def _renew_all(self) -> None:
-        """Restart all leases after an election."""
+        """Restart all leases when the coordinator regains its quorum."""
         for member in self._leases:
             self._leases[member] = self.network.loop.time() + LEASE_TTL_S
 

@@ -1,7 +1,11 @@
 """Recognizes incoming payments on a bank statement that are refunds returned by the bank.
 
-The statement import compares each payment with the transfers in sent refund files. A match becomes a
-"question" (an unmatched payment), which the organizer confirms.
+Organizers pay refunds by giving their bank a file of transfers. If a buyer's account is closed, the money
+comes back, and looks like a new payment. The statement import therefore compares each payment with the sent
+transfers. A match becomes a "question" (an unmatched payment), which the organizer confirms.
+
+A `Plan` says what the import will do with one payment. Its `matches` are the registrations whose payment
+references occur in the payment's text.
 """
 
 from __future__ import annotations
@@ -100,7 +104,8 @@ class ReturnedRefunds:
             )
             day = format_timestamp(record.document.created_ms - limits.DAY_MS).partition("T")[0]
             for (number, entries, amount_minor), account in zip(transfers, accounts, strict=True):
-                listed_registration_id = entries[0].transfer_key[0]
+                # A transfer can refund several registrations, but is listed under only one of them.
+                listed_registration_id, _ = entries[0].transfer_key
                 iban = "" if account is None else account.iban
                 transfer = _Transfer(
                     SentRefund(record.id, number, record.document.event, listed_registration_id), iban, day

@@ -2,8 +2,11 @@
 
 Those rules did not mark a failure in the registration: the money just became refundable again, and only the
 payment's record shows the failure. Such a refund must not be sent again automatically. Once the event runs on
-rules with a payment journal, the failure is added to the registration's account (its list of payments and
-refunds). A `PaymentShare` is one registration's share of the payment.
+newer rules, the failure is added to the registration's account (its list of payments and refunds).
+
+One payment can cover several registrations. A `holding` is one registration's share, and `holding.line` has
+its amounts: `held_minor` has not been refunded yet. Of that, `automatic_minor` is due for an automatic
+refund, and `undecided_minor` awaits the organizer's decision.
 """
 
 from __future__ import annotations
@@ -50,7 +53,7 @@ class LegacyFailures:
             visited.add(holding.registration.id)
             account = holding.registration.account
             if account is not UNSET and account.rebooked is not None:
-                break
+                break  # the account records the rebooking, so it is not a legacy one
             rebooking = await self._rebookings.get(holding.event.organizer, holding.registration.id)
             if rebooking is not None and rebooking.value.registration:
                 successor = await self._holdings.load(rebooking.value.registration, holding.line.payment.id)
@@ -62,8 +65,10 @@ class LegacyFailures:
     ) -> bool:
         """Record a failure in the registration's account without a mail, if the rules support that.
 
-        Returns whether `holding` may now be outdated. After a crash between the two commands, the account
-        lists the refund as being sent, and the next call completes it.
+        This takes two commands: one begins the refund, and one ends it as failed. After a crash between them,
+        the account lists the refund as being sent, and the next call completes it.
+
+        Return whether `holding` may now be outdated.
         """
         if not (owed_minor or holding.has_refund(refund.id, RefundStatus.SENDING)):
             return False
@@ -77,7 +82,7 @@ class LegacyFailures:
         )
         decided = await self._submit(record, begin, f"{refund.id}/enter/{registration.version}")
         if decided is not None and decided.decision.outcome is not Outcome.ACCEPTED:
-            return False  # the money has just moved, and its fact makes the payment due again
+            return False  # the money has just moved, and that change triggers another check of the payment
         if decided is not None:
             end = replace(end_command(record, refund, registration, RefundStatus.FAILED), announced=True)
             decided = await self._submit(record, end, f"{refund.id}/entered")
@@ -104,7 +109,7 @@ def still_owed_minor(holding: PaymentShare, failures: Sequence[OnlineRefund]) ->
     """
     payment_id = holding.line.payment.id
     since_ms = min(refund.at_ms for refund in failures)
-    returned_minor = sum(
+    manually_refunded_minor = sum(
         part.amount_minor
         for refund in holding.refunds.values()
         if refund.status is RefundStatus.SENT and refund.reference != payment_id and refund.at_ms >= since_ms
@@ -112,8 +117,8 @@ def still_owed_minor(holding: PaymentShare, failures: Sequence[OnlineRefund]) ->
         if part.payment == payment_id
     )
     failed_minor = sum(refund.amount_minor for refund in failures)
-    unflagged_minor = holding.line.automatic_minor + holding.line.undecided_minor
-    return max(0, min(unflagged_minor, failed_minor - returned_minor))
+    not_marked_failed_minor = holding.line.automatic_minor + holding.line.undecided_minor
+    return max(0, min(not_marked_failed_minor, failed_minor - manually_refunded_minor))
 
 
 def too_late_minor(holding: PaymentShare) -> int:

@@ -44,14 +44,18 @@ class CompanionSection:
         fmt = self._pages.formatter(request)
         pools = () if view is None else view.pools
         page = event_view(self._pages.translated(request, event), fmt.language, fmt.now_ms, pools)
-        as_checkout = await self._gateway.has_rules(
+        # Newer versions of the business rules price an added ticket in the same way as the checkout.
+        uses_checkout_prices = await self._gateway.has_rules(
             access.cached_event.partition, Fix.UNIFORM_SALE_CHECKS.since
         )
-        # The party may consist of the invited guest (1) and the allowed companions.
+        # `admits` is the number of people per ticket, and is 0 for a donation. These people must fit into the
+        # party, which may consist of the invited guest (1) and the allowed companions.
         return [
             type_view._replace(
                 price=fmt.price(
-                    added_ticket_minor(event, registration, ticket_type, fmt.now_ms, as_checkout=as_checkout),
+                    added_ticket_minor(
+                        event, registration, ticket_type, fmt.now_ms, as_checkout=uses_checkout_prices
+                    ),
                     type_view.currency,
                 )
             )

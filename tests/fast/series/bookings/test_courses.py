@@ -57,7 +57,8 @@ async def test_added_date_or_raised_price_must_be_reviewed_before_booking():
     async with running_platform() as platform:
         series, events = await create_course_series(platform)
         path = f"/e/acme/{series}/dates"
-        chosen = {"ticket": "std"} | {"all": "1", "d.": "1"}
+        # `all` selects every date, so the `d.` field names no event.
+        chosen = {"ticket": "std", "all": "1", "d.": "1"}
         form = hidden_inputs((await platform.public.get(path, params=chosen)).text) | ADA
         added = {"dates": ["2031-05-06T19:00"]}
         assert (await platform.organizer.patch(f"/v1/series/{series}", json=added)).status_code == 200

@@ -1,8 +1,7 @@
 """Tests who pays for a date (occurrence) of a booking after its ticket is transferred to another person.
 
 Ada books six dates at €25 each and gives one to Bo. If she has an invoice, she still owes all six.
-`signer.link(id, n)` builds the link of a registration's n-th holder, and `payments.send` imports a bank
-statement line.
+`signer.link(id, holder=n)` builds the link of a registration's n-th holder.
 """
 
 import re

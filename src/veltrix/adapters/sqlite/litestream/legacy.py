@@ -1,5 +1,7 @@
 """Workarounds for two defects of Litestream 0.5.10, and for the replicas that it wrote.
 
+Litestream backs up SQLite continuously, by uploading the frames (changed pages) of the write-ahead log (WAL).
+
 First, Litestream copies (captures) the WAL and then checkpoints it without blocking writers, so a transaction
 between these steps never reaches the replica. `GuardedCheckpoints` keeps a read transaction open, which
 prevents SQLite from restarting the WAL, and ends that transaction only while holding the write lock.
@@ -37,13 +39,16 @@ from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 
 VERSION: Final = (0, 5, 10)
+# Patterns in Litestream's log. Compaction level 9 is a full snapshot, and level 1 merges recent uploads.
 _SNAPSHOT_BEGUN_OR_SKIPPED: Final = re.compile('msg=(snapshot|"no compaction".* level=9) ')
 _SNAPSHOT_FAILED: Final = re.compile('msg="compaction failed".* level=9 ')
 _UPLOAD_FAILED: Final = re.compile('msg=("monitor error"|"compaction failed".* level=1) |^upload failed')
+# The layout of an uploaded file, in Litestream's LTX format.
 _HEADER_BYTES: Final = 100
 _TRAILER: Final = struct.Struct(">QQQ")
 """The size of the page index, an unused checksum, and the file's checksum."""
 _CHECKSUM_FLAG: Final = 1 << 63
+"""The bit that is set in every valid checksum."""
 
 
 class GuardedCheckpoints(Checkpoints):
@@ -51,7 +56,9 @@ class GuardedCheckpoints(Checkpoints):
     captured.
     """
 
-    log_level, busy_timeout = "debug", "10ms"
+    # Settings for the Litestream process: how much it logs, and how long it waits for a database lock.
+    log_level = "debug"
+    busy_timeout = "10ms"
 
     def __init__(self, litestream: Litestream, stack: ExitStack) -> None:
         super().__init__(litestream, stack)
@@ -59,6 +66,7 @@ class GuardedCheckpoints(Checkpoints):
         self._last_snapshot_at_s: dict[str, float] = {}
 
     def is_fatal(self, name: str, line: str) -> bool:
+        """Return whether a log line about database `name` ends the session. Also record snapshot times."""
         if _SNAPSHOT_BEGUN_OR_SKIPPED.search(line):
             self._last_snapshot_at_s[name] = time.time()
         is_sftp = name in self._files and isinstance(self._files[name].storage, SftpStorage)
@@ -81,6 +89,8 @@ class GuardedCheckpoints(Checkpoints):
         Litestream considers a snapshot of each file at startup and once a day. Its log shows when a snapshot
         begins, but only its stack traces reliably show that it has ended.
         """
+        # Find the last snapshot time (startup or midnight UTC) before a lock taken now would be released.
+        # If that snapshot has not begun, keep expecting it for `REPLICA_SNAPSHOT_ROUND_S`.
         lock_deadline_s = time.time() + limits.REPLICA_LOCK_S
         due_s = max(self._started_s, lock_deadline_s - lock_deadline_s % limits.REPLICA_SNAPSHOT_S)
         if (
@@ -96,6 +106,7 @@ class GuardedCheckpoints(Checkpoints):
         After an error, Litestream may have missed a transaction, so the caller must end the session.
         """
         writer = self._writers[name]
+        # The vault's WAL is truncated completely, because old frames hold destroyed encryption keys.
         writer.execute(f"PRAGMA journal_size_limit = {0 if name == VAULT else WAL_FILE_MAX_BYTES}")
         writer.execute("BEGIN IMMEDIATE")
         try:

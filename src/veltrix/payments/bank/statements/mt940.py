@@ -65,6 +65,7 @@ def read_mt940(text: str) -> list[StatementRow]:
             own_accounts |= accounts_in_title(value)
         elif tag.startswith("60") or tag == "34F":
             match = _BALANCE.match(value) or re.match("()([A-Z]{3})", value)
+            # In both patterns, the last group is the currency.
             currency = match[match.lastindex or 1] if match else currency
         elif tag == "61":
             transactions.append(_transaction(line, value, currency))
@@ -97,6 +98,7 @@ def _tags(text: str) -> Iterator[tuple[int, str, str]]:
         position = tag_match.start()
         end = tag_matches[index + 1].start() if index + 1 < len(tag_matches) else len(text)
         value = text[tag_match.end() : end]
+        # A line with "-" or "-}" ends the SWIFT message, and is not part of its last field.
         yield line, tag_match[1], re.split(r"\n-(?:\}|\n|$)", value)[0].strip("\n")
 
 

@@ -116,6 +116,8 @@ async def test_legacy_payment_with_a_stripe_test_id_is_reversed_in_the_open_mont
         await shop.settle()
         await shop.skip_days(30)
         march = await shop.books(MARCH)
+        # Turn the booked payment into an old test payment, which is absent from Stripe's live balance, and
+        # repeat the one-time search for such payments.
         await store_without_mode(shop, test_buyer, "cs_test_1")
         shop.double.balance_transactions.clear()
         progress = shop.platform.service.features.online_payments.statements._progress
@@ -123,7 +125,7 @@ async def test_legacy_payment_with_a_stripe_test_id_is_reversed_in_the_open_mont
         await shop.skip_days(1)
         await shop.buy("Ada")
         april = await shop.books(APRIL)
-        assert balance(april)["Closing"] == 24.5
+        assert balance(april)["Closing"] == 24.5  # Ada's €25, less Stripe's fee
         assert balance(april).get("Difference") is None
         assert await cash_minor(shop) == 2500
         assert sum(tax["total_minor"] for books in (march, april) for tax in books.job["taxes"]) == 0
