@@ -41,6 +41,8 @@ async def corrected_buyer(queries: Queries, fact: Fact) -> tuple[BuyerContact, B
     before, after = fact.previous, fact.registration
     if before is None or after is None or fact.reason not in (ADDRESS_CORRECTED, FORMER_HOLDER_CORRECTED):
         return None
+    # If a former holder's address was corrected, their entry has changed and names the order. Otherwise
+    # `order` is empty, and the current holder's order (`order_of`) is used.
     order = next(
         (
             former.order

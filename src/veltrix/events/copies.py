@@ -42,6 +42,8 @@ def copy_request_body(
     for name in _OMITTED_IF_UNSET:
         if not body.get(name):
             body.pop(name, None)
+    # Earlier releases also reject the settings that were added in version `BASE_RULES` of the business rules
+    # or later, so omit those that have their default value.
     for name, setting in SETTINGS.items():
         if setting.since >= BASE_RULES and body.get(name) == setting.default:
             body.pop(name, None)

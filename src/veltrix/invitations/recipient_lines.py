@@ -26,10 +26,11 @@ _ENCLOSED: Final = r'"(?:[^"\\\t]|\\.){0,400}"|<[^<>\t]{0,400}>|\([^()@\t]{0,400
 _WORD: Final = re.compile(r"<[^<>@]{0,400}@[^<>@]{0,400}>|[^\s<>]+")
 # A colon directly before an address, as in `Ada:ada@example.org`.
 _LABEL_END: Final = re.compile(r"(?<!mailto):(?=[\w.+-]{1,64}@)", re.IGNORECASE)
+# A word between addresses that is not a name. Contact exports join addresses with `:::`.
 _CONNECTIVE: Final = re.compile(r"and|or|und|oder|et|ou|[&/+]|:::|e?-?mail:", re.IGNORECASE)
 # The start of an address before a stray space, such as `ada.` in `ada. king@example.org`.
 _ADDRESS_START_FRAGMENT: Final = re.compile(r"(?!(?:Jr|Sr|Dr|[A-Z])\.$).*\w[._+-]")
-# The end of a domain after a stray space, such as `.org` in `ada@example .org`.
+# The end of a domain after a stray space, such as `.org` in `ada@example .org`, or `g` in `ada@example.or g`.
 _DOMAIN_END: Final = re.compile(r"\.[a-z.]+|[b-z]|com?|org|net|uk")
 # Text that ends like a domain, and so may be an address that lacks its @.
 _BROKEN_ADDRESS: Final = re.compile(r"\w\.[a-z]{2,}>?$")
@@ -72,9 +73,10 @@ def _parse_recipients(text: str, separators: str) -> Iterator[PastedPerson]:
         return
     separator, remaining_separators = separators[0], separators[1:]
     cells = _split(text, separator)
-    pending_cells = list[str]()
-    # A line with one address is a table row about one person. Otherwise names and addresses may alternate.
+    pending_cells = list[str]()  # the cells since the last address, which may hold the next name
+    # A line with one address is a table row about one person, whose name may be in any cell.
     is_row = sum("@" in cell for cell in cells) == 1
+    # Names and addresses may alternate, as in `Ada King; ada@example.org; Tom Wolf; tom@example.org`.
     is_alternating = "@" not in cells[0] and is_name(cells[0].strip('" '))
     for index, cell in enumerate(cells):
         if "@" not in cell:
@@ -85,16 +87,20 @@ def _parse_recipients(text: str, separators: str) -> Iterator[PastedPerson]:
             continue
         entry = cell
         if pending_cells and separator in ",|" and _continues_previous_cell(pending_cells[-1], cell):
+            # Undo the split, as for `Wolf, Tom <tom@example.org>`.
             entry = separator.join([*pending_cells, cell])
             pending_cells = []
         for position, person in enumerate(_parse_recipients(entry, remaining_separators)):
             if position == 0 and not person.name and (is_row or (is_alternating and pending_cells)):
+                # The cell has a bare address, so take the name from the neighbouring cells.
                 yield with_adjacent_name(person, pending_cells, cells[index + 1 :] if is_row else ())
                 pending_cells = []
             elif separator == "\t" and is_alternating and not person.name:
+                # A table row with a name and two addresses is about one person.
                 yield person._replace(skip_reason=LeftOutReason.FURTHER)
             else:
                 yield person
+        # Yield the cells that gave no name as invalid addresses, so that the organizer sees them.
         yield from (PastedPerson("", unused_cell.strip()) for unused_cell in pending_cells)
         pending_cells = []
     if not is_row:

@@ -69,7 +69,7 @@ class SystemCommands:
             command,
             Actor.SYSTEM,
             self._clock.now_ms(),
-            "",
+            fingerprint="",
             version=version,
         )
         outcome = await self._gateway.append_and_wait(
@@ -110,6 +110,8 @@ class SystemCommands:
         Submits a no-op under the same command id. Whichever of the two reaches the log first determines the
         decision.
         """
+        # Release a registration that does not exist: the event's id `evt_123` becomes `reg_123`. The rules
+        # refuse that with `FENCED`.
         no_op = ReleaseHold(REGISTRATION + event.partition("_")[2])
         envelope = Envelope(
             request_command_id, organizer, event, no_op, Actor.SYSTEM, self._clock.now_ms(), fingerprint=""

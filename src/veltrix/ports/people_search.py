@@ -26,10 +26,15 @@ class Pending(StrEnum):
     """What the organizer has to settle for a registration."""
 
     TRANSFER = "transfer"
+    """A bank transfer is overdue."""
     SHORTFALL = "shortfall"
+    """The payment deadline has passed with part of the price unpaid, and the tickets are still reserved."""
     REFUND_ELSEWHERE = "refund_elsewhere"
+    """Money that was paid outside Veltrix awaits a refund, or a decision about one."""
     SLOT = "slot"
+    """A ticket that is valid only for a time slot has no slot."""
     CANCELLED_DAY = "cancelled_day"
+    """A ticket is for a day of the event that was cancelled."""
 
     def applies(self, event: Event, registration: Registration) -> bool:
         """Return whether the registration has this kind of open issue."""
@@ -79,7 +84,7 @@ class PeopleQuery:
     slot: str = ""
     """The key of a time slot, or of a row of slots."""
     undrawn_order: bool = False
-    """Sort by `Registration.undrawn_arrival`, for work that must find its position again after a draw."""
+    """Whether to keep the original order of arrival, although a draw (ticket lottery) has reordered it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,7 +27,7 @@ LAST_LEGACY_RULES = 10
 # Simulator seeds whose runs use the named features, two for each set.
 SEEDS = [
     *islice(seeds_with({"holders"}), 2),
-    *islice(seeds_with({"online", "invoices", "bookings", "cards"}, 100), 2),
+    *islice(seeds_with({"online", "invoices", "bookings", "cards"}, first=100), 2),
 ]
 
 
@@ -40,7 +40,7 @@ def test_recorded_commands_get_the_same_results_under_both_versions(version: int
 def test_commands_after_an_upgrade_are_decided_alike(version: int):
     """The first half of each log is replayed under its original rules, and the second half is compared."""
     logs = recorded_logs(version)
-    assert sum(compare(log, LAST_LEGACY_RULES, len(log.records) // 2) for log in logs) > 250
+    assert sum(compare(log, LAST_LEGACY_RULES, start=len(log.records) // 2) for log in logs) > 250
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -55,14 +55,14 @@ def test_comparison_fails_for_a_version_that_decides_differently():
     """Unlike the current rules, version 8 treats a corrected e-mail address as a change of holder."""
     with pytest.raises(AssertionError, match="corrected"):
         for log in recorded_logs(LAST_LEGACY_RULES):
-            compare(log, 8)
+            compare(log, earlier_version=8)
 
 
 @pytest.mark.parametrize("version", [4, 6, 7, LAST_LEGACY_RULES])
 def test_recorded_money_keeps_its_balance_across_an_update(version: int):
     """Each log switches to the current rules halfway.
 
-    Journal rows for the earlier facts are derived from them.
+    Facts from before the switch have no journal rows, so `JournalSums` derives their rows.
 
     At the end, no money may remain in transit between registrations.
     """
@@ -75,7 +75,7 @@ def test_recorded_money_keeps_its_balance_across_an_update(version: int):
                 state.rules_version = NEWEST_RULES
             try:
                 facts = [decode_fact(bytes(fact)).fact for fact in decide(state, append_ms, value).facts]
-            except Poisoned:
+            except Poisoned:  # deciding the record raised an exception
                 assert b'"kind":"adopt_rules"' in value, "only unknown rules are quarantined"
                 break
             for fact in facts:

@@ -2,6 +2,9 @@
 
 At a script's `yield`, the runner changes the event, for example by raising a price or cancelling a day. An
 order's `path` is its API path for the organizer, and `own_path` the one for the buyer.
+
+Some ways lack fields that the checkout has. `shop.post_supported` checks that each such field is refused, and
+then sends the request without them.
 """
 
 import asyncio
@@ -33,9 +36,11 @@ async def checkout(shop: Shop) -> Script:
 
 
 async def _invite(shop: Shop) -> str:
+    """Invite the buyer with the rest of the party as companions, and return the invitation's token."""
+    people = PARTY_SIZE * shop.sale.admits  # a group ticket admits several people
     await shop.post(
         f"{shop.path}/invitations",
-        {"addresses": shop.contact["email"], "companions": PARTY_SIZE * shop.sale.admits - 1},
+        {"addresses": shop.contact["email"], "companions": people - 1},
     )
     return await shop.find_in_mails(r"/i/(\w+)")
 

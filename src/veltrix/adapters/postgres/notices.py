@@ -35,8 +35,8 @@ from veltrix.ports.notification.notices import (
     Result,
 )
 
-_JOB_PARAMETERS: Final = 8
-_LIMIT_PARAMETERS: Final = 5
+_JOB_PARAMETERS: Final = 8  # the columns of `_job_row`
+_LIMIT_PARAMETERS: Final = 5  # a target's name, and the columns of `_limit_row`
 
 
 def _function_call_sql(function: str, parameters: int) -> str:
@@ -46,13 +46,18 @@ def _function_call_sql(function: str, parameters: int) -> str:
 
 _NOW: Final = "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
 _POSITION: Final = "SELECT seq FROM notification.positions WHERE partition = $1"
+# Parameters: the partition and its old and new position (3), the notices, the jobs, and the event and hash of
+# each erased person (2).
 _RECORD: Final = f"SELECT * FROM {_function_call_sql('record', 3 + NOTICE_PARAMETERS + _JOB_PARAMETERS + 2)}"
+# Parameters: six scalars and the four values of the default limit (10), and the limits of named targets (mail
+# servers and webhook endpoints).
 _CLAIM: Final = (
     f"SELECT attempts, tried_before, fence, {NOTICE_COLUMNS} FROM "
     f"{_function_call_sql('claim', 10 + _LIMIT_PARAMETERS)}"
 )
 _CORRECT_TIMES: Final = f"SELECT {_function_call_sql('correct_times', parameters=2)}"
 _FINISH: Final = f"SELECT {_function_call_sql('finish', parameters=12)}"
+# Parameters: the job's partition, its sequence number and its old and new cursor (4), and the notices.
 _ADVANCE: Final = f"SELECT {_function_call_sql('advance', 4 + NOTICE_PARAMETERS)}"
 _HOLD: Final = f"SELECT {_function_call_sql('hold', parameters=3)}"
 _RELEASE: Final = f"SELECT {_function_call_sql('release', parameters=1)}"
@@ -112,6 +117,8 @@ class PostgresNotices(PostgresDeliveries):
             ),
             *_limit_row(allowed.default),
         )
+        # The rows are from before the claim, which increments the attempt count and the fencing token.
+        # Attempts are counted anew after a notice was replayed (sent again on request).
         return [
             ClaimedNotice(Notice.from_row(fields), attempts + 1 - attempts_before_replay, fence + 1)
             for attempts, attempts_before_replay, fence, *fields in await self._write(_CLAIM, values)

@@ -1,7 +1,8 @@
 """The vault: a SQLite file of the keys that encrypt personal data.
 
 Data is erased by destroying its key, so no copy of a destroyed key may remain on disk. The column `cell`
-holds the byte 1 followed by the key, or only zeros once the key is destroyed.
+holds the byte 1 followed by the key, or only zeros once the key is destroyed. The virtual columns `id` and
+`key` are computed from `number` and `cell`; `key` is NULL for a destroyed key.
 
 Each key has a row of fixed size and is destroyed by overwriting it in place. No row changes its size, and
 only rows far past the live keys are deleted, so SQLite never copies a key to another page. The write-ahead
@@ -31,7 +32,9 @@ KEY_BYTES: Final = 32
 _NUMBER_BITS: Final = 32
 _DESTROY_BATCH_SIZE: Final = 500
 
-KIND: Final = DatabaseKind("vault", 0x56_4C_54_04, 1, "vault", secure_delete=True)
+KIND: Final = DatabaseKind(
+    "vault", application_id=0x56_4C_54_04, version=1, schema="vault", secure_delete=True
+)
 
 _MAX_KEY_NUMBER: Final = "SELECT max(number) FROM keys"
 _GET: Final = """
@@ -49,8 +52,8 @@ DELETE FROM keys WHERE number < ? AND number > (
 """
 """Deletes the rows of unused keys that were destroyed at shutdown.
 
-It keeps the last row, so that no id is reused, and five pages after the last live key, because SQLite
-rebalances the neighbours of an empty page.
+It keeps the last row, so that no id is reused, and 500 rows (about five pages) after the last live key,
+because SQLite rebalances the neighbours of an empty page.
 """
 _RECOVER: Final = "UPDATE keys SET cell = ? WHERE number = ? AND key IS NULL"
 

@@ -60,7 +60,8 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
     event = order.event
     invoices = await visitor.api.read(InvoiceList, f"{path}/invoices")
     history = await visitor.api.read(History, f"{path}/history")
-    answers = answers_of(visitor, event, order.view, (AMOUNT_KEY,) if order.payment else ())
+    # `AMOUNT_KEY` is an imported order's note of the amount paid elsewhere. Hide it if a balance is shown.
+    answers = answers_of(visitor, event, order.view, without=(AMOUNT_KEY,) if order.payment else ())
     return visitor.page(
         "person.html",
         problem,
@@ -74,7 +75,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
             _ticket(visitor, order, ticket, answers[ticket.number])
             for ticket in sort_with_extras(registration.seats)
         ],
-        answers=answers[0],
+        answers=answers[0],  # key 0 has the order's own answers; the other keys are ticket numbers
         pass_until=registration.card and last_valid_day(event, registration.card),
         balance=order.payment and await money_view(visitor, order, order.payment),
         documents=documents_view(visitor, order, invoices),
@@ -95,6 +96,7 @@ def _entry_text(visitor: Visitor, order: Order) -> str:
                 entry=short_entry(entry.id), count=entry.place
             )
         )
+    # The entry is not on the draw's list: its e-mail address is unverified, or it came too late.
     return str({"unverified": words["unverified"], "entered": words["late"]}.get(status, ""))
 
 

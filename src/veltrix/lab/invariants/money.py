@@ -115,6 +115,8 @@ def _check_balance(state: _ReplayState, fact: Fact, before: Registration | None)
     if held_minor != _paid_minor(after):
         return f"{_paid_minor(after)} is paid, and its account holds {held_minor}"
     if after.account is not UNSET:
+        # The pot UNDECIDED has the money of cancelled tickets until the organizer chooses between a fee and a
+        # refund. Those tickets may not be charged more than was paid into the pot.
         charged, funds = (
             sum(row.amount_minor for row in rows if row.pot is Pot.UNDECIDED)
             for rows in (after.account.charges, after.account.funds)
@@ -130,6 +132,7 @@ def _check_balance(state: _ReplayState, fact: Fact, before: Registration | None)
         return ""
     external_pots = POTS_OUTSIDE_ACCOUNT
     change_minor = _paid_minor(after) - _paid_minor(before)
+    # The factor is 1 for money that enters the account, -1 for money that leaves it, and 0 otherwise.
     journal_change_minor = sum(
         entry.amount_minor * ((entry.from_pot in external_pots) - (entry.to_pot in external_pots))
         for entry in fact.entries

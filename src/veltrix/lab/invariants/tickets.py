@@ -40,6 +40,7 @@ def wrong_tickets(
     if after.status not in ACTIVE:
         return
     yield from _wrong_addons(spec, after)
+    # Only a new public order needs access codes. A ticket that was received by transfer does not.
     if before is None and after.source is Source.PUBLIC and fact.kind is not FactKind.REGISTRATION_RECEIVED:
         yield from _missing_codes(spec, after)
     if spec.payment is None:
@@ -47,6 +48,7 @@ def wrong_tickets(
     payment = after.payment
     if payment is UNSET or payment.method is not PaymentMethod.TRANSFER or fact.kind not in _SEATING_FACTS:
         return
+    # Skip tickets that are only reserved, and those for which the organizer arranged other payment terms.
     owed_minor = sum(
         ticket.price_minor
         for ticket in after.seats
@@ -54,7 +56,7 @@ def wrong_tickets(
     )
     if (
         after.status is RegistrationStatus.CONFIRMED
-        and after.booking is UNSET
+        and after.booking is UNSET  # not one of several dates that were booked together
         and owed_minor > payment.paid_minor
     ):
         yield f"is confirmed for {owed_minor}, of which {payment.paid_minor} are paid"
@@ -69,13 +71,12 @@ def _wrong_addons(spec: EventSpec, after: Registration) -> Iterator[str]:
         if ticket.addon.ticket not in tickets:
             yield f"add-on {ticket.number} has no ticket"
         ticket_type = spec.ticket_type(ticket.category)
-        group = (
-            ticket.addon.ticket,
-            "" if ticket_type is None or ticket_type.group is None else ticket_type.group,
-        )
-        if group[1] and group in groups:
-            yield f"ticket {group[0]} has two add-ons of group {group[1]}"
-        groups.add(group)
+        # The add-ons of a group, such as parallel workshops, exclude each other.
+        group = "" if ticket_type is None or ticket_type.group is None else ticket_type.group
+        ticket_and_group = ticket.addon.ticket, group
+        if group and ticket_and_group in groups:
+            yield f"ticket {ticket.addon.ticket} has two add-ons of group {group}"
+        groups.add(ticket_and_group)
 
 
 def _missing_codes(spec: EventSpec, after: Registration) -> Iterator[str]:

@@ -107,7 +107,8 @@ class BookingMails:
             pair for pair in await self._active_registrations(booking) if not is_held_until_paid(pair[0])
         ]
         if booked and len(booking.dates) > _SINGLE_OCCURRENCE:
-            # More dates may have been paid since the booking was checked.
+            # For a transfer that arrives in parts, `announced` lists the registrations confirmed so far; more
+            # may have been paid since. Their count is in the key, so that each increase sends a new mail.
             confirmed = {*booking.announced, *(registration.id for registration, _ in booked)}
             dedup_key = f"{booking_id} dates {len(confirmed)}" if booking.announced else f"{booking_id} dates"
             await self._send(organizer, booked, self._confirmation_mail, dedup_key, NoticeKind.CONFIRMED)
@@ -121,6 +122,8 @@ class BookingMails:
             if registration is not None and registration.status in ACTIVE and not registration.is_passed_on
         ]
         registrations = await without_cancelled_events(self._event_cache, registrations)
+        # An address correction updates one registration at a time. Keep only those with the first one's
+        # address, to which their secret links may be sent.
         registrations = [
             registration
             for registration in registrations

@@ -17,12 +17,12 @@ async def test_cpu_time_is_attributed_per_step_with_at_most_100_concurrent_reque
     """All 250 visitors load the event page. Half of them also order once and load static files twice."""
     server = SimpleNamespace(used=0, in_flight=0, max_in_flight=0)
 
-    async def settled_cpu_s(mails):
+    async def cpu_s_after_mails(expected_mail_count):
         return server.used
 
-    lockstep = Lockstep(
-        SimpleNamespace(processes=SimpleNamespace(cpu_s=lambda: server.used), cpu_s=settled_cpu_s)
-    )
+    # `Lockstep` reads `meter.processes.cpu_s` before a step, and `meter.cpu_s` after it.
+    meter = SimpleNamespace(processes=SimpleNamespace(cpu_s=lambda: server.used), cpu_s=cpu_s_after_mails)
+    lockstep = Lockstep(meter)
 
     async def run_visitor(steps):
         for step in steps:
@@ -35,6 +35,7 @@ async def test_cpu_time_is_attributed_per_step_with_at_most_100_concurrent_reque
         lockstep.leave()
 
     journeys = [[Step.EVENT_PAGE, Step.FILES, Step.ORDER, Step.FILES], [Step.EVENT_PAGE]] * 125
+    # Visits without a result, for which no mails are expected.
     visits = [SimpleNamespace(result=None, decision=b"")] * len(journeys)
     await asyncio.gather(lockstep.run_all_steps(visits), *map(run_visitor, journeys))
     assert lockstep.cpu_s == {Step.EVENT_PAGE: 250, Step.FILES: 2_500, Step.ORDER: 12_500}

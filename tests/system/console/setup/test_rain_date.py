@@ -9,6 +9,8 @@ from tests.support.payments.shop import eventually
 from tests.support.rescheduling import open_event_client
 from veltrix.texts import texts
 
+IS_CACHED_FOR_OFFLINE_USE = "document.querySelector('[data-door]').dataset.kept"
+
 
 async def test_an_admitted_guest_is_admitted_again_on_the_rain_date(tab):
     """The organizer moves the ended event on the next morning, and the helper's phone works again."""
@@ -27,7 +29,7 @@ async def test_an_admitted_guest_is_admitted_again_on_the_rain_date(tab):
         await tab.open(url + helper_url[helper_url.index("/door/") :])
         await tab.fill({"Your name": "Tom"})
         await tab.follow("Start")
-        await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
+        await wait_on_page(tab, IS_CACHED_FOR_OFFLINE_USE)
         first_scan_result = await scan(tab, order["seats"][0]["ticket"])
 
         async def is_checked_in():
@@ -53,7 +55,7 @@ async def test_an_admitted_guest_is_admitted_again_on_the_rain_date(tab):
         assert "New time" in await tab.run("document.body.innerText")
         await check_page(tab)
         await tab.open(f"{url}/door/{event.id}")
-        await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
+        await wait_on_page(tab, IS_CACHED_FOR_OFFLINE_USE)
         assert await scan(tab, order["seats"][0]["ticket"]) == first_scan_result
         await eventually(is_checked_in)
         assert (await event.scan(order)).status_code == 409

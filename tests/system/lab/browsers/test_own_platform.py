@@ -20,6 +20,8 @@ def test_load_command_starts_a_platform_pays_online_and_reports_cpu_and_memory(t
     report = json.loads(result.stdout)
     assert report["checks"]["untold"]["breaches"] == 0  # no mail is missing or surplus
     assert report["browsers"]["results"]["ticket"]["count"] == 8
+    # Each of the eight buyers makes at least three requests between opening the checkout and seeing the
+    # ticket.
     assert report["browsers"]["requests"]["payment"]["requests"] >= 3 * 8
     if sys.platform == "linux":
         assert report["browsers"]["server_cpu_us_per_person"] > 0

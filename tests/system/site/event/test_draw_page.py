@@ -111,7 +111,9 @@ async def test_an_open_page_follows_the_draw_and_shows_an_intervention(tmp_path)
         with browser(tmp_path) as tab:
             await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{ada['link']}/draw")
-            await tab.run("window.clock = Date.now; Date.now = () => 0; 0")  # so that no reload is missed
+            # The page polls the draw from its closing time on, and reloads when it is done. Turn back the
+            # page's clock to delay that until `tab.leave` restores the clock and waits for the reload.
+            await tab.run("window.clock = Date.now; Date.now = () => 0; 0")
             platform.beacon.is_down = False
             await draw.finish()
             await tab.leave("Date.now = clock; 0")
