@@ -9,7 +9,7 @@ from veltrix.ports.registration import ConsolePorts
 
 SIMULATED_OPERATIONS = {
     "holders": "importRegistrations checkIn closeEvent erasePerson moveRegistration transferRegistration",
-    "invoices": "savePaymentAccount saveInvoiceDetails writeInvoice returnMoney releaseRegistration",
+    "invoices": "savePaymentAccount saveInvoiceDetails writeInvoice returnMoney",
     "conference": "addonsRegistration offerTicket acceptOffer",
     "cards": "withdraw",
     "courses": "declineInvitation moveDay cancelDay",
