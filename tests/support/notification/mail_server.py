@@ -130,7 +130,7 @@ def authenticator(
 ) -> AuthResult:
     """Accept the user `tickets` with the password `secret`."""
     is_valid = isinstance(data, LoginPassword) and (data.login, data.password) == (b"tickets", b"secret")
-    refusal = server.event_handler.scripted_responses.get("AUTH")
+    refusal = server.event_handler.answers.get("AUTH")
     return AuthResult(success=is_valid and not refusal, handled=False, message=refusal)
 
 

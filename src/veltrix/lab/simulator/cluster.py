@@ -140,7 +140,7 @@ class _ObservedNotices(MemoryNotices):
         """Return a snapshot of all rows, which `lose_since` can restore."""
         rows = {name: copy(getattr(self, name)) for name in self._state_attributes}
         rows["_entries"] = entries = {name: copy(entry) for name, entry in self._entries.items()}
-        rows["_live"] = {name: entries[name] for name in self._open_entries}
+        rows["_open_entries"] = {name: entries[name] for name in self._open_entries}
         rows["_jobs"] = {place: copy(job) for place, job in self._jobs.items()}
         return {**rows, "_finished_ids": set(self._finished_ids)}
 

@@ -94,7 +94,7 @@ async def test_a_retry_that_a_worker_overtakes_stays_listed_as_waiting(monkeypat
     async with restorable_shop() as shop:
         ada = await buy_and_cancel_without_balance(shop)
         await fail_last_refund(shop, ada)
-        delayed = delay_first_call(monkeypatch, OnlineRefundProcessor, "_order")
+        delayed = delay_first_call(monkeypatch, OnlineRefundProcessor, "_request_from_provider")
         await retry(shop, ada)
         await shop.settle()
         assert delayed
