@@ -65,11 +65,13 @@ class Observer:
         self.orders += [(organizer, order) for order in orders]
 
 
-def no_rebookings():
+def no_rebookings() -> LegacyRebookings:
+    """Return an empty lookup of orders that old releases moved to another date; the journal requires one."""
     return LegacyRebookings(MemoryDocuments(), Signer(b"s" * 32), SystemEntropy())
 
 
 def create_journal(queries, store, partitions=1, *, observer=None, rebookings=None, clock=None, balance=None):
+    """Return a journal that reads facts from the ledger `queries`, and writes its rows to `store`."""
     converter = FactConverter(store, rebookings or no_rebookings())
     on_stored = (balance or BalanceCheck(store, NoMeters())).rows_stored
     return Journal(
@@ -98,12 +100,14 @@ async def platform_journal_problems(platform):
 class Sale:
     """An event with a ticket for 100.00 at 19 % VAT and a free one, whose facts go to `ledger`."""
 
-    def __init__(self, rules=NEWEST_RULES):
+    def __init__(self, rules: int = NEWEST_RULES):
+        """Create the event under this version of the business rules."""
         self.partition = partition_with_rules(rules)
         self.ledger = FactList()
         judge = self.partition.judge
 
-        def record(envelope):
+        def judge_and_record(envelope):
+            """Decide a command with the in-memory business rules, and add its facts to the ledger."""
             judgement = judge(envelope)
             for fact in judgement.facts:
                 seq = len(self.ledger.all) + 1
@@ -121,7 +125,7 @@ class Sale:
                 )
             return judgement
 
-        self.partition.judge = record
+        self.partition.judge = judge_and_record
         ticket_types = make_ticket_type("std", price_minor=10_000, tax_bp=1_900), make_ticket_type("free")
         terms = PaymentTerms(at_door=True, transfer=TRANSFER)
         self.event = self.partition.create(event_spec(500, categories=ticket_types, payment=terms))

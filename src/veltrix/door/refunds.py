@@ -1,8 +1,7 @@
 """Refunds a ticket at the box office to whoever presents its code: POST /v1/events/{event}/door-refunds.
 
 A request cancels the ticket, and then records one refund for cash and one for card payments. These are
-separate commands, so a retry first looks up which of them were already decided. `numbers` are the ticket
-numbers of the returned ticket, the rest of its group and their add-ons.
+separate commands, so a retry first looks up which of them were already decided.
 """
 
 from __future__ import annotations
@@ -89,12 +88,15 @@ class DoorRefundOperations:
         registration, ticket = await self._find_ticket(event, body.ticket)
         if not rights.covers_sold_tickets(event.spec, registration, [ticket]):
             raise Problem(Refusal.NOT_ON_LIST.value)
+        # A group ticket, such as a family ticket, is returned as a whole and with all add-ons.
         group = registration.group_of(ticket)
-        numbers = tuple(ticket.number for member in group for ticket in with_addons(registration, member))
-        is_valid = (
+        ticket_numbers = tuple(
+            ticket.number for member in group for ticket in with_addons(registration, member)
+        )
+        needs_cancelling = (
             ticket.active and registration.status in ACTIVE and event.status is not EventStatus.CANCELLED
         )
-        if is_valid and any(member.checked_in_ms is not None for member in group):
+        if needs_cancelling and any(member.checked_in_ms is not None for member in group):
             raise Problem(Refusal.ALREADY_CHECKED_IN.value)
         commands = DoorCommands(
             self._submitter, request, cached_event, f"POST {_PATH}", body.scan_id, ticket.number
@@ -102,42 +104,51 @@ class DoorRefundOperations:
         already_refunded = await self._already_refunded(commands)
         # This first preview ignores fees: it only checks that something was paid at the door.
         paid_at_door = _refundable(
-            _preview_cancellation(event, registration, numbers) if is_valid else registration, numbers
+            _preview_cancellation(event, registration, ticket_numbers) if needs_cancelling else registration,
+            ticket_numbers,
         )
-        if not (paid_at_door or already_refunded or await self._cancelled_without_refund(commands, numbers)):
+        if not (
+            paid_at_door or already_refunded or await self._cancelled_without_refund(commands, ticket_numbers)
+        ):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
+        # Older versions of the business rules charge no cancellation fees at the box office.
         applies_refund_terms = await self._submitter.gateway.has_rules(
             cached_event.partition, Fix.DOOR_KEEPS_FEES.since
         )
-        returned_ms = self._clock.now_ms() if applies_refund_terms else None
+        fees_at_ms = self._clock.now_ms() if applies_refund_terms else None
         amounts = _refundable(
-            _preview_cancellation(event, registration, numbers, returned_ms) if is_valid else registration,
-            numbers,
+            _preview_cancellation(event, registration, ticket_numbers, fees_at_ms)
+            if needs_cancelling
+            else registration,
+            ticket_numbers,
         )
         if not body.dry_run:
-            if is_valid and not already_refunded:
+            if needs_cancelling and not already_refunded:
                 cancel = Cancel(registration.id, ticket.number, returned=applies_refund_terms or UNSET)
                 registration = registration_after(await commands.submit("cancel", cancel)) or registration
-            amounts = already_refunded | _refundable(registration, numbers)
-            if not (amounts or await self._cancelled_without_refund(commands, numbers)):
+            amounts = already_refunded | _refundable(registration, ticket_numbers)
+            if not (amounts or await self._cancelled_without_refund(commands, ticket_numbers)):
                 raise Problem(Refusal.PAYMENT_REFUSED.value)  # another device has undone or refunded the sale
-            await _record_refunds(commands, registration, numbers, amounts)
+            await _record_refunds(commands, registration, ticket_numbers, amounts)
         cash_minor, terminal_minor = amounts[MoneySource.AT_DOOR], amounts[MoneySource.TERMINAL]
         return commands.respond(
             DoorRefundOut(registration.id, ticket.category, ticket.currency, cash_minor, terminal_minor)
         )
 
     async def _find_ticket(self, event: Event, text: str) -> tuple[Registration, Ticket]:
-        claim = await verify_ticket(self._links, self._queries, event.id, parse_scan(text).ticket)
-        if claim is None:
+        number_and_holder = await verify_ticket(self._links, self._queries, event.id, parse_scan(text).ticket)
+        if number_and_holder is None:
             raise Problem("invalid_ticket")
         async for registration in all_registrations(self._queries, Filter(event.id)):
             for ticket in registration.seats:
-                if (ticket.number, ticket.holder) == claim and ticket.passed_on is UNSET:
+                # A transfer raises the holder version, so a previous holder's code matches no ticket.
+                if (ticket.number, ticket.holder) == number_and_holder and ticket.passed_on is UNSET:
                     return registration, ticket
         raise Problem(Refusal.TICKET_REPLACED.value)
 
-    async def _cancelled_without_refund(self, commands: DoorCommands, numbers: tuple[int, ...]) -> bool:
+    async def _cancelled_without_refund(
+        self, commands: DoorCommands, ticket_numbers: tuple[int, ...]
+    ) -> bool:
         """Whether this request cancelled the tickets, and a fee or a lost discount left nothing to refund."""
         decision, numbered = await self._queries.decision(commands.command_id("cancel")) or (None, None)
         if (
@@ -147,7 +158,7 @@ class DoorRefundOperations:
         ):
             return False
         return statement_of(commands.cached_event.event, after).paid_minor > 0 and not _refundable(
-            after, numbers
+            after, ticket_numbers
         )
 
     async def _already_refunded(self, commands: DoorCommands) -> Counter[MoneySource]:
@@ -164,7 +175,7 @@ class DoorRefundOperations:
 async def _record_refunds(
     commands: DoorCommands,
     registration: Registration,
-    numbers: tuple[int, ...],
+    ticket_numbers: tuple[int, ...],
     amounts: Counter[MoneySource],
 ) -> None:
     payments = bookkeeper_of(registration).payments.values()
@@ -175,37 +186,40 @@ async def _record_refunds(
             amount_minor,
             source,
             payments=tuple(payment.id for payment in payments if payment.source is source),
-            only_seats=numbers,
+            only_seats=ticket_numbers,
             device=await commands.device(),
         )
         await commands.submit(source, refund)
 
 
 def _preview_cancellation(
-    event: Event, registration: Registration, numbers: tuple[int, ...], returned_ms: int | None = None
+    event: Event, registration: Registration, ticket_numbers: tuple[int, ...], fees_at_ms: int | None = None
 ) -> Registration:
     """Return the registration as it would be after cancelling these tickets.
 
-    If `returned_ms` is given, the buyer's cancellation fees for that time are charged.
+    If `fees_at_ms` is given, the buyer's cancellation fees for that time are charged.
     """
     tickets = (
-        replace(ticket, active=False) if ticket.number in numbers else ticket for ticket in registration.seats
+        replace(ticket, active=False) if ticket.number in ticket_numbers else ticket
+        for ticket in registration.seats
     )
     after = replace(registration, seats=tuple(tickets))
-    if returned_ms is not None:
-        active = {ticket.number for ticket in registration.active_tickets() if ticket.number in numbers}
+    if fees_at_ms is not None:
+        active = {
+            ticket.number for ticket in registration.active_tickets() if ticket.number in ticket_numbers
+        }
         charged = waive_fees_for_cancelled_times(event, registration, after, active)
-        charge_cancellation_fees(event, registration, after, charged, returned_ms)
+        charge_cancellation_fees(event, registration, after, charged, fees_at_ms)
     settle(event, after)
     return after
 
 
-def _refundable(registration: Registration, numbers: tuple[int, ...]) -> Counter[MoneySource]:
+def _refundable(registration: Registration, ticket_numbers: tuple[int, ...]) -> Counter[MoneySource]:
     """Return the refundable door payments for these tickets by payment method, excluding retained fees."""
     books = bookkeeper_of(registration)
     amounts = Counter[MoneySource]()
     for position in books.refundable():
         source = books.payments[position.payment].source
-        if position.seat in numbers and position.pot is not Pot.FEE and source in DOOR_SOURCES:
+        if position.seat in ticket_numbers and position.pot is not Pot.FEE and source in DOOR_SOURCES:
             amounts[source] += books.funds[position]
     return amounts

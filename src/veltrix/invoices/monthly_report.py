@@ -37,7 +37,7 @@ from veltrix.ports.journal import JournalRow
 
 
 class ReportDocument(NamedTuple):
-    """An invoice or credit note. `texts` is None after the legal retention period."""
+    """An invoice or credit note. Its names and addresses (`texts`) are None after the retention period."""
 
     event: Event
     registration: str
@@ -46,6 +46,7 @@ class ReportDocument(NamedTuple):
     texts: InvoiceTexts | None
 
     def signed(self, amount_minor: int) -> int:
+        """Return the amount, negated if this document is a credit note."""
         return -amount_minor if self.invoice.cancels else amount_minor
 
 
@@ -97,6 +98,7 @@ class _InvoicedOrder:
     def valid_invoices(self) -> list[ReportDocument]:
         """Return the invoices that no credit note cancels completely."""
         invoices = (document.invoice for document in self.documents)
+        # A credit note's `about` is the name (printed number) of the invoice that it cancels.
         cancelled = {invoice.about for invoice in invoices if invoice.cancels and not invoice.partly}
         return [document for document in self.invoices() if document.invoice.name not in cancelled]
 
@@ -109,8 +111,8 @@ class _InvoicedOrder:
 class MonthlyReport:
     """The report of one month, built from all of an organizer's documents and the journal up to `position`.
 
-    Under rules 10 or earlier, a transferred ticket got its own order but stayed on the previous holder's
-    invoice. `invoiced_order_ids` maps each such order to the order of that invoice.
+    Up to version 10 of the business rules, a transferred ticket got its own order but stayed on the previous
+    holder's invoice. `invoiced_order_ids` maps each such order to the order of that invoice.
     """
 
     def __init__(
@@ -126,6 +128,7 @@ class MonthlyReport:
         self.documents: list[ReportDocument] = []
         """The documents of the month, sorted by event and number."""
         self.cash_entries: list[CashEntry] = []
+        """The month's payments, refunds and chargebacks."""
         self.sales: list[ListedSale] = []
         self.has_old_layout = month in closed.closings and not closed.closings[month].closed_ms
         """Whether the month was closed by release 0.8.0.
@@ -133,6 +136,7 @@ class MonthlyReport:
         Its export stays as it was then: without the `credited` total and the sheets added since.
         """
         self._open_amounts: dict[tuple[str, str], OpenAmount] = {}
+        """The open amounts by registration id and order id."""
         self._balances = Counter[tuple[str, str, str]]()
         """The money in accounts, by payment, registration and payer."""
         self._pending_chargebacks = Counter[str]()
@@ -144,8 +148,11 @@ class MonthlyReport:
         self._orders: dict[str, _InvoicedOrder] = {}
         self._sales = SalesAccumulator()
         self._origins: dict[tuple[str, str], FactPosition] = {}
+        """The fact that first recorded a payment or refund, by registration id and payment or refund id."""
         self._sums = Counter[tuple[str, str]]()
+        """The month's totals by currency and name, such as ("EUR", "refunds")."""
         self._uninvoiced_sales = Counter[tuple[str, int]]()
+        """The gross sales without an invoice, by currency and VAT rate in basis points."""
         for document in sorted(documents, key=lambda document: (document.event.id, document.invoice.number)):
             self._add_document(document)
         for order in self._orders.values():

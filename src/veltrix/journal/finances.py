@@ -46,6 +46,7 @@ _MONTH_PARAM: Final = QueryParam(
     "month", "Only money that moved in this month, such as `2031-03`.", {"type": "string"}
 )
 _POSITION: Final = re.compile(r"([\d-]{10})\.(\d{1,18})\.(\d{1,5})\.(\d{1,18})\.(\d{1,9})", re.ASCII)
+"""A journal row's position in a page cursor: day, time in ms, partition, sequence number and index."""
 
 
 class OpenAmounts(msgspec.Struct):
@@ -61,15 +62,15 @@ class JournalTotal(msgspec.Struct):
 
     currency: str
     received_minor: int
-    returned_minor: int
-    due_minor: int
-    refund_minor: int
+    returned_minor: int  # already refunded
+    due_minor: int  # still to be paid by buyers
+    refund_minor: int  # still to be refunded
     events: list[OpenAmounts]
-    withdrawn_minor: int = 0
+    withdrawn_minor: int = 0  # taken back by banks in chargebacks
     provider_fee_minor: int | UnsetType = UNSET
-    payout_minor: int | UnsetType = UNSET
-    booked_later_minor: int = 0
-    from_closed_months_minor: int = 0
+    payout_minor: int | UnsetType = UNSET  # sent by the payment provider to the organizer's bank
+    booked_later_minor: int = 0  # moved in this month, but recorded after it was closed
+    from_closed_months_minor: int = 0  # moved in earlier, closed months, and counted in this one
 
 
 class JournalTotalList(msgspec.Struct):

@@ -53,11 +53,15 @@ def test_waiting_count_expires_when_no_facts_arrive():
 async def test_last_metrics_are_kept_when_child_responds_late(monkeypatch: pytest.MonkeyPatch):
     """An omitted child would count as exited, and its metrics would later be counted twice."""
     values = {"veltrix_decisions_total": [(("accepted",), 7.0)]}
-    responses = [msgspec.msgpack.encode(values), asyncio.Future()]
+    responses = [msgspec.msgpack.encode(values), asyncio.Future()]  # the second response never arrives
     loop, (parent_socket, child_socket) = asyncio.get_running_loop(), socket.socketpair()
-    _, link = await loop.create_connection(lambda: Link({}, lambda: None), sock=parent_socket)
+    _, link = await loop.create_connection(
+        lambda: Link(handlers={}, on_lost=lambda: None), sock=parent_socket
+    )
     handlers = {"values": lambda _: responses.pop(0)}
-    _, child_link = await loop.create_connection(lambda: Link(handlers, lambda: None), sock=child_socket)
+    _, child_link = await loop.create_connection(
+        lambda: Link(handlers=handlers, on_lost=lambda: None), sock=child_socket
+    )
     process: Any = None
     child = Child("http-1", process, link, serving=True)
     await child.refresh_metrics()
@@ -82,7 +86,7 @@ async def create_link_pair(handlers: dict[str, Any]) -> tuple[Link, Link]:
     for end_handlers, end in zip(({}, handlers), socket.socketpair(), strict=True):
         end.setblocking(False)
         _, link = await loop.create_connection(
-            lambda end_handlers=end_handlers: Link(end_handlers, lambda: None), sock=end
+            lambda end_handlers=end_handlers: Link(handlers=end_handlers, on_lost=lambda: None), sock=end
         )
         ends.append(link)
     return ends[0], ends[1]
@@ -91,15 +95,17 @@ async def create_link_pair(handlers: dict[str, Any]) -> tuple[Link, Link]:
 async def test_concurrent_appends_are_batched_per_partition_in_order():
     requests: list[Any] = []
 
-    async def append(value: Any) -> tuple[int, int]:
-        requests.append(value)
-        return 100 * value[0], 5
+    async def append(request: Any) -> tuple[int, int]:
+        requests.append(request)
+        partition, _records = request
+        first_offset, append_ms = 100 * partition, 5
+        return first_offset, append_ms
 
     client, server = await create_link_pair({"append": append})
     log = RemoteLog(client, LogIdentity("log", partitions=2, generation=0))
     values = [(0, b"a"), (1, b"b"), (0, b"c")]
     results = await asyncio.gather(
-        *(log.append(partition, Record(value, "t")) for partition, value in values)
+        *(log.append(partition, Record(value, trace="t")) for partition, value in values)
     )
     assert results == [
         Appended(partition=0, offset=0, append_ms=5),
@@ -129,6 +135,7 @@ async def test_failed_batch_raises_separate_error_for_each_remaining_caller():
 
 
 def make_facts(*numbers: int) -> list[NumberedFact]:
+    # A long text makes a fact's presence visible in the size of an encoded message.
     long_reason = "a title that is long enough to be noticed " * 5
     return [
         NumberedFact(

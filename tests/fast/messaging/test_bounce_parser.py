@@ -1,10 +1,10 @@
 """Tests for parsing bounce reports (DSN), spam complaints (ARF) and plain-text bounces, including malformed
 and hostile input.
 
-A report must identify its notice, the record of the mail that was sent: by a signed token in the bounce
-address, or by the Message-ID of the returned mail. `dsn()` and `arf()` build reports for the id `NOTICE`.
-`back=False` omits the returned mail, and `whole=False` returns only its headers. `report.said` is the
-classification.
+The parser classifies what a report says (the enum `Said`), and finds the notice: the record of the mail that
+was sent. A report identifies its notice by a signed token in the bounce address, or by the Message-ID of the
+returned mail. `dsn()` and `arf()` build reports for the id `NOTICE`. With `back=False` they omit the returned
+mail, and with `whole=False` they include only its headers.
 """
 
 from __future__ import annotations
@@ -40,11 +40,13 @@ TOKEN = SIGNER.bounce_token(NOTICE)
 @pytest.mark.parametrize(
     ("recipient_fields", "bounce_kind", "status"),
     [
+        # These codes mean that the mailbox or its domain is missing or disabled.
         (recipient_status("5.1.1"), Said.HARD, "5.1.1"),
         (recipient_status("5.1.10"), Said.HARD, "5.1.10"),
         (recipient_status("5.1.2 (bad destination system)"), Said.HARD, "5.1.2"),
         (recipient_status("5.2.1"), Said.HARD, "5.2.1"),
         (recipient_status("5.4.4"), Said.HARD, "5.4.4"),
+        # With an unspecific code (5.x.0), the diagnostic text decides.
         (recipient_status("5.0.0", diagnostic="smtp; 550 5.1.1 no"), Said.HARD, "5.1.1"),
         (recipient_status("5.0.0", diagnostic="smtp; 550-No such user here"), Said.HARD, "5.0.0"),
         (recipient_status("5.0.0", diagnostic="smtp; 550 go away"), Said.SOFT, "5.0.0"),
@@ -59,6 +61,7 @@ TOKEN = SIGNER.bounce_token(NOTICE)
         (recipient_status("5.0.0", diagnostic="smtp; 550 mailbox unavailable: blocked"), Said.SOFT, "5.0.0"),
         (recipient_status("5.1.0", diagnostic="smtp; 554 5.1.0 Sender denied"), Said.SOFT, "5.1.0"),
         (recipient_status("5.1.0", diagnostic="smtp; 550 5.1.0 Unknown user"), Said.HARD, "5.1.0"),
+        # A text that names another cause overrides the code.
         (
             recipient_status("5.1.1", diagnostic="smtp; 550 5.7.1 Your server is on a list"),
             Said.SOFT,
@@ -70,12 +73,15 @@ TOKEN = SIGNER.bounce_token(NOTICE)
             Said.SOFT,
             "5.2.1",
         ),
+        # Japanese carriers use exactly this wording for a subscriber's mail filter.
         (recipient_status("5.0.0", diagnostic="smtp; 550 : User unknown"), Said.SOFT, "5.0.0"),
+        # "spam" in a mail address and "5.7.1" in an IP address name no other cause.
         (
             recipient_status("5.1.1", diagnostic="smtp; 550 <spam@example.org> is unknown at 10.5.7.1"),
             Said.HARD,
             "5.1.1",
         ),
+        # A bad sender address, a full mailbox, a policy, and temporary failures.
         (recipient_status("5.1.8"), Said.SOFT, "5.1.8"),
         (recipient_status("5.2.2", diagnostic="smtp; 552 mailbox full"), Said.SOFT, "5.2.2"),
         (recipient_status("5.7.1"), Said.SOFT, "5.7.1"),

@@ -93,15 +93,27 @@ async def _served_until_alert(directory: Path, settings: str) -> AsyncIterator[C
                 await RemotePlatform.until(is_announced)
 
 
+def no_mails() -> dict[str, str]:
+    return {}
+
+
 async def _play(
     directory: Path, settings: str, provider: Provider, mail_server: MailServer, clock: AdjustableClock
 ) -> RemotePlatform:
     """Run the incident in `directory`, and return the platform client with its users and requests."""
+    # Until the restore, mails are only written to files.
     config = config_of(directory, settings.replace('channel = "smtp"', 'channel = "spool"'))
     keys = {MERCHANT: await new_key(config, MERCHANT, FULL_SCOPES)}
-    clock.set(clock.now_ms() - HISTORY_MS - 600_000)  # the commands below have the real time, and come later
+    # The history must end ten minutes ago, because `veltrix backup` and `restore` use the real clock.
+    clock.set(clock.now_ms() - HISTORY_MS - 600_000)
     async with served(config) as connect:
-        incident = Incident(RemotePlatform(connect, URL, "", clock.later, dict, keys), provider, clock)
+        incident = Incident(
+            RemotePlatform(
+                connect, public_url=URL, external_url="", later=clock.later, mails=no_mails, keys=keys
+            ),
+            provider,
+            clock,
+        )
         await incident.create_history()
     async with served(config) as connect:
         incident.platform.reconnect(connect)
@@ -111,8 +123,10 @@ async def _play(
     async with served(config) as connect:
         incident.platform.reconnect(connect)
         await incident.after_backup()
+    # Lose everything that happened after the backup.
     shutil.rmtree(config.data.directory)
     await _veltrix(directory, "restore", "--from", *(directory / "backups").iterdir())
+    # Store a server benchmark (calibration), so that the recording contains one.
     documents = SqlDocuments(await DocumentsFile.open(config.data.directory / "documents.db"))
     await save_calibration(documents, CALIBRATION)
     await documents.close()
@@ -123,12 +137,14 @@ async def _play(
         platform.examples += [example async for example in listed_examples(platform, MERCHANT)]
         await count_tasks(platform, MERCHANT)
         operations = get_operations(await platform.api("", "GET", "/openapi.json"))
-    del operations["/v1/events/{event}/plan"]  # a calibration holds only for its version
+    del operations["/v1/events/{event}/plan"]  # later versions ignore this benchmark
+    # Add the GET requests whose responses later versions must reproduce.
     platform.recorded_requests += questions_for(operations, platform.examples)
     return platform
 
 
 async def write_incident(folder: Path, directory: Path, engines: Engines) -> None:
+    """Run the incident in `directory`, and save the databases and API responses to `folder`."""
     async with serving(MailServer()) as mail_server, moved_clock() as clock:
         with closing(Provider()) as provider:
             settings = incident_settings(directory, provider, mail_server)
@@ -139,7 +155,7 @@ async def write_incident(folder: Path, directory: Path, engines: Engines) -> Non
             write.write_data_directory(folder, config.data.directory)
             shutil.copytree(config.data.directory, directory / "moved")
             async with served(config, decides=False) as connect:
-                await write.write_responses(folder, "embedded", platform, connect, [])
+                await write.write_responses(folder, "embedded", platform, connect, operations=[])
             engine = engines.kafka(), engines.postgres(), engines.etcd()
             cluster = await Cluster.make(directory / "cluster", *engine, write.PARTITIONS, settings)
             try:
@@ -147,7 +163,7 @@ async def write_incident(folder: Path, directory: Path, engines: Engines) -> Non
                 assert code == 0, output
                 await write.write_stores(folder, cluster)
                 async with run_in_cluster(cluster.config, ServiceKind.REGISTRATION) as connect:
-                    await write.write_responses(folder, "cluster", platform, connect, [])
+                    await write.write_responses(folder, "cluster", platform, connect, operations=[])
             finally:
                 await cluster.drop()
 

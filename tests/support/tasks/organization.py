@@ -1,4 +1,8 @@
-"""Helpers for testing the organizer's to-do list (tasks) and its mails and webhooks, in simulated time."""
+"""Helpers for testing the organizer's to-do list (tasks) and its mails and webhooks, in simulated time.
+
+`shop` is a running platform with one event on sale. Mails and webhooks about tasks are queued as admin
+actions for the notification service, and these helpers read them from that queue.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +25,21 @@ from veltrix.server.service import RegistrationService
 
 
 async def advance_to_task_review(minutes: float = 6) -> None:
-    """Advance the clock, and wait for the next periodic check for tasks."""
+    """Advance the clock, and wait for the next periodic check for tasks.
+
+    The default exceeds the five minutes that must pass between two notifications.
+    """
     asyncio.get_running_loop().now_s += minutes * 60
-    await asyncio.sleep(limits.TASK_POLL_S + 3)
+    await asyncio.sleep(limits.TASK_POLL_S + 3)  # with some seconds for the check to finish
+
+
+async def _queued_actions(shop):
+    after_seq, limit = 0, 500
+    return await shop.platform.notification_settings.actions(after_seq, limit)
 
 
 async def member(shop, role=Role.OWNER, events=()):
+    """Return the signed-in browser of a new team member, who is restricted to `events` if any are given."""
     return await signed_in(shop.platform, shop._members, role, events=events)
 
 
@@ -34,7 +47,7 @@ async def mails(shop, role=Role.OWNER):
     """Return the subjects and texts of the mails to the member with this role."""
     platform = shop.platform
     received = []
-    for action in await platform.notification_settings.actions(0, 500):
+    for action in await _queued_actions(shop):
         if action.kind is AdminActionKind.DIRECT_MAIL:
             decrypted = decrypt_secret(
                 action.payload, platform.notification_ports.secret_key, "acme", action.kind
@@ -52,7 +65,7 @@ async def webhook_tasks(shop):
     """Return the tasks in all queued webhooks."""
     return [
         task
-        for action in await shop.platform.notification_settings.actions(0, 500)
+        for action in await _queued_actions(shop)
         if action.kind is AdminActionKind.WEBHOOK
         for task in msgspec.json.decode(action.payload, type=RecordChange).data.tasks
     ]

@@ -16,6 +16,7 @@ from veltrix.ports.errors import Rejected
 
 T = TypeVar("T")
 Run = Callable[..., Awaitable[list[Any]]]
+"""Runs a statement with its values inside a transaction, and returns its rows."""
 
 
 class TablesFile(FileStore):
@@ -61,34 +62,45 @@ class TablesFile(FileStore):
             return await work(run)
 
 
+# Each kind of file has its own SQLite `application_id`: "VLT" in ASCII, followed by a number.
 class AccessFile(TablesFile):
     """The file of API keys."""
 
-    kind = DatabaseKind("store of API keys", 0x56_4C_54_05, 1, "access")
+    kind = DatabaseKind("store of API keys", application_id=0x56_4C_54_05, version=1, schema="access")
 
 
 class MembersFile(TablesFile):
     """The file of team members' accounts and sessions."""
 
-    kind = DatabaseKind("store of members", 0x56_4C_54_08, 1, "members", secure_delete=True)
+    kind = DatabaseKind(
+        "store of members", application_id=0x56_4C_54_08, version=1, schema="members", secure_delete=True
+    )
 
 
 class DocumentsFile(TablesFile):
     """The file of encrypted documents that features keep outside the ledger, such as notes and jobs."""
 
-    kind = DatabaseKind("store of documents", 0x56_4C_54_09, 1, "documents", secure_delete=True)
+    kind = DatabaseKind(
+        "store of documents", application_id=0x56_4C_54_09, version=1, schema="documents", secure_delete=True
+    )
 
 
 class JournalFile(TablesFile):
     """The file of the journal, which records movements of money."""
 
-    kind = DatabaseKind("journal", 0x56_4C_54_0A, 1, "journal")
+    kind = DatabaseKind("journal", application_id=0x56_4C_54_0A, version=1, schema="journal")
 
 
 class OutreachFile(TablesFile):
     """The file of notification settings and admin actions."""
 
-    kind = DatabaseKind("store of what organizers chose", 0x56_4C_54_07, 1, "outreach", secure_delete=True)
+    kind = DatabaseKind(
+        "store of what organizers chose",
+        application_id=0x56_4C_54_07,
+        version=1,
+        schema="outreach",
+        secure_delete=True,
+    )
 
 
 @lru_cache(maxsize=256)

@@ -1,7 +1,11 @@
 """Edits a seating plan (`hall`) for the console: adds generated rows and changes selected seats.
 
-Plans are stored as text, so the editing functions return the new text. `Hall.seats` holds the seats by key,
-and a seat's `pool` is its price area.
+Plans are stored as text, so the editing functions return the new text. This plan has the section "Stalls",
+with two rows of six seats in the price area (`pool`) "front", and an aisle after seat 3:
+
+    = Stalls
+    [front]
+    A-B: 1 2 3 _ 4 5 6
 """
 
 from __future__ import annotations
@@ -70,9 +74,9 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
     """
     count = parse_bounded_count("seats", fields.get("seats", ""), limits.ROW_CELLS_MAX)
     numbers = NUMBERINGS.get(fields.get("numbering", ""), NUMBERINGS["left"])(range(1, count + 1))
+    # With the checkbox "tables", each row stands for a table, which has no aisles.
     typed_aisles = "" if fields.get("tables") else fields.get("aisles", "")
     aisles = {parse_bounded_count("aisles", text, count) for text in re.findall(r"[^\s,;]+", typed_aisles)}
-    # In the plan's text, "_" is a gap, "= NAME" starts a section, and "[POOL]" sets the price area.
     seats = " ".join(
         f"{number} _" if position in aisles else str(number) for position, number in enumerate(numbers, 1)
     )
@@ -84,6 +88,7 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
         raise invalid_body(FieldFault("/rows", "missing"))
     existing_seats = list(hall.seats.values()) if hall else []
     section_seats = [seat for seat in existing_seats if seat.section == section_name]
+    # The last entry is used: the section's last price area, else the plan's last one, else the default.
     pools = [
         DEFAULT_POOL,
         *(seat.pool for seat in existing_seats + section_seats if seat.pool != WHEELCHAIR_POOL),

@@ -1,8 +1,11 @@
 """Rules for changing an active registration: a ticket's type or time slot, added tickets, and form answers.
 
-In stored fields, `seats` holds tickets and add-ons, `seat` a ticket number and `category` a ticket type. A
-`kind` combines a type and a slot. `envelope.seat` is set if the request came through a single ticket's link.
-Helpers return a `StepResult` to refuse the command.
+Each rule checks a command (`body`), builds the registration's next version (`after`), and returns a
+`StepResult` that accepts or refuses the command. Helpers return a `StepResult` only to refuse it. Old
+commands must replay unchanged, so `context.has(Fix.X)` asks whether the rules version in force includes a
+later correction.
+
+In stored fields, `seats` holds tickets and add-ons, `seat` a ticket number and `category` a ticket type.
 """
 
 from __future__ import annotations
@@ -56,15 +59,16 @@ def move(context: Context, body: Move) -> StepResult:
     """Move a ticket or an add-on to another slot, or to another ticket type at that type's price.
 
     It needs a free seat that nobody waits for. A ticket keeps its add-ons, so they must fit the new type.
-    A group ticket moves as a whole.
+    A group ticket moves as a whole. The tickets in `body.together` move to the same slot but keep their type.
     """
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
-    if context.envelope.seat is not None:
+    if context.envelope.seat is not None:  # the request came through a single attendee's link
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
     after = next_version(context, registration)
     needed_seats = Counter[str]()
+    # A group ticket is stored as one ticket per person, and the others point to the first (their leader).
     group_leaders = {ticket.number: ticket.part_of for ticket in registration.seats if ticket.part_of}
     numbers = [group_leaders.get(number, number) for number in (body.seat, *(body.together or ()))]
     body = replace(body, seat=numbers[0])
@@ -78,18 +82,16 @@ def move(context: Context, body: Move) -> StepResult:
     if after.seats == registration.seats:
         return accepted()
     old_ticket, new_ticket = (active_ticket(version, body.seat) for version in (registration, after))
-    if context.by_registrant and old_ticket and new_ticket and old_ticket.category != new_ticket.category:
-        before = reprice_after_change(context.event, registration, after, old_ticket, new_ticket)
-        charge_downgrade_fee(context.event, before, after, body.seat, context.now_ms)
-        if new_ticket.price_minor > old_ticket.price_minor and context.has(Fix.UNIFORM_SALE_CHECKS):
-            reprice_after_upgrade(context.event, registration, after, body.seat)
-    if (
-        old_ticket
-        and new_ticket
-        and old_ticket.category != new_ticket.category
-        and context.has(Fix.UNIFORM_SALE_CHECKS)
-    ):
-        share_quantity_discount(context.event, after)
+    if old_ticket and new_ticket and old_ticket.category != new_ticket.category:
+        if context.by_registrant:
+            # A downgrade counts as a partial return, which may cost a quantity discount and a fee.
+            fee_basis = reprice_after_change(context.event, registration, after, old_ticket, new_ticket)
+            charge_downgrade_fee(context.event, fee_basis, after, body.seat, context.now_ms)
+            if new_ticket.price_minor > old_ticket.price_minor and context.has(Fix.UNIFORM_SALE_CHECKS):
+                reprice_after_upgrade(context.event, registration, after, body.seat)
+        if context.has(Fix.UNIFORM_SALE_CHECKS):
+            share_quantity_discount(context.event, after)
+    # The new price may already exclude cancelled days of the event, which must not be refunded again.
     record_refunded_days(context.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
     settle(context.event, after)
     # `origin` identifies the mailbox and network whose limits on unpaid tickets apply to the order.
@@ -120,41 +122,42 @@ def _move_ticket(
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {number}")
     if context.by_registrant and item.checked_in_ms is not None:
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
-    ticket = item if item.addon is UNSET else active_ticket(registration, item.addon.ticket)
-    assert ticket is not None, "add-ons are cancelled with their ticket"
-    code = ticket_code(context, registration, ticket)
-    key = body.category if body.seat in (number, item.part_of) else item.category
-    changes_only_slot = body.slot is not UNSET and key == item.category
-    if not changes_only_slot and (refusal := ticket_type_refusal(context, key, code)):
+    admission_ticket = item if item.addon is UNSET else active_ticket(registration, item.addon.ticket)
+    assert admission_ticket is not None, "add-ons are cancelled with their ticket"
+    access_code = ticket_code(context, registration, admission_ticket)
+    type_key = body.category if body.seat in (number, item.part_of) else item.category
+    changes_only_slot = body.slot is not UNSET and type_key == item.category
+    if not changes_only_slot and (refusal := ticket_type_refusal(context, type_key, access_code)):
         return refusal
-    kind = _kind_after_move(context, item, key, body.slot)
+    # A kind is the combination of a ticket type and a slot.
+    kind = _kind_after_move(context, item, type_key, body.slot)
     if isinstance(kind, StepResult):
         return kind
     if kind == item.kind:
         return item
-    if conflict := move_conflict(context, registration, ticket, item, kind):
+    if conflict := move_conflict(context, registration, admission_ticket, item, kind):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
     # Buyers face extra checks. In `locked`, "" means that the whole event needs an access code.
     is_buyer_type_change = context.by_registrant and not changes_only_slot
     if (
         is_buyer_type_change
         and "" in context.event_state.locked
-        and code is not None
-        and not code.applies_to((key,))
+        and access_code is not None
+        and not access_code.applies_to((type_key,))
     ):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for this category")
-    moved = _apply_move(context, registration, item, kind, code, needed_seats)
+    moved = _apply_move(context, registration, item, kind, access_code, needed_seats)
     if (
         is_buyer_type_change
         and isinstance(moved, Ticket)
-        and (reason := _organizer_only_reason(context, registration, key))
+        and (reason := _organizer_only_reason(context, registration, type_key))
     ):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, reason)
     return moved
 
 
 def _kind_after_move(
-    context: Context, ticket: Ticket, key: str, requested_slot: str | UnsetType
+    context: Context, ticket: Ticket, type_key: str, requested_slot: str | UnsetType
 ) -> str | StepResult:
     """Return the `Ticket.kind` after the move, keeping the slot if possible, or a refusal.
 
@@ -162,9 +165,9 @@ def _kind_after_move(
     """
     current_slot = find_slot(context.event.spec, ticket.slot)
     if requested_slot in (UNSET, ticket.slot) and (
-        key == ticket.category or (current_slot and key in current_slot.row.categories)
+        type_key == ticket.category or (current_slot and type_key in current_slot.row.categories)
     ):
-        return ticket_kind_key(key, ticket.slot)
+        return ticket_kind_key(type_key, ticket.slot)
     if (
         context.by_registrant
         and current_slot
@@ -172,8 +175,8 @@ def _kind_after_move(
         and current_slot.starts_ms <= context.now_ms
     ):
         return refused(Refusal.SLOT_NOT_OFFERED, f"slot {current_slot.key!r} has begun")
-    slot = chosen_slot(context, key, requested_slot)
-    return slot if isinstance(slot, StepResult) else ticket_kind_key(key, slot)
+    slot = chosen_slot(context, type_key, requested_slot)
+    return slot if isinstance(slot, StepResult) else ticket_kind_key(type_key, slot)
 
 
 def _is_even_swap(ticket: Ticket, moved: Ticket, source: TicketType, target: TicketType) -> bool:
@@ -194,7 +197,7 @@ def _is_exempt_from_unpaid_limit(registration: Registration) -> bool:
     return registration.status in UNDECIDED and (entry is UNSET or entry.listed)
 
 
-def _organizer_only_reason(context: Context, registration: Registration, key: str) -> str | None:
+def _organizer_only_reason(context: Context, registration: Registration, type_key: str) -> str | None:
     """Return why only the organizer may make this move, or None.
 
     An approval covers all ticket types except those that need their own approval.
@@ -202,10 +205,10 @@ def _organizer_only_reason(context: Context, registration: Registration, key: st
     spec = context.event.spec
     if registration.visit is not UNSET or pass_terms_of(spec, registration):
         return "a card is for one kind of ticket"
-    ticket_type = spec.ticket_type(key)
+    ticket_type = spec.ticket_type(type_key)
     is_decided = registration.status is not RegistrationStatus.APPLIED
     if is_decided and ticket_type is not None and ticket_type.needs_approval:
-        return f"people apply for category {key!r}"
+        return f"people apply for category {type_key!r}"
     return None
 
 

@@ -50,6 +50,7 @@ class PaymentShare:
 
 
 def holding_of(event: Event, registration: Registration, payment_id: str) -> PaymentShare:
+    """Return the registration's share of the payment, which is empty if it has none of the money."""
     statement = statement_of(event, registration)
     line = next((line for line in statement.payments if line.payment.id == payment_id), None)
     if line is None:
@@ -78,37 +79,35 @@ class HoldingLookup:
     async def find_all(
         self, payment_id: str, bought: Iterable[Registration], known_ids: Iterable[str]
     ) -> dict[str, PaymentShare]:
-        """Return the payment's holdings by registration id.
+        """Return the payment's shares by registration id.
 
         Starts from the registrations in `bought` and `known_ids`, and follows their transfers and rebookings.
         """
-        holdings = {registration.id: await self._holding(registration, payment_id) for registration in bought}
-        pending = [*known_ids, *_successor_ids(holdings.values())]
+        shares = {registration.id: await self._holding(registration, payment_id) for registration in bought}
+        pending = [*known_ids, *_successor_ids(shares.values())]
+        # Each round follows the tickets through one more transfer or rebooking, up to a limit.
         for _ in range(limits.PASSED_ON_FOLLOWED):
             ids = [
-                registration_id
-                for registration_id in dict.fromkeys(pending)
-                if registration_id not in holdings
+                registration_id for registration_id in dict.fromkeys(pending) if registration_id not in shares
             ]
             loaded = [
-                holding
-                for registration_id in ids
-                if (holding := await self.load(registration_id, payment_id))
+                share for registration_id in ids if (share := await self.load(registration_id, payment_id))
             ]
             if not loaded:
                 break
-            holdings |= {holding.registration.id: holding for holding in loaded}
+            shares |= {share.registration.id: share for share in loaded}
             pending = _successor_ids(loaded)
-        return holdings
+        return shares
 
     async def _holding(self, registration: Registration, payment_id: str) -> PaymentShare:
         return holding_of((await self._event_cache.find(registration.event)).event, registration, payment_id)
 
 
-def _successor_ids(holdings: Iterable[PaymentShare]) -> list[str]:
+def _successor_ids(shares: Iterable[PaymentShare]) -> list[str]:
+    """Return the ids of the registrations to which tickets were transferred or rebooked."""
     ids = []
-    for holding in holdings:
-        ids += transferred_registration_ids(holding.registration)
-        if (account := holding.registration.account) is not UNSET and account.rebooked is not None:
+    for share in shares:
+        ids += transferred_registration_ids(share.registration)
+        if (account := share.registration.account) is not UNSET and account.rebooked is not None:
             ids.append(account.rebooked.to)
     return ids

@@ -1,4 +1,4 @@
-"""The view model of both steps of the checkout: the tickets to choose, and the resulting order.
+"""The view model of the two checkout pages: the choice of tickets, and the buyer's details with the total.
 
 In field names, `seats` are tickets and `category` is a ticket type. A price step is a ticket type that
 follows another, as a regular price follows an early-bird price.
@@ -59,6 +59,7 @@ from veltrix.site.event.slot_selection import SlotSelection
 from veltrix.texts import texts
 
 _DETAILS_FIELD: Final = re.compile(r"name|email|key|again|payment|invoice(\..+)?|q\..+|s[0-9]+\..+")
+"""The form fields of the details page. `q.` starts an answer, and `s0.` a field of the first ticket."""
 _CHOICE_FIELDS: Final = ("s0.category", "seats", "step")
 """A URL with any of these fields preselects the first ticket type."""
 _NO_LONGER_SOLD: Final = (TicketTypeAvailability.FULL, TicketTypeAvailability.OVER)
@@ -86,6 +87,7 @@ class SummaryLine(NamedTuple):
     quantity: int
     price_minor: int
     full_minor: int
+    """The price before discounts."""
     waits: bool
     """Whether the add-on joins a waitlist, and therefore costs nothing yet."""
     has_quantity_discount: bool
@@ -97,11 +99,11 @@ class SummaryLine(NamedTuple):
         full_minor = sum(line.full_minor for line in dates)
         return cls(
             title,
-            1,
-            price_minor,
-            full_minor,
-            dates[0].waits,
-            any(line.has_quantity_discount for line in dates),
+            quantity=1,
+            price_minor=price_minor,
+            full_minor=full_minor,
+            waits=dates[0].waits,
+            has_quantity_discount=any(line.has_quantity_discount for line in dates),
         )
 
     @staticmethod
@@ -126,6 +128,7 @@ def quote_form(
     spec = view.event.spec
     choices = ticket_choices(values, tickets, spec, fmt.language)
     if spec.programme:
+        # Include the add-ons that each ticket books for a time slot, such as a workshop.
         timed = zip(choices, SlotSelection(view, values, tickets, fmt).granted, strict=True)
         choices = [choice._replace(addons=(*choice.addons, *keys)) for choice, keys in timed]
     return quote(spec, choices, fmt.now_ms, free_by_pool(view), applied)
@@ -144,7 +147,7 @@ def has_too_low_price(
 class Checkout:
     """A visitor's ticket selection at current prices, with the values that the checkout templates need.
 
-    `values` holds the form fields, and `steps` the ticket type key that each selected ticket would get.
+    `values` holds the form fields.
     `applied` is the visitor's access code, and `is_new_code` says that it was entered in this request.
     """
 
@@ -170,6 +173,7 @@ class Checkout:
         self.values = dict(values)
         self._tickets = self._tickets_on_sale(is_new_code=is_new_code)
         self.steps = ticket_types_across_steps(self._spec, self._tickets, fmt.now_ms, self._free, self._code)
+        """Each ticket's price step: ["early", "regular"] for two tickets if one early-bird ticket is left."""
         addons = [addon for addon in page_view.addons if addon.offer in ON_SALE]
         admission_types = {
             index: key for index, key in enumerate(self.steps) if not self._spec.is_donation(key)

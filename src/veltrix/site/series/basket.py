@@ -51,6 +51,7 @@ from veltrix.web.problem_codes import problem_text
 DATE_PREFIX: Final = "d."
 _STEP_SEPARATOR: Final = "|"
 _ADDON_FIELD: Final = re.compile(r"s[0-9]+\.[ag]\..+")
+"""A form field that selects a ticket's add-on: `s0.a.KEY`, or `s0.g.GROUP` for one of several options."""
 
 
 class DateOffer(NamedTuple):
@@ -66,9 +67,11 @@ class DateRow(NamedTuple):
     """A date in a list. `notes` say what sets it apart from the other dates."""
 
     field: str
+    """The name of the form field that selects the date."""
     when: str
     notes: str
     free: int
+    """The number of free seats."""
     is_chosen: bool
 
 
@@ -79,6 +82,7 @@ def combined_view(offers: Sequence[DateOffer], now_ms: int) -> EventView:
     dates. It has no waitlist, because a booking cannot join one.
     """
     chosen = [offer for offer in offers if offer.is_chosen]
+    # Base the view on the first date, preferring one that is on sale and has not begun.
     first = min(
         chosen or offers,
         key=lambda offer: (bool(offer.page.closed), offer.view.event.spec.starts_ms() <= now_ms),
@@ -120,6 +124,7 @@ class Basket(Checkout):
             min(steps, key=lambda key: len(price_steps(self._spec, key)))
             for steps in zip(self.steps, *steps_by_date, strict=True)
         ]
+        # Report time slot errors of single dates only if the selection as a whole has none.
         self.slots.faults += [
             self._prefix_with_date(date, fault)
             for date in self.dates
@@ -128,6 +133,7 @@ class Basket(Checkout):
         ]
 
     def _checkout_of(self, offer: DateOffer) -> Checkout:
+        """Price the selection for one date, without the add-ons that this date does not sell."""
         addons = {addon.key for addon in offer.page.addons if addon.offer in ON_SALE}
         values = {
             name: value

@@ -26,18 +26,24 @@ def examples(page: Path) -> list[str]:
 
 
 def follow(page: Path, site: Site) -> None:
-    """Run the quick start and then a page, and record the shell's exit code."""
+    """Run the examples of the quick start and then those of `page`, and record the shell's exit code.
+
+    The platform (`site`) runs in simulated time, so this function accepts curl's connections for it.
+    """
+    listener = site.front
+    api_key = site.memory.key
     script = PRELUDE + "".join([*examples(page.with_name("index.md")), *examples(page)])
-    variables = {"URL": site.url, "KEY": site.memory.key, "HOOK": site.webhook_url, "no_proxy": "*"}
+    variables = {"URL": site.url, "KEY": api_key, "HOOK": site.webhook_url, "no_proxy": "*"}
     with subprocess.Popen(
         ["sh", "-c", script], cwd=site.directory, env=os.environ | variables, stdout=subprocess.PIPE
     ) as shell:
         while True:
-            if site.front in select([site.front, shell.stdout], [], [])[0]:
-                connection, address = site.front.accept()
+            readable, _, _ = select([listener, shell.stdout], [], [])
+            if listener in readable:
+                connection, address = listener.accept()
                 with connection:
-                    _Relay(connection, address, site)
-            elif not shell.stdout.read1():
+                    _Relay(connection, address, site)  # the constructor handles the request
+            elif not shell.stdout.read1():  # end of output: the script has finished
                 break
     site.memory.transcript.add("examples", {"exit_code": shell.returncode})
 

@@ -23,6 +23,8 @@ MUTANTS = (
         "an entry drawn twice",
         _ONCE,
         "drawn twice",
+        # The entry in second place stays undecided after its first result, so it is drawn again. Its id is
+        # put into the set `mailboxes` as a marker, so that this happens only once.
         Patch(
             _ENTRIES,
             "        if not is_undecided:\n",

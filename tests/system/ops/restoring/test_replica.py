@@ -34,14 +34,17 @@ async def test_a_machine_dies_while_people_order_and_pay(tmp_path):
     """Replicated orders survive, also after an outage of S3. Lost payments are named and pause sales."""
     async with running_s3_server(tmp_path) as s3, replicated_sale(tmp_path, s3.settings("one")) as sale:
         await sale.machine.wait_until_replicated()
+        # Orders placed during the first outage reach the replica once S3 is back.
         buyers = sale.start_buyers(10)
         s3.is_down = True
         await until(lambda: len(sale.paid) >= 3 or buyers.done(), "payments")
-        s3.is_down, replicated_orders = False, set(sale.acknowledged)
+        s3.is_down = False
+        replicated_orders = set(sale.acknowledged)
         await sale.machine.wait_until_replicated()
+        # A payment during the second outage is lost: the server is frozen before it can upload again.
         s3.is_down = True
-        await sale.run_buyer(1, pays=True)
-        s3.is_down = False  # nothing is relayed before the kill
+        await sale.run_buyer(orders=1, pays=True)
+        s3.is_down = False
         for process in sale.machine.processes():
             process.suspend()
         outcome = await sale.destroy_and_restore(buyers)
@@ -49,10 +52,20 @@ async def test_a_machine_dies_while_people_order_and_pay(tmp_path):
         assert replicated_orders <= {row["id"] for row in await sale.machine.export(sale.key, sale.event)}
 
 
+async def assert_invalid_restore_times_are_refused(machine):
+    options = "restore", "--replica", "--master-key", str(machine.saved_key)
+    _, output = await machine.run(*options, "--at", "2020-01-01 12:00")
+    assert "a later time" in output
+    exit_code, _ = await machine.run(*options, "--at", "yesterday")
+    assert exit_code == 2  # a usage error
+    _, output = await machine.run(*options, "--at", "2999-01-01 12:00+01:00")
+    assert "in the future" in output
+
+
 async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
     """The erased people are a contact, an attendee in another order and an invitee.
 
-    No key id may be reused.
+    `machine.order(event, 1)` orders as person1@example.org.
     """
     settings = replica_settings(tmp_path / "replica") | {"VELTRIX_VAULT_REPLICA_URL": str(tmp_path / "keys")}
     async with running_machine(tmp_path, settings) as machine:
@@ -80,10 +93,7 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
         await machine.crash_and_wipe()
         assert {path.relative_to(tmp_path).parts[0] for path in tmp_path.rglob("vault.db")} == {"keys"}
 
-        options = "restore", "--replica", "--master-key", str(machine.saved_key)
-        assert "a later time" in (await machine.run(*options, "--at", "2020-01-01 12:00"))[1]
-        assert (await machine.run(*options, "--at", "yesterday"))[0] == 2
-        assert "in the future" in (await machine.run(*options, "--at", "2999-01-01 12:00+01:00"))[1]
+        await assert_invalid_restore_times_are_refused(machine)
         assert (await machine.restore("--at", restore_point))["erasures"] == 3
         await machine.start()
         assert len(await machine.export(key, event)) == 2
@@ -95,10 +105,11 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
         assert [name for name in ("person1@", "person2@", "guest@", "invitee@") if name in str(bodies)] == [
             "person2@"
         ]
+        # An id that had a key before the crash must not have another key now.
         assert all(
-            keys_before.get(name, secret) == secret
-            for name, secret in keys_of(machine).items()
-            if keys_before.get(name)
+            keys_before[key_id] == secret
+            for key_id, secret in keys_of(machine).items()
+            if keys_before.get(key_id)
         )
 
         await machine.order(event, 4)
@@ -107,7 +118,8 @@ async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
         assert (await machine.restore("--pause-sales"))["open_items"][0]["kind"] == "paused_sales"
         await machine.start()
         assert len(await machine.export(key, event)) == 3
-        assert (await machine.run("audit"))[0] == 0
+        exit_code, _ = await machine.run("audit")
+        assert exit_code == 0
 
 
 async def test_a_machine_that_dies_is_restored_over_sftp(tmp_path):

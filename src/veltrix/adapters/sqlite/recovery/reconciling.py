@@ -38,6 +38,7 @@ def is_ledger_ahead(directory: Path) -> bool:
     """Return whether the ledger has results of commands that are missing from the log."""
     if (identity := single_row(directory / "log.db", "identity")) is None:
         return False
+    # The topic id identifies this log. A log that replaced a lost one has a higher generation and offsets.
     topic_id, _, generation = identity
     heads_query = "SELECT partition, next_offset, topic_id FROM partitions"
     for partition, next_offset, ledger_topic_id in query_file(
@@ -58,7 +59,8 @@ def is_ledger_ahead(directory: Path) -> bool:
 def skip_key_ids(directory: Path) -> None:
     """Advance the vault's key ids far past any that were lost in the restore.
 
-    The distance is random, because a backup can be restored twice.
+    It inserts a destroyed key (all zeros) with a high number, after which new keys are numbered. The distance
+    is random, because a backup can be restored twice.
     """
     distance = limits.RESTORE_SKIPPED_KEYS + secrets.randbelow(1_000 * limits.RESTORE_SKIPPED_KEYS)
     with closing(connect_existing(directory / "vault.db")) as connection:
@@ -93,6 +95,8 @@ def align_notices(directory: Path, *, is_outdated: bool) -> None:
             # Further pseudo-partitions, such as those of reminders, follow the partition of their fact.
             if (origin := fact_partition_of(partition)) in last_seqs:
                 last_seqs[partition] = last_seqs[origin]
+        # `place` is a notice's row number. `jobs` are mailings to a whole event. `positions` says up to which
+        # fact notices are planned, and `holds` up to which fact they wait for an operator.
         for statement in (
             f"DELETE FROM attempts WHERE place IN (SELECT place FROM notices {after_last_seq})",
             f"DELETE FROM recipients WHERE (recipient, place) IN "
@@ -103,7 +107,7 @@ def align_notices(directory: Path, *, is_outdated: bool) -> None:
             f"UPDATE holds SET seq = ?2 {after_last_seq}",
         ):
             connection.executemany(statement, last_seqs.items())
-        # `listed` holds the row number (`place`) of the last notice that is indexed in `recipients`.
+        # `listed` holds the row number of the last notice that is indexed in `recipients`.
         connection.execute(
             "UPDATE listed SET place = min(place, (SELECT coalesce(max(place), 0) FROM notices))"
         )
