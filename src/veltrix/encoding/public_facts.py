@@ -3,7 +3,7 @@ personal data.
 
 They have ids, states, tickets, prices, the organizer's reference and a URL for the rest. Names can only be
 fetched with an API key, so that an erased person is gone everywhere. These types are part of the API: fields
-may be added, but none changes its meaning.
+may be added, but none changes its meaning. The API calls a ticket a "seat", and its type a "category".
 """
 
 from __future__ import annotations
@@ -64,8 +64,11 @@ class PublicSeat(msgspec.Struct):
     addon_to: int | UnsetType = UNSET
     passed_on: bool | UnsetType = UNSET
     check_ins: list[PublicCheckIns] | UnsetType = UNSET
+    # The key of the ticket's time slot.
     slot: str | UnsetType = UNSET
+    # The reserved seat, such as "Stalls/A/3".
     spot: str | UnsetType = UNSET
+    # For an additional member of a group ticket, the number of the group's first ticket.
     part_of: int | UnsetType = UNSET
     donation: bool | UnsetType = UNSET
 
@@ -82,7 +85,9 @@ class PublicEntry(msgspec.Struct):
     """A registration's entry in its event's draw."""
 
     id: str
+    # Whether the entry is on the list from which the draw (a ticket lottery) picks its winners.
     listed: bool
+    # The drawn rank, from 1, if the entry has one.
     place: int | None
 
 
@@ -93,9 +98,11 @@ class PublicRegistration(msgspec.Struct):
 
     id: str
     status: str
+    # The order of arrival, as a position in the command log: "<log generation>.<offset>".
     arrival: str
     version: int
     seats: list[PublicSeat]
+    # When the reserved tickets are released unless they are confirmed or paid.
     hold_deadline: str | None
     source: str
     external_ref: str | None

@@ -13,19 +13,24 @@ from veltrix.formatting.pasted_text import Labels, plain_text
 
 _IBAN: Final = re.compile(r"[A-Z]{2}[0-9]{2}[A-Z0-9]{10,30}")
 _IBAN_START: Final = re.compile(r"(?:(?<![A-Z0-9])|(?<=IBAN))[A-Z] ?[A-Z] ?[0-9] ?[0-9]")
+"""A country code and two check digits, such as "DE89", at the start of a word or right after "IBAN"."""
 _IBAN_MAX_CHARS: Final = 34
 _SEPARATORS: Final = re.compile(r"[\W_]+")
 _BEFORE_BIC: Final = re.compile(r".*\b(?:B\.?I\.?C|SWIFT)\b(?=.*\w{2})|^[^:]*:")
+"""Everything up to the last "BIC" or "SWIFT" that more text follows, or else up to the first colon."""
 _BIC_LABELS: Final = Labels(
     "(?:bic|swift)?(?:code|kod|kode|koodi|codice|c[oó]digo|adresse?|address|adres|number|nummer) nr no n[°º]"
 )
+"""Labels in several languages, such as "Swiftcode" or "Nr". Spaces separate the alternative patterns."""
 _AFTER_BIC: Final = re.compile(r"[(,;|].*|\bIBAN\b.*")
+"""Trailing text, such as "(Commerzbank)" or "IBAN DE89…"."""
 
 
 def is_iban(text: str) -> bool:
     """Whether the text is an IBAN without spaces and with correct check digits (ISO 13616)."""
     if not _IBAN.fullmatch(text):
         return False
+    # Move the first four characters to the end, and replace the letters A to Z with 10 to 35.
     return int("".join(str(int(char, 36)) for char in text[4:] + text[:4])) % 97 == 1
 
 

@@ -29,6 +29,7 @@ class InvitationData(PersonalDataStore):
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         if subject.email is None or subject.by_link:
             return
+        # An export by address also searches the events for which the person has not registered.
         for cached_event in subject.searched_events or [
             presence.cached_event for presence in subject.presences
         ]:
@@ -36,7 +37,14 @@ class InvitationData(PersonalDataStore):
             async for invitation, message in self._find(cached_event, [subject.email]):
                 if all(exported_event.event != event.id for exported_event in export.events):
                     export.events.append(
-                        KeptEvent(event.id, event.spec.title.best(), invitation.person, [], [], [])
+                        KeptEvent(
+                            event.id,
+                            event.spec.title.best(),
+                            invitation.person,
+                            registrations=[],
+                            decisions=[],
+                            notices=[],
+                        )
                     )
                 export.of_event(event.id).invitation = KeptInvitation(
                     invitation.name,
@@ -59,6 +67,7 @@ class InvitationData(PersonalDataStore):
         self, cached_event: CachedEvent, emails: Collection[str]
     ) -> AsyncIterator[LinkedInvitation]:
         people = {cached_event.hashes.person(canonical_email(email) or email) for email in emails}
+        # Invitations are stored in blocks. `invitation.message` is an index into the block's shared texts.
         async for block in self._store.blocks(cached_event.event.organizer, cached_event.event.id):
             for invitation in block.invitations:
                 if invitation.person in people:

@@ -42,20 +42,22 @@ _PICTOGRAPH: Final = (
 _EMOJI: Final = re.compile(
     f'(?P<before>[" ]?)(?:{_PICTOGRAPH}[\ufe0e\ufe0f\u200d\U000e0020-\U000e007f]*+ ?)++'
 )
+"""A run of emoji with their invisible modifiers and joiners, and the space or quote before the run."""
 _EMOJI_STYLE: Final = re.compile("[\ufe0e\ufe0f\u20e3]")
+"""The variation selectors and the keycap mark, which style an ordinary character as an emoji."""
 
 
 class RenderRequest(msgspec.Struct):
-    """A template's name and its data. The `code` of each item in `people` becomes a QR code.
-
-    `first` is set for a part of a merged PDF: the number of its first object. The output then begins with a
-    `PdfPart`. With `dpi`, the output is a PNG of the first page.
-    """
+    """A template's name and its data. The `code` of each item in `people` becomes a QR code."""
 
     template: str
     data: dict[str, Any]
     first: int = 0
+    """For a part of a merged PDF, the number from which its PDF objects are numbered, so that the parts do
+    not collide. The output then begins with a line of JSON, a `PdfPart`.
+    """
     dpi: int = 0
+    """If set, the output is a PNG of the first page at this resolution."""
 
 
 async def render_png(isolation: Isolation, template: str, data: Mapping[str, Any], dpi: int) -> bytes:
@@ -110,6 +112,7 @@ def without_emoji(data: str) -> str:
     """Remove emoji from JSON, because most servers have no font for them. One space stays between words."""
 
     def gap(emoji: re.Match[str]) -> str:
+        # A quote marks the start or end of a JSON string, where no space should remain.
         if emoji["before"] == '"':
             return '"'
         following = data[emoji.end() : emoji.end() + 1]

@@ -1,7 +1,11 @@
 """Parses the recurrence of an event series as people and calendar programs write it, into the stored form.
 
-An exception is an excluded date (EXDATE). An ambiguous value has several "readings", which are matched
-against the series' occurrences. Unparsable input is kept unchanged, so that validation reports it.
+A `Recurrence` mirrors iCalendar: `starts` is DTSTART, `rule` is RRULE, `further` has the additional dates
+(RDATE), and `without` the excluded dates, or exceptions (EXDATE).
+
+An ambiguous value has several "readings". For a series in Berlin, "2031-03-18T19:00Z" literally means 20:00,
+but its author may have meant 19:00. An exception uses the first reading that matches an occurrence.
+Unparsable input is kept unchanged, so that validation reports it.
 """
 
 from __future__ import annotations
@@ -59,29 +63,36 @@ def read_recurrence(
     time of the occurrence that it refers to, even if that occurrence has been moved.
     """
     rules = list[str]()
-    lines = {"RDATE": [*written.further], "EXDATE": [*written.without]}
+    date_lines = {"RDATE": [*written.further], "EXDATE": [*written.without]}
     for line in _PROPERTY_START.split(written.rule):
         name = match[1].upper() if (match := _PROPERTY.fullmatch(line.strip())) else ""
-        if name in lines:
-            lines[name].append(line)
+        if name in date_lines:
+            date_lines[name].append(line)
+        # Drop a DTSTART that only repeats `starts`. Any other stays in the rule, for validation to report.
+        # "?" keeps an empty value from matching as a prefix.
         elif name != "DTSTART" or not written.starts.startswith(next(_readings(line, zone))[0] or "?"):
             rules.append("".join(line.split()).upper().removeprefix("RRULE:"))
     # The stored COUNT excludes a first occurrence that the rule does not select, hence -1.
     rule = _adjust_count(_tidy_rule(";".join(filter(None, rules))), written.starts, zone, -1)
-    further = (readings[0] for line in lines["RDATE"] for readings in _readings(line, zone))
+    further = (readings[0] for line in date_lines["RDATE"] for readings in _readings(line, zone))
     recurrence = Recurrence(written.starts, rule, tuple(dict.fromkeys(further)))
-    exceptions = [readings for line in lines["EXDATE"] for readings in _readings(line, zone)]
-    latest_new = max(
+    exceptions = [readings for line in date_lines["EXDATE"] for readings in _readings(line, zone)]
+    # A rule may be endless, so list its occurrences only as far as the last new exception.
+    last_new_exception = max(
         (readings[0] for readings in exceptions if readings[0] not in stored_exceptions), default=""
     )
-    exceptions_by_time = _exceptions_by_time(recurrence, zone, moves, latest_new) if latest_new else {}
+    exceptions_by_time = (
+        _exceptions_by_time(recurrence, zone, moves, last_new_exception) if last_new_exception else {}
+    )
     without = list[str]()
     for readings in exceptions:
         matches = next(
             (exceptions_by_time[reading] for reading in readings if reading in exceptions_by_time), None
         )
+        # An exception with the wrong time of day still matches the only occurrence of that day.
         if matches is None and parse_local_time(readings[0]):
             matches = exceptions_by_time.get(_any_time(readings[0]))
+        # An exception that matches nothing, or is already stored, keeps its literal reading.
         without += readings[:1] if matches is None or readings[0] in stored_exceptions else matches
     return recurrence._replace(without=tuple(dict.fromkeys(without)))
 
@@ -103,7 +114,9 @@ def _adjust_count(text: str, starts: str, zone: str, delta: int) -> str:
 
 def _tidy_rule(text: str) -> str:
     """Remove what does not change the meaning: plus signs, leading zeros, separators in UNTIL, empty parts.
-    Several positions of one weekday become a list of weekdays, which release 0.7.0 supports."""
+
+    "BYDAY=TU;BYSETPOS=1,3" becomes the equivalent "BYDAY=1TU,3TU", which release 0.7.0 supports.
+    """
     text = re.sub(r"(?<=[=,])\+?0*(?=\d)", "", ";".join(filter(None, text.split(";"))))
     text = re.sub(r"UNTIL=[^;]*", lambda until: re.sub("[-:]", "", until[0]), text)
     parts = split_rule(text)

@@ -89,6 +89,7 @@ class SeatOut(msgspec.Struct):
     price: Price
     status: str
     addon_to: int | UnsetType = UNSET
+    # Whether the ticket was transferred to a new holder's own registration.
     passed_on: bool | UnsetType = UNSET
     waitlist_ahead: int | UnsetType = UNSET
     ticket: str | UnsetType = UNSET
@@ -97,10 +98,15 @@ class SeatOut(msgspec.Struct):
     attendee: AttendeeOut | UnsetType | None = UNSET
     answers: dict[str, Answer] | UnsetType = UNSET
     claim_link: str | UnsetType = UNSET
+    # The organizer's exception to the payment terms: free, paid elsewhere, or to be paid later.
     arrangement: Arrangement | UnsetType = UNSET
+    # The key of the ticket's time slot.
     slot: str | UnsetType = UNSET
+    # The reserved seat, such as "Stalls/A/3".
     spot: str | UnsetType = UNSET
+    # The requested seat, if the ticket got another one.
     wished_spot: str | UnsetType = UNSET
+    # For an additional member of a group ticket, the number of the group's first ticket.
     part_of: int | UnsetType = UNSET
     donation: bool | UnsetType = UNSET
 

@@ -40,7 +40,7 @@ def test_duration_is_parsed_with_or_without_space(text, seconds):
         "1 000 s",
         "٥ s",
         "5 s 3 ms",
-        "9" * 13 + " s",
+        "9" * 13 + " s",  # numbers are limited to 12 digits
     ],
 )
 def test_invalid_duration_is_refused(text):
@@ -69,5 +69,5 @@ def test_formatted_duration_round_trips(milliseconds):
 
 @given(st.integers(0, 2**40))
 def test_formatted_size_round_trips(size):
-    if len(str(size)) <= 12:
+    if len(str(size)) <= 12:  # the parser refuses numbers with more digits
         assert units.parse_size_bytes(units.show_size(size)) == size

@@ -86,8 +86,10 @@ async def running_machine(directory: Path, settings: dict[str, str]) -> AsyncIte
     machine = Machine(directory / "data")
     machine.settings = settings
     if "VELTRIX_REPLICA_URL" in settings:
-        # A replicating server refuses to start until its master key has been exported.
-        machine.saved_key.write_text((await follow_advice(machine, "--no-verify"))[1])
+        # A replicating server refuses to start until its master key has been exported. Run the export
+        # command that the refusal suggests, without its prompt for the saved copy.
+        _refusal, master_key = await follow_advice(machine, "--no-verify")
+        machine.saved_key.write_text(master_key)
     await machine.start()
     try:
         yield machine

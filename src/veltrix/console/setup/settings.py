@@ -49,7 +49,7 @@ from veltrix.web.requests import HttpResponse
 _MAX_SAVE_ATTEMPTS: Final = 5
 _MOVE_OFFSETS: Final = {"up": -1, "down": 1}
 _REDISPLAY_BUTTONS: Final = ("more", "preview")
-"""The names of the buttons that redisplay a dialog without saving."""
+"""The names of the buttons that redisplay a dialog without saving. "more" adds a row to the refund terms."""
 
 
 class SettingsPages:
@@ -67,6 +67,7 @@ class SettingsPages:
     async def advanced(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
         summary = SettingsSummary(visitor, event)
+        # `endings` are the links that stop the sale or the event itself.
         return visitor.page(
             "advanced_settings.html", event=event, settings=summary.advanced(), endings=summary.stop_links()
         )
@@ -90,6 +91,8 @@ class SettingsPages:
     @console_page("GET", "/events/{event}/settings/{part}", "setting", Scope.READ)
     async def dialog(self, visitor: Visitor) -> HttpResponse:
         query = visitor.query
+        # `row` is the key of the list item to edit, such as a question. `from` says where the dialog was
+        # opened, which decides the page shown after saving.
         context: Fields = {name: query[name] for name in ("row", "from") if name in query}
         return await _dialog(visitor, await read_event(visitor), _requested_part(visitor), context)
 
@@ -100,6 +103,7 @@ class SettingsPages:
     @console_form("/events/{event}/settings/{part}", "saveSetting", Scope.WRITE)
     async def save_part(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         part = _requested_part(visitor)
+        # Expand the chosen preset of refund terms into the fields that it stands for.
         fields |= REFUND_TERMS.get(fields.get("terms", ""), {})
         if any(name in fields for name in _REDISPLAY_BUTTONS):
             return await _dialog(visitor, await read_event(visitor), part, fields)
@@ -138,6 +142,7 @@ class SettingsPages:
     @console_form("/events/{event}/privacy", "savePrivacy", Scope.WRITE)
     async def save_retention(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Handle the data retention form of release 0.7."""
+        # `delete` is the checkbox "delete answers after `kept_days`". Browsers omit it when it is unchecked.
         return await _save(visitor, {"delete": "", "kept_days": fields.pop("days", "")} | fields, "retention")
 
 

@@ -1,6 +1,8 @@
 """Updates an event's pools and ticket types when its seating plan (`hall`) changes.
 
-A price area is a pool whose seats are numbered.
+A pool is a capacity from which tickets are sold. Each price area of the plan, such as the balcony, is a pool
+with one place per seat. A ticket type uses a shared pool (`seats_pool`: its price area, or the whole venue),
+and may also have a pool that limits only this type (its `pool`).
 """
 
 from __future__ import annotations
@@ -40,6 +42,8 @@ def with_hall(event: EventOut, text: str) -> EventOut:
         changed = _replace_area(changed, old_pool, new_pool)
     resized = {pool.key: 0 if pool.key in removed else pool.capacity for pool in changed.pools}
     resized |= price_areas(changed)
+    # A type's own limit follows its shared pool if the type could fill that pool. When an area grows from 100
+    # to 120 seats, a limit of 100 becomes 120, but a limit of 30 stays.
     for old_type, new_type in zip(ticket_types(event), ticket_types(changed), strict=True):
         old_pool, new_pool = seats_pool(event, old_type), seats_pool(changed, new_type)
         if (
@@ -48,7 +52,7 @@ def with_hall(event: EventOut, text: str) -> EventOut:
             and new_type.pool in capacities
             and capacities[new_type.pool] >= capacities[old_pool]
         ):
-            resized[new_type.pool] = resized[new_pool]  # the type has no limit of its own
+            resized[new_type.pool] = resized[new_pool]
     return replace(changed, pools=[PoolOut(key, capacity) for key, capacity in resized.items()])
 
 
@@ -69,6 +73,7 @@ def _replace_area(event: EventOut, old: str, new: str) -> EventOut:
 
 
 def hall_patch(event: EventOut, changed: EventOut) -> dict[str, Any]:
+    """Return the seating changes as a JSON merge patch. `choose_spots` lets buyers pick their seats."""
     return {
         name: None if value is msgspec.UNSET else msgspec.to_builtins(value)
         for name in ("hall", "choose_spots", "pools", "categories")

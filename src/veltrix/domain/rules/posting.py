@@ -37,7 +37,8 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     after = fact.registration
     if after is None:
         return
-    # A hold must not outlast the days or time slots of its tickets.
+    # A ticket for a day or time slot lapses when that time has passed, and its hold (temporary reservation)
+    # must not last longer. Older versions of the business rules lack this limit.
     if event.lapses.are_possible and after.hold_deadline_ms and version >= Fix.UNIFORM_SALE_CHECKS.since:
         limit_holds(event, after, now_ms)
     spec = event.event.spec
@@ -51,11 +52,14 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     if before is not None:
         # A registration stored by older rules has no account yet.
         open_account(spec, before, after)
+    # Recompute the account: what each ticket costs, and which payment covers it.
     settle(event.event, after)
     if after.account is not UNSET:
         old = _EMPTY_ACCOUNT if before is None or before.is_test_mode else account_of(spec, before)
         new = _EMPTY_ACCOUNT if after.is_test_mode else after.account
         today = _local_day(now_ms // _MINUTE_MS, spec.time_zone)
+        # The journal gets the difference: `charges` are changes in what is owed, and `entries` are movements
+        # of money.
         fact.charges, fact.entries = charges_between(old, new, today), entries_between(old, new, today)
     update_invoice(version, event, fact, now_ms)
 

@@ -36,6 +36,7 @@ class ProcessTree:
         children = defaultdict(list)
         for path in _PROC.glob("[0-9]*/stat"):
             with suppress(OSError, IndexError):  # the process has exited
+                # The file reads "pid (name) state parent_pid …", and the name may contain spaces.
                 parent_pid = int(path.read_text().rpartition(")")[2].split()[1])
                 children[parent_pid].append(int(path.parent.name))
         self._pids = [root]
@@ -56,7 +57,9 @@ class ProcessTree:
         total_s = 0.0
         for pid in self._pids if pids is None else pids:
             with suppress(OSError):
-                total_s += time.clock_gettime(~pid << 3 | 2)  # the clock that clock_getcpuclockid(3) names
+                # Python lacks clock_getcpuclockid(3), so build the id of the process's CPU clock as Linux
+                # does: the inverted pid, followed by three bits for the clock type (2 is CPUCLOCK_SCHED).
+                total_s += time.clock_gettime(~pid << 3 | 2)
         return total_s
 
     def peak_memory_bytes(self) -> int:
@@ -114,6 +117,8 @@ async def cpu_s_of_request(processes: ProcessTree, url: str, count: int, timeout
 
 def expected_mail_count(visits: Sequence[Visit]) -> int:
     """Return the number of expected mails: one per order, but for online payments only after payment."""
+    # `decision` is the server's raw JSON reply to the order. It contains "registration" if the order was
+    # accepted, and "online" if that is the payment method.
     return sum(
         visit.result in RESULTS_WITH_ORDER
         or (b'"registration"' in visit.decision and b'"online"' not in visit.decision)

@@ -24,7 +24,7 @@ from veltrix.lab.load.client import Connection, Target, open_connection, request
 from veltrix.lab.load.plan import Request, Script, cancel_bytes
 
 _BATCH_SIZE: Final = 200  # requests to write before yielding to the event loop
-_SWEEP_S: Final = 0.1
+_SWEEP_S: Final = 0.1  # the interval between checks for timed-out requests
 _TICK_MIN_S: Final = 0.001  # the event loop's timer resolution; a shorter delay would busy-wait
 _REOPEN_PAUSE_S: Final = 0.05
 _REOPEN_PAUSE_MAX_S: Final = 1.0
@@ -59,7 +59,11 @@ def gc_disabled() -> Iterator[None]:
 
 
 class Runner:
-    """Runs each person's script. The first `spares` connections send the concurrent duplicates."""
+    """Runs each person's script.
+
+    To test idempotency, some people send a request twice at once, as with a double click. The first `spares`
+    connections are reserved for these duplicates.
+    """
 
     def __init__(
         self,
@@ -80,9 +84,8 @@ class Runner:
         self._open_connections = set(connections)
         # Scripts waiting for a connection, each with a request to resend or None for its next step.
         self._waiting_scripts: deque[tuple[Script, Request | None]] = deque()
-        self._waiting_duplicates: deque[Script] = (
-            deque()
-        )  # scripts whose duplicate waits for a spare connection
+        # Scripts whose duplicate waits for a spare connection.
+        self._waiting_duplicates: deque[Script] = deque()
         self._outstanding: deque[tuple[int, Connection, Request]] = deque()
         self._schedule: deque[int] | None = None
         self._timeout_ns = round(timeout_s * 1e9)
@@ -106,7 +109,7 @@ class Runner:
 
     async def run_open_loop(self, offsets_ns: list[int]) -> None:
         """Start each person at the scheduled time, regardless of the others."""
-        start_ns = time.monotonic_ns() + 20_000_000
+        start_ns = time.monotonic_ns() + 20_000_000  # 20 ms ahead, which leaves time to build the schedule
         self._schedule = deque(start_ns + offset for offset in offsets_ns)
         self._tick()
         await self._finish()

@@ -22,8 +22,11 @@ from veltrix.lab.simulator.exchanges import Exchange, held_until_ms
 REQUEST_TIMEOUT_S: Final = 4.0
 IMPORT_TIMEOUT_S: Final = 20.0
 RATE_PER_S: Final = 14.5
+"""The mean number of clients that arrive per simulated second."""
 ORGANIZER_SHARE: Final = 0.02
+"""The share of clients that act as an organizer."""
 ERASING_SHARE: Final = 0.05
+"""The share of clients that erase a person's data, in a workload `with_guests`."""
 TRIES: Final = 4
 """How often a client tries under faults. Clients without a decision try again once everything is healthy."""
 BACKOFF_BASE_S: Final = 2.0
@@ -31,9 +34,11 @@ BACKOFF_MAX_S: Final = 8.0
 BACKOFF_SHARE: Final = 0.9
 """The share of clients with exponential backoff that respect Retry-After. The others do neither."""
 BURST_SHARE: Final = 0.002
+"""The share of clients that start a burst of registrations."""
 BURST_SIZES: Final = (10, 20, 40, 150)
 """The possible sizes of a burst of simultaneous registrations."""
 IMPORT_SHARE: Final = 0.015
+"""The share of clients that import a list of people."""
 IMPORT_SIZES: Final = (3, 10, 30, 60)
 """The number of people in an organizer's import."""
 FREE: Final = {"amount_minor": 0, "currency": "EUR"}
@@ -112,6 +117,7 @@ class Workload:
                 for ticket_type in spec["categories"]
                 if "addon_to" not in ticket_type and "hidden" not in ticket_type
             ]
+        # The setup is done, so enable the hooks that inject rare behaviour into the services.
         self.cluster.buggify.is_disabled = False
 
     async def retry_undecided(self) -> None:
@@ -398,7 +404,9 @@ async def ask_until_answered(
 DOUBLE_SCAN_SHARE: Final = 0.15
 """The share of tickets shown at two doors at once."""
 LEAVE_SHARE: Final = 0.1
+"""The share of check-ins that are undone."""
 OFFLINE_SHARE: Final = 0.1
+"""The share of scans that are uploaded late, by `OFFLINE_S` on average."""
 OFFLINE_S: Final = 5.0
 
 

@@ -1,5 +1,9 @@
 """The invoice dialog of a registration's page: it lists the documents of the reader's own order, and has the
-form to request an invoice."""
+form to request an invoice.
+
+A `Bill` holds an order's current charges and its issued documents (invoices and credit notes). A buyer comes
+with a secret link instead of an API key, and sees at most one bill.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +64,7 @@ class InvoicePages:
             )
 
         try:
-            bill = next(iter(await self._invoices.bills_for(access, None)), None)
+            bill = next(iter(await self._invoices.bills_for(access, key=None)), None)
             await self._invoices.write(access, bill, buyer, self._pages.language(request), submit)
         except Problem as problem:
             if is_decided(problem):
@@ -95,7 +99,7 @@ class InvoicePart:
             details = await invoices.details.load(access.cached_event.event.organizer)
         except Problem:
             return None
-        bill = next(iter(await invoices.bills_for(access, None)), None)
+        bill = next(iter(await invoices.bills_for(access, key=None)), None)
         if bill is None or not (bill.documents or bill.total_minor):
             return None
         issued = [(invoice, content) for invoice, content, *_ in await invoices.documents(bill) if content]
@@ -103,13 +107,15 @@ class InvoicePart:
         invoice = bill.invoice
         is_outdated = bill.is_outdated()
         part = {
-            "t": texts(language, "invoices")["page"],
+            "t": texts(language, "invoices")["page"],  # the translated texts
             "receipt": details.receipts,
             "is_test_mode": await invoices.uses_test_money(access),
+            # An invoice was requested at checkout, and is not issued yet.
             "is_wished": bill.has_pending_request,
             "is_unpaid": details.receipts and bill.is_unpaid,
-            "written": issued,
+            "written": issued,  # (document, content) pairs
             "outdated": invoice if is_outdated else None,
+            # The current invoice, if it was paid in full after it was issued.
             "settled": invoice
             if invoice and not is_outdated and is_settled(invoice, bill.paid_minor)
             else None,
@@ -117,15 +123,18 @@ class InvoicePart:
             if invoice and invoice_texts and lacks_address(invoice, invoice_texts)
             else None,
             "void": _fully_credited(document for document, _ in issued),
+            # A function that tells whether a document also exists as an XML e-invoice.
             "electronic": has_electronic,
             "wants_form": "edit" in lenient_query(request.scope) or request.method == "POST" or not issued,
             "may_ask": await invoices.buyer_may_request(access, bill),
             "is_too_late": invoices.is_too_late(bill),
             "fields": _text_fields(details.buyer_form, invoice_texts),
+            # The buyer's details with which the form is prefilled.
             "known": InvoiceParty("", country=details.country)
             if invoice_texts is None
             else invoice_texts.buyer,
             "countries": partial(country_options, language),
+            # The address fields that the buyer must fill in.
             "needed": ADDRESS_FIELDS if await invoices.needs_address(bill) else (),
         }
         if part["is_test_mode"] and not issued:

@@ -1,6 +1,7 @@
 """Handles data export and erasure requests for the phones on which a person has installed wallet passes.
 
-A `SubjectEventData` holds the person's registrations in one event.
+The `DataSubject` is that person, and `subject.presences` has their registrations, grouped by event. The
+export gets one `KeptWalletDevice` row for each wallet pass on each phone.
 """
 
 from __future__ import annotations
@@ -18,18 +19,18 @@ class WalletData(PersonalDataStore):
         self._wallets = wallets
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        for presence in subject.presences:
-            export.wallet_devices += await self._devices(presence)
+        for event_data in subject.presences:
+            export.wallet_devices += await self._devices(event_data)
 
     async def erase(self, subject: DataSubject) -> None:
         """Remove the person's phones from their own and their guests' wallet passes."""
-        for presence in subject.presences:
-            devices = {phone.device for phone in await self._devices(presence)}
-            for registration in (*presence.registrations, *presence.guest_registrations):
+        for event_data in subject.presences:
+            devices = {phone.device for phone in await self._devices(event_data)}
+            for registration in (*event_data.registrations, *event_data.guest_registrations):
                 await self._wallets.forget_phones(registration.id, devices)
 
-    async def _devices(self, presence: SubjectEventData) -> list[KeptWalletDevice]:
-        serials = _wallet_pass_serials(presence)
+    async def _devices(self, event_data: SubjectEventData) -> list[KeptWalletDevice]:
+        serials = _wallet_pass_serials(event_data)
         return [
             KeptWalletDevice(serial.registration, serial.ticket_number, device, push_token)
             for registration in sorted({own_serial.registration for own_serial in serials})
@@ -39,13 +40,13 @@ class WalletData(PersonalDataStore):
         ]
 
 
-def _wallet_pass_serials(presence: SubjectEventData) -> set[WalletPassSerial]:
+def _wallet_pass_serials(event_data: SubjectEventData) -> set[WalletPassSerial]:
     """Return the wallet pass serials of the tickets that the person holds or held.
 
     A ticket with its own encrypted personal data (`box`) belongs to that guest, not to the order's contact.
     """
     # Earlier versions of the registrations count too, because serials change with the holder.
-    versions = presence.registration_snapshots()
+    versions = event_data.registration_snapshots()
     as_contact = {
         WalletPassSerial(version.id, ticket.number, ticket.holder)
         for version in versions
@@ -54,7 +55,7 @@ def _wallet_pass_serials(presence: SubjectEventData) -> set[WalletPassSerial]:
     }
     return as_contact | {
         WalletPassSerial(registration.id, ticket.number, ticket.holder)
-        for registration in (*versions, *presence.guest_registrations)
+        for registration in (*versions, *event_data.guest_registrations)
         for ticket in registration.seats
-        if ticket.person == presence.person
+        if ticket.person == event_data.person
     }

@@ -29,7 +29,7 @@ async def test_confirmation_lists_everything_that_moves_with_the_event():
         event_client = await open_event_client(platform, EVENT_WITH_SLOTS)
         browser = await sign_in()
         await event_client.order(seats=[{"category": "std", "slot": "visit/2"}])
-        await event_client.call("POST", "/doors")
+        await event_client.call("POST", "/doors")  # creates a check-in link for helpers
         path = f"{event_client.console}/settings/time"
         page = await submit_without_confirming(
             browser, path, begins="2020-10-04T20:00", ends="2020-10-04T23:00"
@@ -95,14 +95,17 @@ async def test_slots_follow_on_all_dates_of_a_series():
             await settle()
             for date in (await platform.organizer.get(f"/v1/series/{series}/dates")).json()["items"]:
                 starts = await EventClient(platform, date["event"]).slot_starts()
-                assert starts["visit/2"][11:] == "20:30"
+                assert starts["visit/2"].partition("T")[2] == "20:30"
                 assert len(starts) == count
-                assert date["by_hand"] is False
+                assert date["by_hand"] is False, "the date must not count as edited individually"
 
 
 @pytest.mark.parametrize(("choice", "refund_minor"), [("unused", 2000), ("1", 4000)])
 async def test_cancelling_after_the_end_refunds_used_tickets_only_by_choice(choice, refund_minor):
-    """One of two €20 tickets was checked in. The event is cancelled 13 days after it ended."""
+    """One of two €20 tickets was checked in. The event is cancelled 13 days after it ended.
+
+    The form value "1" chooses to refund all tickets.
+    """
     async with running_console() as (platform, _, sign_in):
         event_client = await open_event_client(platform)
         order = await event_client.buy(tickets=2)

@@ -3,7 +3,7 @@
 The sample conference sells the tickets `std` (€300) and `student` (€100), and the add-ons `rust` (a workshop,
 €50) and `dinner` (€40). It refunds 100% until 30 days before the start, then 50% until 7 days before.
 `FIRST_PAYMENT_ID` and `LATER_PAYMENT_ID` are the ids of a first and a second online payment, and
-`automatic_refunds` lists the cents to be refunded to each. `BOX` is placeholder personal data.
+`automatic_refunds` lists the cents to be refunded to each. `ENCRYPTED_PAYLOAD` stands for personal data.
 
 Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
 """
@@ -58,7 +58,7 @@ def test_ticket_transferred_after_rescheduling_keeps_the_full_refund(partition):
         judgement = partition.submit(
             commands.Transfer(registration.id, person, ENCRYPTED_PAYLOAD, ticket), event
         )
-        registration = judgement.facts[1].registration
+        registration = judgement.facts[1].registration  # the new holder's registration
     after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert after.payment.paid_minor - after.total_minor() == 30_000
 
@@ -90,6 +90,7 @@ def test_payment_opened_before_a_transfer_belongs_to_the_previous_holder(partiti
 
 
 def test_correcting_the_email_address_keeps_the_payer_and_the_order(partition):
+    """A correction is a `Transfer` with `corrects`. "right" stands for the hash of the corrected address."""
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std"))
     partition.submit(commands.OpenPayment(held.id, FIRST_PAYMENT_ID), event, actor=Actor.SYSTEM)
@@ -101,9 +102,9 @@ def test_correcting_the_email_address_keeps_the_payer_and_the_order(partition):
     assert order_of(paid) == order_of(held)
 
 
-@pytest.mark.parametrize(("opened_first", "friends_minor"), [(False, 0), (True, 30_000)])
+@pytest.mark.parametrize(("opened_first", "paid_for_bo_minor"), [(False, 0), (True, 30_000)])
 def test_online_payment_covers_a_transferred_ticket_only_if_opened_before_the_transfer(
-    partition, opened_first, friends_minor
+    partition, opened_first, paid_for_bo_minor
 ):
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std", "std", "std"))
@@ -119,7 +120,7 @@ def test_online_payment_covers_a_transferred_ticket_only_if_opened_before_the_tr
         partition, held, registrations[held.id].payment.opened.amount_minor, question=FIRST_PAYMENT_ID
     )
     assert registrations[held.id].payment.paid_minor == 60_000
-    assert registrations[received_id(held.id, transferred)].payment.paid_minor == friends_minor
+    assert registrations[received_id(held.id, transferred)].payment.paid_minor == paid_for_bo_minor
 
 
 def buy_and_transfer(partition, event, *categories):

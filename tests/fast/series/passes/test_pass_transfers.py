@@ -24,8 +24,10 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 async def buy_pass_and_book_visit(platform):
     """Buy a pass and book one visit. Return the pass link, the visit link and the series' events."""
+    # Tickets may be transferred (`passing_on`), and rebooked until two hours before the start.
     series, sale = await create_pass_sale(platform, changeable_until=2, passing_on=True)
     events = [occurrence["event"] for occurrence in await fetch_dates(platform, series)]
+    # `begin` is the buyer's request to use the pass before the withdrawal period ends.
     link = await buy_pass(platform, sale, begin=True)
     return link, (await book(platform, link, events[0])).json()["link"], events
 

@@ -2,6 +2,7 @@
 
 A `Case` lists the situation, the alert, the input series, the evaluation time and the expected alerts, if
 any. Series use promtool's notation with 15 s steps, and `step_change` switches after an hour (240 steps).
+For example, "1x239 0x2" is 240 samples of 1 and then three of 0. Expected texts quote the alert rules.
 """
 
 from __future__ import annotations
@@ -78,6 +79,7 @@ CASES = [
         "60m30s",
     ),
     Case(
+        # The check `ledger_answers` tests that the main database responds.
         "a readiness check fails",
         "VeltrixNotReady",
         {f'veltrix_ready{{{process_labels("processing")}, check="ledger_answers"}}': step_change(1, 0)},
@@ -115,6 +117,8 @@ CASES = [
         "65m",
     ),
     Case(
+        # Of 10 samples per second, 9.8 are within 250 ms and all within 1 s. The alert reports the 99th
+        # percentile, which Prometheus interpolates halfway between these bounds: 625 ms.
         "2 % of the lag samples exceed 250 ms",
         "VeltrixEventLoopLag",
         {

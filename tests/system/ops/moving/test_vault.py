@@ -35,7 +35,9 @@ async def test_an_invoice_is_recovered_on_one_machine(platform, tmp_path):
     [invoice] = registration.invoices
     _, output = await platform.run("backup", str(tmp_path / "backups"), "--json")
     recover_command = "vault", "recover", "--from", json.loads(output)["directory"]
+    # Exit code 1 reports unreadable data. Higher codes mean that the command could not run.
     assert (await platform.run(*recover_command))[0] > 1
+    # Naming the parent directory of the backups, instead of one backup, is a usage error.
     assert (await platform.run("vault", "recover", "--from", str(tmp_path / "backups")))[0] == 2
     await platform.stop()
     vault = await SqliteVault.open(platform.directory / "vault.db")

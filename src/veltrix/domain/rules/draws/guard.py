@@ -29,15 +29,20 @@ def guard_entries(context: Context, decided: StepResult) -> StepResult:
     if event.spec.draw is None or not event.has_pending_draw:
         return decided
     publishes_removals = event.spec.draw.publishes_removals
+    # `spec.draw` holds the draw's settings. `event.draw` holds its progress, and exists once the list is
+    # final.
     is_list_frozen = event.draw is not None
     for fact in decided.facts:
         after = fact.registration
+        # Only entries that are on the list and have no outcome yet need protection.
         if after is None or not after.entry or after.entry.outcome:
             continue
         before = context.event_state.registrations.get(after.id)
         if before is None or not before.entry or not (before.entry.listed or after.entry.listed):
             continue
         if after.status is not RegistrationStatus.ENTERED:
+            # The entry was withdrawn, cancelled or erased. A frozen list cannot lose entries, so there it
+            # stays listed, with an outcome that says why the draw skips it.
             outcome = _why_skipped(context)
             has_closed = event.draw_phase(context.now_ms) is not DrawPhase.OPEN
             if publishes_removals and has_closed and outcome is EntryOutcome.WITHDRAWN:
@@ -95,8 +100,11 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
     if event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN:
         is_changed = fact.reason != ERASURE and _locked_fields(after) != _locked_fields(before)
         return "entries have closed" if is_changed else None
+    # `held_mailboxes` counts the mailboxes reserved for entries whose corrected address is unconfirmed.
     if fact.reason == ADDRESS_CORRECTED and event.counters.held_mailboxes >= limits.DRAW_CORRECTIONS_MAX:
         return f"{limits.DRAW_CORRECTIONS_MAX} corrected addresses are not confirmed yet"
+    # The organizer must not favour an entrant with a ticket type that is hidden, needs an access code
+    # (`event.locked`) or is not on sale.
     for key in () if context.by_registrant else _ticket_types(after):
         ticket_type = event.event.spec.ticket_type(key)
         if ticket_type is None or key in _ticket_types(before):
@@ -108,6 +116,7 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
 
 def _locked_fields(registration: Registration) -> tuple[object, ...]:
     """Return the fields that are locked once entries close: the entrant and the tickets, but not payments."""
+    # `box` is encrypted personal data, `person` the hash of the address, and `holder` rises with a transfer.
     tickets = [(ticket.category, ticket.box) for ticket in registration.active_tickets()]
     return registration.person, registration.holder, registration.box, tickets
 

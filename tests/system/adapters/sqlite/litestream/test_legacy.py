@@ -1,5 +1,5 @@
 """Tests that SQLite replication survives interrupted uploads, with the old Litestream 0.5.10 and a real SFTP
-server.
+server (SeaweedFS).
 
 That version can leave truncated files on the server. Litestream uploads transactions at level 0, compacts
 them into levels 1 and 2, and stores full copies at level `SNAPSHOT_LEVEL`. A session is one run of
@@ -63,7 +63,10 @@ def disconnect():
 
 
 class ReplicatedLog:
-    """The local log database, with access to the files of its newest session on the server."""
+    """The local log database, with access to the files of its newest session on the server.
+
+    `network` is the proxy in front of that server, with which tests interrupt an upload.
+    """
 
     def __init__(self, directory, storage, network):
         self.log = directory / "data" / LOG
