@@ -67,6 +67,7 @@ def _shifted_item(
     # By default, a time at night falls on the calendar date after the item's day.
     default_day_offset = is_night(shifted.time, period.starts_local)
     day_offset = (starts.date() - item_date(after, item)).days
+    # A period without a key is the whole event. Its items can move to another day number.
     if not period.key and day_offset != default_day_offset:
         shifted = replace(shifted, day=item.day + day_offset)
         day_offset = 0
@@ -77,6 +78,7 @@ def _shifted_item(
         # Weekdays are numbered from 1 to 7.
         weekdays = sorted((weekday - 1 + shift_days) % 7 + 1 for weekday in slot_row.weekdays)
         shifted = replace(shifted, slots=replace(slot_row, weekdays=tuple(weekdays)))
+    # `next_date` says whether the item is after its day's midnight. None keeps the default.
     return replace(shifted, next_date=None if day_offset == default_day_offset else bool(day_offset))
 
 
@@ -92,6 +94,7 @@ def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> Eve
         )
 
     def deadline_ms(at_ms: int) -> int:
+        """Shift a deadline. If it would then be over, keep it, but no later than the event's new start."""
         return shifted_ms(at_ms) if shifted_ms(at_ms) > now_ms else min(at_ms, spec.starts_ms())
 
     def shift_sale_window(window: Window) -> Window:

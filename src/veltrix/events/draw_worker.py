@@ -60,13 +60,15 @@ def next_step_ms(event: Event) -> int:
     assert event.spec.draw is not None, "its draw is pending"
     draw = event.draw
     if draw is None:
-        return event.spec.draw.closes_ms
+        return event.spec.draw.closes_ms  # close the entry list
     if draw.revealed_ms is not None:
-        return draw.revealed_ms + limits.DRAW_CONTINUE_AFTER_MS
+        return draw.revealed_ms + limits.DRAW_CONTINUE_AFTER_MS  # continue allocating the tickets
     if draw.awaits_relay or draw.awaits_publication:
+        # Choose the deciding round, or record its publication. Both are due right after the previous step.
         return draw.round_fixed_ms or draw.closed_ms
     if draw.awaited_round is not None:
-        return round_time_ms(draw.awaited_round)
+        return round_time_ms(draw.awaited_round)  # fetch the round once the beacon emits it
+    # The draw uses no beacon, or the organizer gave up waiting for it, so reveal the secret at once.
     return draw.given_up_ms or draw.closed_ms
 
 

@@ -38,7 +38,10 @@ _ALPHABET_VALUES: Final = bytes.maketrans(ALPHABET.encode(), bytes(range(len(ALP
 _PAIR_PIXELS: Final = tuple(
     bytes(b"\xff\xf0\x0f\x00"[octet >> shift & 3] for octet in range(256)) for shift in (6, 4, 2, 0)
 )
-"""The pixels of the first to fourth pair of modules in an octet."""
+"""Four `bytes.translate` tables, one for each pair of modules in an octet (a byte of eight modules).
+
+A pair becomes eight one-bit pixels, in which 1 is white: light-light is 0xFF, light-dark 0xF0, and so on.
+"""
 _PADDING: Final = b"\xec\x11"
 _TERMINATOR_BITS: Final = 4
 _MODE_BITS: Final = 4
@@ -93,6 +96,7 @@ class QrCode(NamedTuple):
         pixels = bytearray(MODULE_PIXELS * len(self.octets))
         for pair, table in enumerate(_PAIR_PIXELS):
             pixels[pair::MODULE_PIXELS] = self.octets.translate(table)
+        # The bytes around the pixel rows add the white border, and repeat each row to a module's height.
         split_rows, before, between, after = _png_frame(self.modules)
         # Use small buffers: initializing zlib's default ones takes longer than the compression.
         compressor = zlib.compressobj(1, wbits=12, memLevel=4)
@@ -105,6 +109,8 @@ class QrCode(NamedTuple):
         """The code as SVG without styles or scripts, which the pages' security policy would block."""
         width = _row_octets(self.modules)
         octets = self.octets
+        # Each octet has a prepared piece of path. The piece for a row's last octet also moves to the next
+        # row.
         strokes, row_ends = _svg_strokes(width)
         commands = [strokes[octet] for octet in octets]
         commands[width - 1 :: width] = [row_ends[octet] for octet in octets[width - 1 :: width]]
@@ -125,11 +131,16 @@ def qr_code(text: str) -> QrCode:
 
 
 def ticket_qr_code(base_url: str, event: str, ticket: str) -> QrCode:
-    """The code of a ticket's link."""
+    """Return the QR code of a ticket's link.
+
+    An event's links differ only in `ticket`. So start from a precomputed code whose ticket is all zeros (the
+    blank), and flip the modules that each codeword of the real ticket affects.
+    """
     blank = _blank_ticket(base_url, event, len(ticket))
     if blank is None or not _ALPHANUMERIC.fullmatch(ticket):
         return qr_code(ticket_url(base_url, event, ticket))
     modules, bitmap, prefix, spare_bits, xor_tables = blank
+    # Item 2 of the encoding is the text's bits as an integer. The shift aligns them with the codewords.
     codewords = (_encode(prefix + ticket)[2] << spare_bits).to_bytes(len(xor_tables))
     for table, codeword in zip(xor_tables, codewords, strict=True):
         bitmap ^= table[codeword]

@@ -93,7 +93,7 @@ class Bill:
         return (
             self.has_journal
             and registration.has_sample_invoice
-            and self.order == order_of_holder(registration, 1)
+            and self.order == order_of_holder(registration, holder=1)  # the original buyer's order
         )
 
     @property
@@ -113,6 +113,7 @@ class Bill:
         """
         if not self.documents or self.parts.is_incomplete:
             return False
+        # A registration gets its `account` with its first change under the new rules.
         if self.has_journal and all(part.registration.account is UNSET for part in self.all_parts):
             own, others = self._compute_charges(LANGUAGES[0], by_old_rules=True)
             if not self._differs((*own.lines, *others.lines), own.paid_minor + others.paid_minor):
@@ -144,6 +145,8 @@ class Bill:
         held = [
             registration for registration in registrations if registration.status is RegistrationStatus.HELD
         ]
+        # Held (reserved, unpaid) registrations are invoiced only if they await a bank transfer. A booking of
+        # several dates must also hold all of them, and have asked its buyer to pay.
         is_ordered = self.parts.is_payment_requested or not self.parts.is_booking
         return not held or (is_ordered and all(map(is_billable, held)))
 
@@ -159,7 +162,7 @@ class Bill:
         own, others = self._compute_charges(invoice_request.language, by_old_rules=not self.has_journal)
         starts, ends = service_time(spec, registration)
         return Invoice(
-            0,
+            0,  # the invoice number that marks a sample
             _SAMPLE_PREFIX,
             local_day(registration.changed_ms, spec.time_zone).isoformat(),
             registration.seats[0].currency,

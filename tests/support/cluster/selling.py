@@ -24,16 +24,21 @@ class ClusterShop:
 
     cluster: LocalCluster
     double: stripe.StripeDouble
+    """The fake Stripe."""
     shop: Shop
 
     async def pay(self, links):
-        """Pay an order by card, wait for its confirmation, and return the fake provider's payment."""
+        """Pay by card through the first link, and return the fake provider's payment.
+
+        `links` are all the registrations that this payment covers. Waits until each is confirmed.
+        """
         payment = await self.open_checkout(links)
         assert self.double.pay(payment.id)
         await self.shop.wait_for_status("confirmed", links)
         return payment
 
     async def open_checkout(self, links):
+        """Open a checkout, and return the fake Stripe's payment, whose id ends the checkout's URL."""
         return self.double.payments[(await self.shop.open_checkout(links[0])).rpartition("/")[2]]
 
     async def id_of(self, link):

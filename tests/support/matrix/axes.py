@@ -2,6 +2,9 @@
 
 A way is how a person gets a ticket. A feature is an event setting, such as numbered seats. An interlude is
 something that happens between the start and the end of the way, such as a price rise.
+
+Ways and features are configured by a `Sale`: fragments of the API bodies for the `event`, the tested
+`ticket_type`, the `order` and each ordered ticket (`seat`). `|` merges the fragments of two sales.
 """
 
 from __future__ import annotations
@@ -46,17 +49,23 @@ class Way(StrEnum):
     INVITATION = auto()
     ORGANIZER_ADDS = auto()
     ALREADY_PAID = auto()
+    """The organizer adds an order and marks it as paid."""
     IMPORT = auto()
     IMPORTED_EXPORT = auto()
+    """The order is exported from another event and imported into this one."""
     BOX_OFFICE = auto()
     APPROVAL = auto()
     APPROVAL_AFTER_DECLINING = auto()
     WAITLIST = auto()
     DRAW = auto()
     DRAW_CONFIRMED_LATE = auto()
+    """The entrant of a ticket lottery confirms their address only after the interlude."""
     LATE_PAYMENT = auto()
+    """A bank transfer arrives after the order has expired."""
     ADDED_GUEST = auto()
+    """The organizer adds a ticket to an existing order."""
     COMPANION = auto()
+    """An invited guest adds a ticket for a companion."""
     CHANGE_OF_TYPE = auto()
     ADDED_EXTRA = auto()
     TICKET_TRANSFER = auto()
@@ -109,6 +118,7 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
         "donation": Sale(event={"categories": [ticket_type_body(DONATION, 3000, admits=0, pools=[])]}),
     },
     {
+        # `hall` is the seating plan. Each ticket requests a seat in row C, whose number replaces "{}".
         "seats": Sale(event={"hall": "[room]\nA-C: 1-8", "choose_spots": True}, seat={"spot": "/C/{}"}),
         "tables": Sale(event={"hall": "[room]\n#1-6: 1-4"}),
     },

@@ -1,6 +1,9 @@
 """Runs a story: a scenario of orders, payments and refunds whose steps are generated from a seed or replayed.
 
 The invariants in `laws.py` are checked after each step.
+
+Steps are drawn at random according to `WEIGHTS`. To reach rare situations, some seeds override these weights
+with a further table: for example, the seeds in `BOOKS_SEEDS` (31, 38, 45, …) use `BOOKS_WEIGHTS`.
 """
 
 from __future__ import annotations
@@ -58,7 +61,7 @@ WEIGHTS: dict[Action, float] = {
     money_steps.fail_refund: 8,
     money_steps.handle_failed_refund: 5,
     money_steps.pay_by_bank: 8,
-    money_steps.answer_question: 8,
+    money_steps.answer_question: 8,  # the organizer assigns an unmatched bank transfer
     money_steps.enter_account: 2,
     money_steps.make_refund_file: 8,
     money_steps.finish_refund_file: 5,
@@ -66,7 +69,7 @@ WEIGHTS: dict[Action, float] = {
     money_steps.record_payment: 4,
     money_steps.undo_mistake: 1,
     money_steps.refund_by_hand: 1.5,
-    money_steps.decide: 5,
+    money_steps.decide: 5,  # the organizer decides whether to keep a cancellation fee
     money_steps.refund_percent: 1,
     money_steps.claim_refund: 3,
     money_steps.ask_for_invoice: 2,
@@ -98,6 +101,7 @@ BOX_OFFICE_WEIGHTS: dict[Action, float] = {
     box_office_steps.refund_at_door: 20,
 }
 BOX_OFFICE_SEEDS = range(209, sys.maxsize, 22)
+"""These stories also sell and refund tickets at the door."""
 IMPORT_EVERY = 27
 """Every nth story begins with an import instead of an order."""
 DAYS_WEIGHTS: dict[Action, float] = {money_steps.cancel_day: 15}

@@ -33,7 +33,11 @@ C: 1c 2w 3W 4c 5, 6a 7x 8w
 = Balcony
 2-1, 4: 7-1/2 [box] 2-4/2
 """
-"""A seating plan that uses every feature of the plan syntax."""
+"""A seating plan that uses every feature of the plan syntax (see docs/api/seating.md).
+
+"= Stalls" begins a section, "[box]" selects a capacity pool, and "C: …" lists the seats of row C. "_" is an
+aisle and "/2" skips every other number. The suffixes w, c and x mark wheelchair, companion and blocked seats.
+"""
 
 
 def _item(key: str = "entry", time: str = "10:00", **fields: Any) -> ProgrammeItem:
@@ -48,6 +52,7 @@ def _item(key: str = "entry", time: str = "10:00", **fields: Any) -> ProgrammeIt
 
 
 def _plan(hall: str) -> dict[str, Any]:
+    """Return the event settings for this seating plan, with five additional standing places."""
     capacities = {"standing": 5} | parse_hall(hall).capacities
     return {"hall": hall, "pools": tuple(PoolSpec(*pool) for pool in capacities.items())}
 
@@ -60,7 +65,13 @@ def _theatre(partition: Partition) -> Sale:
 
 def invalid_plans(partition: Partition) -> None:
     halls = [
-        *("", "\a", "stage", "?: 1", "A:", "A: 1\nA: 2", "A: 1 1", "A: 1c", "A: 1\nbest B", "A: 1"),
+        *("", "\a", "stage", "?: 1", "A:"),  # no seats, or invalid syntax
+        "A: 1\nA: 2",  # a repeated row
+        "A: 1 1",  # a repeated seat
+        "A: 1c",  # a companion seat without a wheelchair space
+        "A: 1\nbest B",  # an unknown best row
+        "A: 1",  # the event lacks the plan's pool
+        # The remaining plans exceed size limits.
         " " * (limits.HALL_MAX_BYTES + 1),
         f"A: 0-{limits.ROW_CELLS_MAX}",
         f"0-{limits.HALL_ROWS_MAX}: 1",
@@ -78,6 +89,7 @@ def full_house(partition: Partition) -> None:
         sale = _theatre(partition)
         for _ in range(16):
             party = ["main"] * random.randint(1, 6) + random.choice([[], [], ["wheelchair"], ["box"]])
+            # The share of tickets that request a specific seat rises with the seed, from 0 to 3/8.
             wishes = tuple(random.choice(seats) if random.random() < seed / 8 else None for _ in party)
             sale.order(*party, spots=wishes)
 
@@ -86,6 +98,7 @@ def changed_spots(partition: Partition) -> None:
     """Edit the seating plan after seats were sold, then change the order's seats and ticket types."""
     sale = _theatre(partition)
     order = sale.order("main", "wheelchair", "standing", spots=("Stalls/A/1", "Stalls/C/2", "Stalls/A/2"))
+    # Remove a sold space's companion seat, remove a sold seat, number the standing area, unblock a seat.
     for old, new in (("1c 2w", "2w"), ("1-5 ", "2-5 "), ("7x", "[standing] 7"), ("7x", "7")):
         sale.change(**_plan(HALL.replace(old, new)))
     sale.submit(commands.CheckIn(sale.ticket_number(order), holder=1, scan_id="scan-1"))
@@ -122,7 +135,7 @@ def changed_slots(partition: Partition) -> None:
         sale.submit(commands.ChooseAddOn(order, sale.ticket_number(order), "meal", slot))
     sale.submit(commands.AddTicket(order, "std"))
     for others in (
-        (99,),
+        (99,),  # an unknown ticket number
         (sale.ticket_number(order, 1), sale.ticket_number(order, 2)),
         (sale.ticket_number(order, 1),),
     ):

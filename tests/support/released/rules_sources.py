@@ -47,12 +47,14 @@ WALK_STEPS: Final = 100
 COMMANDS_PER_VARIATION: Final = 12
 DAY_MS: Final = 86_400_000
 PAUSES_MS: Final = (*[0] * 12, 1_000, 60_000, 3_600_000, DAY_MS, 15 * DAY_MS, 120 * DAY_MS, 2_000 * DAY_MS)
+"""The random pauses before the commands of a mutated log: mostly none, but some long enough for deadlines."""
 EVENT_COMMANDS: Final = (
     *(commands.CancelEvent(), commands.EndEvent(), commands.DeleteEvent()) * 2,
     commands.CancelDay("day-2", refund=True),
     commands.GiveUpBeacon(),
     commands.MarkRestored(NOW_MS, skip_seats=100),
 )
+"""Commands that a mutated log occasionally picks at random. Those listed twice are twice as likely."""
 RARE_SCENARIOS: Final = {
     **dict.fromkeys(rare_decisions.SCENARIOS, rare_decisions.FIRST_RULES),
     **dict.fromkeys((*rare_orders.SCENARIOS, *rare_seating.SCENARIOS), 12),

@@ -35,7 +35,7 @@ async def test_alerts_fire_for_each_payment_fault_but_not_for_normal_sales(
 ):
     """Refunds fail, webhooks are refused, the provider is down and jobs stall, with two HTTP processes."""
     platform = ServerProcess(tmp_path / "data")
-    with closing(FaultyStripe(prompt=True)) as stripe:
+    with closing(FaultyStripe(prompt=True)) as stripe:  # `prompt` sends webhooks immediately
         platform.settings = {"VELTRIX_PAYMENTS_STRIPE_URL": stripe.url, "VELTRIX_HTTP_PROCESSES": "2"}
         await platform.start()
         try:
@@ -74,6 +74,7 @@ def sell_then_inject_faults(
 ) -> None:
     until(lambda: monitoring.query("veltrix_refunds_failed_total"), lambda: "the first scrape")
     with closing(FaultInjectingShop(url, key, stripe)) as shop:
+        # Normal traffic includes two junk requests per buyer to the webhook URLs.
         shop.sell_normally()
         for query in (
             f'veltrix_provider_webhooks_total{{outcome="junk"}} == {2 * BUYERS}',
@@ -88,6 +89,7 @@ def sell_then_inject_faults(
     assert monitoring.query(f"veltrix_refunds_failed_total == {BUYERS}")
     assert monitoring.query(f'veltrix_provider_webhooks_total{{outcome="refused"}} == {BUYERS}')
     assert monitoring.alert("VeltrixJournalUnbalanced") == "inactive"
+    # All queries of the money dashboard must work, with a rate interval of six scrapes.
     assert [
         problem for problem in monitoring.query_problems(6 * SCRAPE_S) if problem.startswith("veltrix-money")
     ] == []

@@ -103,11 +103,13 @@ class AccountPages:
             "account.html",
             problem,
             sessions=[_session_row(session) for session in sessions],
+            # The notification mails that the member has chosen to receive.
             wanted=self.console.sign_ins.notifications(visitor.member),
             current=visitor.visit.session,
             passkeys=await self._passkeys.for_member(visitor.member),
             offers_passkeys=self._passkeys.is_supported,
             provider=self._provider,
+            # The member's linked accounts at the single sign-on provider.
             accounts=await self._identities.for_member(visitor.member) if self._provider else [],
         )
 

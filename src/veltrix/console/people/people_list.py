@@ -66,14 +66,16 @@ class PeoplePages:
         rows = [row for order in page.items for row in row_builder.for_order(order)]
         shortcuts = list(shortcuts_of(visitor, event, totals, selection))
         words = visitor.text["people"]
-        result = ""
+        # Describe the selection in a line, unless a highlighted filter link (a shortcut) already names it.
+        # People can be counted only if all results are on this page; otherwise the line counts orders.
+        selection_summary = ""
         if not any(shortcut.current for shortcut in shortcuts):
             count = (
                 words["found"].format(count=len(rows))
                 if page.total == len(page.items)
                 else words["orders"].format(count=page.total)
             )
-            result = f"{await describe_selection(visitor, event, selection)} · {count}"
+            selection_summary = f"{await describe_selection(visitor, event, selection)} · {count}"
         return visitor.page(
             "people.html",
             problem,
@@ -81,13 +83,15 @@ class PeoplePages:
             rows=rows,
             selection=selection,
             shortcuts=shortcuts,
-            result=result,
+            result=selection_summary,
+            # Groups of many unpaid orders from one mailbox or network, if the filter selects them.
             suspicious=[
                 group
                 for group in totals.suspicious_groups
                 if selection.get("suspicious") in ("true", group.id)
             ],
-            applied=0 if result else totals.registrations.get("applied", 0),
+            # The number of applications that await approval.
+            applied=0 if selection_summary else totals.registrations.get("applied", 0),
             is_loading=not page.complete,
             is_empty=bool(page.complete) and not totals.registrations,
             next_page=page.next_cursor and "?" + urlencode(selection | {"cursor": page.next_cursor}),

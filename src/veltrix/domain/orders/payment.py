@@ -37,15 +37,13 @@ class Arrangement(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Arranged:
-    """A ticket's payment arrangement.
-
-    `covered_minor` is the price that it replaced, which is credited when the ticket changes type.
-    `settled_minor` is the part of that which is a fee or was marked as refunded.
-    """
+    """A ticket's payment arrangement."""
 
     kind: Arrangement
     covered_minor: int = 0
+    """The price that the arrangement replaced. It is credited when the ticket changes type."""
     settled_minor: int | UnsetType = UNSET
+    """The part of `covered_minor` that was kept as a fee or marked as refunded."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +108,7 @@ class MovedTerms:
 
     promised: tuple[PromisedRefund, ...] | UnsetType = UNSET
     lead_ms: int | UnsetType = UNSET
+    """How much earlier the refund deadlines fall, as they count from a former date or a course's start."""
     discounts: tuple[QuantityDiscount, ...] | UnsetType = UNSET
 
 

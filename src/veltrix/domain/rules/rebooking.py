@@ -5,7 +5,12 @@ seats at the new occurrence. `LeaveOccurrence` then cancels the old tickets and 
 payments into a `Handover`, which `JoinOccurrence` applies to the new tickets. Fees and refunds stay with the
 old registration, which remains part of the same order.
 
-Fields named `seat` and `seats` hold tickets or ticket numbers. A `Pot` says what money is allocated to.
+Each rule edits `after`, the registration's next version, whose `seats` are its tickets. Money is edited in
+`books`, a working copy of its account, and `settle` recomputes the account from the tickets and the books:
+
+- `books.charges` says who owes what. Its key, a `Claim`, is a ticket number, an order and a purpose (`Pot`).
+- `books.funds` says what each payment is used for, by `Position`. After a cancellation, a €50 payment may
+  have €10 in `Pot.FEE` and €40 in `Pot.OWED`, which is owed back to the payer.
 """
 
 from __future__ import annotations
@@ -47,6 +52,7 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> StepResult:
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be rebooked")
     event = context.event
     after = next_version(context, registration)
+    # A `Fix` applies only from a certain rules version on, so that old logs replay unchanged.
     if context.has(Fix.REFUND_RELEASES_BUYER):
         _release_refunded_buyers(after)
     hand_over_tickets(event, after, body.to, body.seats)
@@ -68,6 +74,7 @@ def _release_refunded_buyers(after: Registration) -> None:
     for refund in books.refunds.values():
         if refund.status in (RefundStatus.SENDING, RefundStatus.SENT):
             for part in refund.parts:
+                # `lapsed` has the prices that previous holders would owe again after a rebooking.
                 books.lapsed.pop(Claim(part.seat, part.order, Pot.PRICE), None)
     after.account = books.account()
 
@@ -83,6 +90,7 @@ def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Seque
         after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
     prices_minor = {number: tickets[number].price_minor for number in numbers}
     books.rebooked = books.hand_over(to, prices_minor, Buyer(books.order, after.id, after.holder))
+    # `kept_minor` is the cancellation fee, and rebooking has none.
     after.seats = tuple(
         replace(ticket, kept_minor=0) if ticket.number in numbers and ticket.price_minor else ticket
         for ticket in after.seats

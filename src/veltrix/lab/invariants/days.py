@@ -79,12 +79,14 @@ def check_days(facts: Sequence[NumberedFact], notices: Iterable[Notice]) -> Iter
 
 
 def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterator[str]:
+    """Apply a fact about the event to `course`, and yield violations of its period and reminders."""
     fact = numbered.fact
     spec = event.spec
     days = [day for day in spec.days if not day.cancelled]
     span = min(day.starts_local for day in days), max(day.ends_local for day in days)
     if (spec.starts_local, spec.ends_local) != span:
         yield f"the event lasts from {spec.starts_local} to {spec.ends_local}, and its days span {span}"
+    # A fact about one day (a reminder, move or cancellation) has the day's key as its `reason`.
     course.event, day = event, spec.day(fact.reason)
     if day is None:
         return
@@ -118,6 +120,7 @@ def _has_price(registration: Registration) -> bool:
 
 
 def _read_registration(course: _Course, numbered: NumberedFact, after: Registration) -> Iterator[str]:
+    """Apply a fact about a registration to `course`, and yield violations. `after` is its new state."""
     fact = numbered.fact
     before = course.registrations.get(after.id)
     course.registrations[after.id] = after

@@ -2,6 +2,10 @@
 
 For a payment without a reference, those releases created a question in every event that the file was uploaded
 to, and an answer closed only one of them.
+
+The duplicates can be found by their ids. A question's id is derived from its event and a payment key. That
+key hashes the payment's sender, amount, currency and day (an `IdGroup`) with a counter, which tells identical
+payments apart. The same key with another event thus gives the id of the duplicate there.
 """
 
 from __future__ import annotations
@@ -43,6 +47,7 @@ async def close_leftover_questions(
         if key and index.is_recorded(question_id(event, key) for event in index.legacy_events):
             # Stop holding the suggested registrations' seats for this review.
             await recorder.mark_under_review(request, record.value.suggestion, record.id, answered=True)
+            # `events=None` makes the answer apply to all events.
             await store.close(record, events=None, now_ms=now_ms, dismissed=False)
             closed.add(record.id)
     return closed
@@ -53,6 +58,7 @@ def _key_of(question: str, group: IdGroup, index: QuestionIndex) -> str:
 
     The duplicates of the question in other events were derived from the same key.
     """
+    # Try the counters 1, 2, … until one gives this question's id, or an id that was never used.
     for key in map(group.key, count(1)):
         if (candidate := question_id(group.event, key)) == question:
             return key

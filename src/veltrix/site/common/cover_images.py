@@ -1,5 +1,9 @@
 """Generates the cover image of an event that has no picture: one of several motifs on a gradient in the
-organizer's colour. The event id is the seed, so an event always gets the same image."""
+organizer's colour. The event id is the seed, so an event always gets the same image.
+
+Each motif function returns SVG elements. Its constants only affect the look, and the seed's bytes (0 to 255)
+vary the positions and sizes, which are in pixels.
+"""
 
 from __future__ import annotations
 
@@ -48,6 +52,7 @@ def cover_svg(event: str, colour: str = "") -> str:
 
 
 def _rings(seed: bytes) -> str:
+    """Draw eight concentric dashed rings that fade outwards."""
     rings = "".join(
         f'<circle r="{58 * ring}" stroke-opacity=".{34 - 3 * ring:02}" stroke-width="{12 + width // 12}" '
         f'stroke-dasharray="{60 + dash + 8 * ring} {40 + gap // 2}"/>'
@@ -58,6 +63,7 @@ def _rings(seed: bytes) -> str:
 
 
 def _sun(seed: bytes) -> str:
+    """Draw a white disc with two halos."""
     centre = f'cx="{220 + 2 * seed[0]}" cy="{215 + seed[1] // 16}"'
     return (
         f'<g fill="#fff"><circle {centre} r="170" opacity=".1"/><circle {centre} r="115" opacity=".14"/>'
@@ -66,6 +72,7 @@ def _sun(seed: bytes) -> str:
 
 
 def _waves(seed: bytes) -> str:
+    """Draw five rows of waves in front of a sun."""
     waves = "".join(
         f'<path d="M-{shift} {335 + 50 * row}q80-{30 + height // 12} 160 0{"t160 0" * 7}V600H0z"/>'
         for row, (shift, height, _) in enumerate(_triples(seed, count=5))
@@ -74,6 +81,7 @@ def _waves(seed: bytes) -> str:
 
 
 def _hills(seed: bytes) -> str:
+    """Draw four zigzag ridges in front of a sun."""
     ridges = []
     for row in range(4):
         heights = (
@@ -85,6 +93,7 @@ def _hills(seed: bytes) -> str:
 
 
 def _discs(seed: bytes) -> str:
+    """Draw eight translucent discs from left to right."""
     discs = "".join(
         f'<circle cx="{120 * column + x // 3}" cy="{60 + 2 * y}" r="{60 + size * 2 // 3}"/>'
         for column, (x, y, size) in enumerate(_triples(seed, count=8))
@@ -93,6 +102,8 @@ def _discs(seed: bytes) -> str:
 
 
 def _arches(seed: bytes) -> str:
+    """Draw concentric half circles at the bottom left and the top right."""
+
     def stack(x: int, y: int, count: int) -> str:
         return "".join(f'<circle cx="{x}" cy="{y}" r="{85 * ring}"/>' for ring in range(1, count + 1))
 
@@ -101,6 +112,7 @@ def _arches(seed: bytes) -> str:
 
 
 def _triples(seed: bytes, count: int) -> list[bytes]:
+    """Return three seed bytes for each of `count` shapes. Bytes 0 and 1 are left for the motif's position."""
     return [seed[2 + 3 * index : 5 + 3 * index] for index in range(count)]
 
 

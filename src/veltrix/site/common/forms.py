@@ -2,10 +2,14 @@
 
 In field names and bodies, `seats` are tickets, `category` is a ticket type's key, and `spot` is a seat.
 
-The fields of the first ticket begin with `s0.`. Its add-ons are `s0.a.KEY`, or `s0.g.GROUP` if only one of a
-group can be chosen. `s0.price.TICKET` is the price that the buyer chooses. Answers are `s0.q.KEY` or `q.KEY`,
-with a field `….CHOICE` for each option of a multiple choice. `s0.drawn` names the ticket and add-ons whose
-questions the page rendered. With `s0.later`, the attendee answers them later.
+The fields of the first ticket begin with `s0.`, those of the second with `s1.`, and so on:
+
+- `s0.a.KEY` selects an add-on, and `s0.g.GROUP` one add-on from a group of alternatives.
+- `s0.price.TICKET` is the price that the buyer chooses.
+- `s0.q.KEY` answers a question about the ticket, and `q.KEY` one about the order. A multiple choice has a
+  field `….CHOICE` for each option.
+- `s0.drawn` names the ticket type and add-ons whose questions the page rendered.
+- `s0.later` means that the attendee will answer those questions later.
 
 `n.KEY` is the quantity of a ticket type or add-on, which `apply_quantities` and `assign_addons` expand.
 """
@@ -79,6 +83,8 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     Existing tickets keep the visitor's input, and change their type if necessary. A ticket at a later price
     step (regular after early bird) counts towards the quantity of the earlier step. The first ticket is never
     removed, because it is the contact's; its type is "" if nothing is selected.
+
+    For example, with one existing adult ticket, `n.adult=1` and `n.child=2` keep ticket 0 and return [1, 2].
     """
     addon_fields = {QUANTITY_PREFIX + addon.key for addon in spec.categories if addon.addon_to is not None}
     if not any(name.startswith(QUANTITY_PREFIX) for name in values.keys() - addon_fields):
@@ -104,6 +110,7 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
         if last_row is not None:
             rows.remove(last_row)
             rows[0] = 0, last_row[1]
+    # Keep the tickets that still have a type, and always the contact's ticket at index 0.
     kept_rows = [row for row in rows if row[1] or not row[0]]
     _renumber_tickets(values, [index for index, _ in kept_rows])
     type_keys = [type_key for _, type_key in kept_rows] + unassigned or [""]

@@ -39,6 +39,7 @@ def test_a_rush_for_a_course_sells_every_seat(seed):
         assert Counter(response.status_code for response in responses) == {200: 8, 409: 16}
         await asyncio.sleep(5)
         assert await simulation.taken(events) == [8] * 4
+        # Seats are held in the order of event ids, so the highest id comes last.
         assert await simulation.statuses(max(events)) == ["confirmed"] * 8
 
     simulate(scenario, seed)
@@ -64,6 +65,7 @@ def test_booking_is_refused_only_if_one_of_its_dates_ends_up_with_too_few_seats(
             await asyncio.sleep(random.random() / 5)
             senders = random.sample(processes, random.randint(1, 2))
             responses = await asyncio.gather(*(book_with_retries(process, body, key) for process in senders))
+            # The unpacking fails unless all senders got the same status and booking id.
             ((status_code, _),) = {
                 (response.status_code, response.json().get("id")) for response in responses
             }

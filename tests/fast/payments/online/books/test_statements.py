@@ -25,12 +25,13 @@ async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees
     """The account opens with €100, another shop adds €12 less a €1 fee (the "Money" line), and the provider's
     lists have two items per page.
 
-    Before fees, March closes at 100 + 50 - 20 - 25 + 11 = 116.
+    Before fees, March closes at 100 + 50 - 20 - 25 + 11 = 116. Stripe's fees include €15 for the dispute.
     """
     async with restorable_shop(provider) as shop:
         double = shop.double
         double.record_transaction("charge", double.units(10_000))
-        double.balance_transactions[0].at_s, double.page_size = 1, 2
+        double.balance_transactions[0].at_s = 1  # backdated, so that it forms the opening balance
+        double.page_size = 2
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         await shop.cancel(ada)
         double.dispute(bo.page)
@@ -53,7 +54,7 @@ async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees
             "Payouts": -closing,
             "Closing": 25,
         }
-        assert (await shop.books(MARCH)).parts() == march.parts()
+        assert (await shop.books(MARCH)).parts() == march.parts(), "closed sheets and totals must not change"
         (total,) = (await shop.get(f"/v1/journal/totals?month={MARCH}"))["items"]
         assert (total["provider_fee_minor"], total["withdrawn_minor"]) == (fees * 100, 2500)
         path = f"/v1/journal/provider?month={APRIL}&limit=1"
