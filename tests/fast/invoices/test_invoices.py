@@ -440,7 +440,7 @@ async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
 
 async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update(monkeypatch):
     """The patched constant triggers a bug of rules version 8 that invoiced a ticket twice."""
-    monkeypatch.setattr("veltrix.domain.rules.legacy.steps.invoices.OTHER_DATES_BEFORE_9", 1)
+    monkeypatch.setattr("veltrix.domain.rules.legacy.steps.invoices.LEGACY_INVOICE_DATE_OFFSET", 1)
     async with running_platform(rules_version=8) as platform:
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
