@@ -753,7 +753,7 @@ def seats_out(view: EventView, *, full: bool = False) -> Seats:
             if pool.key not in hidden
         ],
         view.waiting,
-        dict(view.waiting_addons) or UNSET,
+        dict(sorted(view.waiting_addons.items())) or UNSET,
     )
 
 
