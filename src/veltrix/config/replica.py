@@ -1,4 +1,8 @@
-"""The settings of the continuous backup."""
+"""The settings of the continuous backup (replica).
+
+The vault, which holds the encryption keys for personal data, can have its own destination. `setting` takes a
+type, a default and a description; `derived` is what the manual shows in place of a default of None.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +34,7 @@ class ReplicaUrl(StringKind):
     def parse(self, value: Any, base: Path) -> str:
         """Validate a replica destination, making a directory absolute."""
         text = Text().parse(value, base).removeprefix("file://")
-        if ":" not in text.partition("/")[0]:
+        if ":" not in text.partition("/")[0]:  # no URL scheme, so it is a directory
             return str(FilePath().parse(text, base))
         if not _REMOTE.fullmatch(text):
             raise InvalidSetting(

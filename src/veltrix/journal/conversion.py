@@ -39,6 +39,11 @@ _TRANSFERS: Final = (FactKind.REGISTRATION_TRANSFERRED, FactKind.REGISTRATION_RE
 _MAY_END_CHARGES: Final = (FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_PAYMENT_RECORDED)
 """Kinds of facts after which a registration may look free although it had a price or money before."""
 _MAY_BE_MOVES: Final = (EntryKind.PAYMENT, EntryKind.REVERSAL)
+"""Kinds of entries that may be half of a rebooking to another date of a series.
+
+Older releases recorded a rebooking as a reversal at one event and a payment at the other; the journal shows a
+move instead.
+"""
 
 
 class _EventSettings(msgspec.Struct, frozen=True):
@@ -59,21 +64,23 @@ def concerns_journal(fact: Fact) -> bool:
     """Return whether a fact may have rows or affect later ones. Runs for every fact, so must be cheap."""
     registration = fact.registration
     if registration is None:
-        return fact.event_after is not None
+        return fact.event_after is not None  # the event's settings may have changed
     if _joins_order(fact, registration):
         return True
-    if registration.account is not UNSET:
+    if registration.account is not UNSET:  # only the current rules store an account
         return bool(fact.charges or fact.entries)
+    # Under older rules, any fact about a registration with money or a price may yield rows.
     payment = registration.payment
     if payment is not UNSET and (payment.paid_minor or payment.returned):
         return True
     if registration.has_price():
+        # A new registration (version 1) is charged only if it got seats, and not if it is waitlisted.
         return registration.version > 1 or registration.status in SEATED
     return fact.kind in _MAY_END_CHARGES
 
 
 def _joins_order(fact: Fact, registration: Registration) -> bool:
-    """Return whether the fact adds the registration to an order through a booking or a ticket transfer."""
+    """Return whether the fact adds the registration to an order, by a multi-date booking or a transfer."""
     return fact.kind in _TRANSFERS or (registration.version == 1 and registration.booking is not UNSET)
 
 
@@ -125,6 +132,7 @@ class FactConverter:
                 page.set_event_settings(fact.event, fact.event_after.spec)
             if registration is not None and _joins_order(fact, registration):
                 order = order_of(registration)
+                # Append to the order's space-separated list of registration ids.
                 page.put(order, (page.get(order) or b"") + f" {registration.id}".encode())
             if registration is not None and (rows := await self._rows(page, numbered, registration)):
                 row_context = fact.organizer, fact.event, registration.id, _currency(registration, page)

@@ -33,7 +33,7 @@ class JournalEntryOut(msgspec.Struct):
 
     kind: EntryKind
     payment: str
-    payer: str
+    payer: str  # the id of the payer's order
     source: MoneySource
     refund: str | None
     from_pot: Pot
@@ -55,7 +55,7 @@ class JournalRowOut(msgspec.Struct):
     currency: str
     charge: JournalChargeOut | None
     entry: JournalEntryOut | None
-    device: str | msgspec.UnsetType = msgspec.UNSET
+    device: str | msgspec.UnsetType = msgspec.UNSET  # the check-in device that handled the money
 
 
 class JournalPage(msgspec.Struct):
@@ -78,7 +78,7 @@ class OrderPaymentOut(msgspec.Struct):
 
     id: str
     registration: str
-    payer: str
+    payer: str  # the id of the payer's order
     source: MoneySource
     reference: str
     paid_minor: int
@@ -99,13 +99,13 @@ class OrderOut(msgspec.Struct):
 
     id: str
     currency: str
-    total_minor: int
-    fee_minor: int
-    paid_minor: int
-    due_minor: int
-    undecided_minor: int
-    owed_minor: int
-    sending_minor: int
+    total_minor: int  # ticket prices plus cancellation fees
+    fee_minor: int  # the cancellation fees alone
+    paid_minor: int  # payments less the refunds that were sent
+    due_minor: int  # what the buyer still has to pay
+    undecided_minor: int  # what the organizer may still either keep or refund
+    owed_minor: int  # what the organizer has to refund
+    sending_minor: int  # refunds in progress at a bank or payment provider
     refunded_minor: int
     registrations: list[OrderRegistrationOut]
     payments: list[OrderPaymentOut]
@@ -121,13 +121,28 @@ def journal_row_out(stored: JournalRow) -> JournalRowOut:
         charge = JournalChargeOut(row.seat, row.category, row.pot, row.tax_bp)
     else:
         entry = JournalEntryOut(
-            *(row.kind, row.payment, row.payer, row.source, row.refund or None),
-            *(row.from_pot, row.from_seat or None, row.to_pot, row.to_seat or None),
+            kind=row.kind,
+            payment=row.payment,
+            payer=row.payer,
+            source=row.source,
+            refund=row.refund or None,
+            from_pot=row.from_pot,
+            from_seat=row.from_seat or None,
+            to_pot=row.to_pot,
+            to_seat=row.to_seat or None,
         )
     return JournalRowOut(
-        f"{stored.partition}.{stored.seq}.{stored.index}",
-        *(format_timestamp(stored.at_ms), row.day, stored.event, stored.registration, row.order),
-        *(row.amount_minor, stored.currency, charge, entry, stored.device or msgspec.UNSET),
+        id=f"{stored.partition}.{stored.seq}.{stored.index}",
+        recorded_at=format_timestamp(stored.at_ms),
+        day=row.day,
+        event=stored.event,
+        registration=stored.registration,
+        order=row.order,
+        amount_minor=row.amount_minor,
+        currency=stored.currency,
+        charge=charge,
+        entry=entry,
+        device=stored.device or msgspec.UNSET,
     )
 
 
@@ -156,8 +171,13 @@ def order_out(order: str, registrations: Sequence[tuple[Event, Registration]]) -
         ],
         payments=[
             OrderPaymentOut(
-                *(line.payment.id, line.registration, line.payment.payer, line.payment.source),
-                *(line.payment.reference, line.held_minor, line.refunded_minor),
+                id=line.payment.id,
+                registration=line.registration,
+                payer=line.payment.payer,
+                source=line.payment.source,
+                reference=line.payment.reference,
+                paid_minor=line.held_minor,
+                refunded_minor=line.refunded_minor,
             )
             for line in statement.payments
         ],

@@ -29,6 +29,7 @@ from veltrix.schemas.recurrence_input import read_recurrence
 from veltrix.web.problems import FieldFault
 
 Local = Annotated[str, Meta(max_length=40, examples=["2027-05-01T10:00"])]
+"""A date or time without an offset, in the event's time zone."""
 
 
 class DayIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -85,32 +86,32 @@ class DayImpact(msgspec.Struct):
 
     people: int
     currency: str | None
-    refund_minor: int
+    refund_minor: int  # in minor units such as cents
     refunded_registrations: int
-    waived_minor: int
-    paid_elsewhere: int
+    waived_minor: int  # unpaid charges that would be dropped
+    paid_elsewhere: int  # the number of registrations that were paid outside Veltrix
     slots_refund_minor: int
 
 
 class CancellationImpact(msgspec.Struct):
     """What cancelling an event now means for a course that has begun, and for tickets paid elsewhere."""
 
-    from_day: str | None
-    refund_minor: int
+    from_day: str | None  # the key of the first remaining day, if the course is under way
+    refund_minor: int  # the refunds for the remaining days
     refunded_registrations: int
-    unsent_minor: int
-    paid_elsewhere: int
-    elsewhere_minor: int
-    written_off_minor: int
-    used_tickets: int = 0
-    unused_refund_minor: int = 0
+    unsent_minor: int  # further refunds for these days, which cannot be sent
+    paid_elsewhere: int  # the number of registrations to refund outside Veltrix
+    elsewhere_minor: int  # the amount to refund outside Veltrix
+    written_off_minor: int  # debts from chargebacks that would be dropped
+    used_tickets: int = 0  # the number of tickets that were checked in
+    unused_refund_minor: int = 0  # the amount if only unused tickets are refunded
 
 
 class AttendanceRow(msgspec.Struct):
     """A ticket that is confirmed or was used, and the days on which it was checked in."""
 
     registration: str
-    seat: int
+    seat: int  # the ticket's number
     name: str | None
     category: str
     days: dict[str, str]
@@ -134,7 +135,7 @@ def parse_days(body: DaysIn, zone: str, current: Sequence[Day], faults: list[Fie
     known = {day.key: day for day in current}
     days = []
     for index, (entry, key) in enumerate(zip(entries, _assign_keys(entries, current), strict=True)):
-        day = known.get(key) or Day(key, "", "")
+        day = known.get(key) or Day(key, starts_local="", ends_local="")
         if entry.cancelled != day.cancelled and isinstance(body, list):
             faults.append(FieldFault(f"/days/{index}/cancelled", "day_cancelled_fixed"))
         days.append(replace(day, starts_local=entry.starts_at, ends_local=entry.ends_at))

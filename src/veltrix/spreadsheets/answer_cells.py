@@ -79,6 +79,12 @@ class AnswerColumn:
         date_order: str,
         default_order: DayMonth | None,
     ) -> None:
+        """Choose the parser for the question's kind.
+
+        Whether 04/05 is day-first or month-first follows the organizer's choice (`date_order`, empty if
+        none), then the cells, then what the file's origin suggests (`default_order`). `event_day` decides
+        the century of two-digit years.
+        """
         self._kind = question.kind if question is not None else ""
         self._question = question
         readers: Mapping[str, Callable[[str], CellAnswer | None]] = {
@@ -102,6 +108,7 @@ class AnswerColumn:
                 number.point for cell in cells if (number := parse_number(cell)) is not None
             )
             separators = [separator for separator in DECIMAL_SEPARATORS if separator_counts[separator]]
+            # If the cells do not settle it, assume a comma in day-first files, and else leave it open.
             self._decimal_separator = (
                 separators[0] if len(separators) == 1 else "," if default_order is DayMonth.DAY_FIRST else ""
             )
@@ -117,11 +124,12 @@ class AnswerColumn:
         return text if answer is None else answer
 
     def _parse_boolean(self, text: str) -> bool | None:
+        """Parse a cell such as "Yes!", "x" or "nein". Return None for any other text."""
         word = text.casefold().strip().rstrip(".!")
         assert self._question is not None, "only columns with a question have a parser"
         # Form tools export a ticked box as its label.
         labels = {fold_name(label) for label in self._question.labels}
-        return True if fold_name(text) in labels else _BOOLEANS.get(word or text)
+        return True if fold_name(text) in labels else _BOOLEANS.get(word)
 
     def _parse_choice(self, text: str) -> str | None:
         assert self._question is not None, "only columns with a question have a parser"
@@ -131,6 +139,7 @@ class AnswerColumn:
         """The choices in a cell. The longest match wins, so a choice whose label contains a separator is
         found whole."""
         # The parts alternate between labels and separators, so the search below steps by two.
+        # The slice bounds the work, with room for two labels and two separators per choice.
         parts = _CHOICE_SEPARATOR.split(text)[: 4 * limits.CHOICES_MAX]
         keys = []
         start = 0

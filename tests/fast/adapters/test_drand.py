@@ -19,6 +19,12 @@ from veltrix.ports.errors import Unavailable
 FIELD_PRIME = int(
     "1a0111ea397fe69a4b1ba7b6434bacd764774b84f38512bf6730d2a0f6b0f6241eabfffeb153ffffb9feffffffffaaab", 16
 )
+"""The modulus of the coordinates on the curve BLS12-381."""
+X_BITS = 381
+"""A signature is a curve point in 48 bytes: its x coordinate in the low bits, and three flags above."""
+FLAG_BITS = (381, 382, 383)
+INFINITY_FLAGS = "c0"
+"""The first byte of the encoded identity point. All other bytes are zero."""
 HANGING_FAULTS = (Fault.SILENT, Fault.DRIPS)
 
 
@@ -33,10 +39,11 @@ def test_real_rounds_are_valid_only_under_their_number_and_key(round_number, sig
 
 def test_only_canonical_signature_encoding_is_valid():
     """Another encoding (the prime added to x, other flags, extra bytes) would give a different seed."""
-    round_number = next(n for n in range(1, 99) if int(sign(n), 16) % 2**381 + FIELD_PRIME < 2**381)
+    # Find a signature whose x still fits into its bits after the prime is added.
+    round_number = next(n for n in range(1, 99) if int(sign(n), 16) % 2**X_BITS + FIELD_PRIME < 2**X_BITS)
     signature = sign(round_number)
     value = int(signature, 16)
-    variants = [f"{value + FIELD_PRIME:096x}", *(f"{value ^ (1 << bit):096x}" for bit in (381, 382, 383))]
+    variants = [f"{value + FIELD_PRIME:096x}", *(f"{value ^ (1 << bit):096x}" for bit in FLAG_BITS)]
     variants += [signature + "00", signature[:-2], signature.upper(), f" {signature}", "", "zz" * 48]
     assert is_valid_signature(PUBLIC_KEY, round_number, signature)
     assert [variant for variant in variants if is_valid_signature(PUBLIC_KEY, round_number, variant)] == []
@@ -44,7 +51,7 @@ def test_only_canonical_signature_encoding_is_valid():
 
 def test_identity_point_and_out_of_range_rounds_are_refused():
     """With the curve's identity point as key and signature, the pairing check would pass for every round."""
-    assert not is_valid_signature("c0" + "00" * 95, 1, "c0" + "00" * 47)
+    assert not is_valid_signature(INFINITY_FLAGS + "00" * 95, 1, INFINITY_FLAGS + "00" * 47)
     assert not is_valid_signature(PUBLIC_KEY, -1, sign(1))
     assert not is_valid_signature(PUBLIC_KEY, 2**64 + 1, sign(1))
 
@@ -99,9 +106,12 @@ async def test_without_relays_the_error_names_the_setting():
 async def test_signatures_are_verified_off_the_event_loop(monkeypatch):
     """Verifying a BLS signature would block the loop for milliseconds."""
     threads = []
-    monkeypatch.setattr(
-        signatures, "is_valid_signature", lambda *_: not threads.append(threading.get_ident())
-    )
+
+    def record_thread_and_accept(*_):
+        threads.append(threading.get_ident())
+        return True
+
+    monkeypatch.setattr(signatures, "is_valid_signature", record_thread_and_accept)
     with drand_double() as relay:
         await DrandRelays([relay.url], PUBLIC_KEY, timeout_s=60).signature(5)
     assert len(threads) == 1

@@ -28,6 +28,7 @@ def test_examples_use_existing_commands_and_options(run_in_process):
 
 
 def test_command_summaries_are_not_truncated_at_80_columns():
+    """Margins and spacing leave 72 columns for a group's longest command name and a summary."""
     groups = {name: group for name, group in get_command(app).commands.items() if hasattr(group, "commands")}
     truncated = {
         f"{name} {command.name}"

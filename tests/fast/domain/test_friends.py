@@ -44,6 +44,7 @@ def test_corrected_friend_address_receives_a_new_ticket(version, person, notice_
     change = commands.ChangeAnswers(party.id, "new", dummy_payload("cmd_" + "1" * 32), form_version=1)
     (fact,) = submit_as_attendee(partition, party, ticket, change).facts
     after = fact.registration.seats[1]
+    # `box` holds the attendee's encrypted personal data.
     assert (after.person, after.box, after.is_transferred) == (person, change.box, False)
     assert after.link_holders() == [2 if version >= VERSION_8 else 1]
     assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == [
@@ -70,10 +71,11 @@ def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(versio
         friends=(ticket.number,) if lists_friend else UNSET,
     )
     corrected = registration_after(submit_as_buyer(partition, party, body))
-    assert [1 in ticket.link_holders() for ticket in corrected.seats] == [
-        False,
-        lists_friend and version < NEWEST_RULES,
-    ]
+    contact_link_works, friend_link_works = (1 in ticket.link_holders() for ticket in corrected.seats)
+    assert not contact_link_works
+    assert friend_link_works == (lists_friend and version < NEWEST_RULES)
+
+    # The friend claims the second ticket by entering an address, and then the contact cancels the order.
     claim = commands.ChangeAnswers(party.id, "friend", dummy_payload("cmd_" + "2" * 32), form_version=1)
     claimed = registration_after(submit_as_attendee(partition, corrected, corrected.seats[1], claim))
     after_cancel = registration_after(submit_as_buyer(partition, claimed, commands.Cancel(party.id)))
@@ -98,14 +100,19 @@ def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     corrected = fact.registration
     ticket = fact.registration.seats[1]
     assert ticket.holder == holder
-    assert ticket.link_holders()[-1] == 1
+    assert ticket.link_holders()[-1] == 1, "Ben's original link still works"
     assert ticket.is_transferred is False
-    notices = [(NoticeKind.CONFIRMED, "new"), (NoticeKind.TICKET, "ben")]
-    # Ben is notified only if his code changed, that is, at holder version 2.
-    assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == notices[:holder]
+    notices = [(NoticeKind.CONFIRMED, "new")]
+    if holder == 2:  # Ben's code has changed
+        notices.append((NoticeKind.TICKET, "ben"))
+    assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == notices
+
+    # Ben corrects his own address. Since rules 8, that invalidates both of his earlier links.
     change = commands.ChangeAnswers(party.id, "benjamin", dummy_payload("cmd_" + "2" * 32), form_version=1)
     changed = registration_after(submit_as_attendee(partition, corrected, ticket, change))
     assert changed.seats[1].link_holders() == [1 if version == VERSION_7 else 3]
+
+    # Eve receives the ticket without `renewed`, the list that keeps earlier links valid.
     transfer = commands.Transfer(party.id, "eve", dummy_payload("cmd_" + "3" * 32), ticket.number)
     received = submit_as_buyer(partition, changed, transfer).facts[-1].registration
     assert (received.person, received.seats[0].renewed) == ("eve", UNSET)

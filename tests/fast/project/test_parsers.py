@@ -1,4 +1,8 @@
-"""Keeps new parsers for numbers, phone numbers, dates and names out of the modules that read users' input."""
+"""Checks that only `veltrix.formatting` parses the numbers, phone numbers, dates and names that users enter.
+
+The test searches the other packages' source code for signs of a home-made parser. Most signs are regular
+expressions, so the patterns below match the source text of other regular expressions.
+"""
 
 import re
 
@@ -10,15 +14,20 @@ PACKAGES = (
     *("console", "door", "events", "imports", "invitations", "invoices", "kit", "messaging", "organizers"),
     *("payments", "registrations", "schemas", "series", "site", "spreadsheets", "tasks"),
 )
+# The source text of "some digits", such as `\d+`, `\d\d?` or `[0-9]{1,3}`.
 DIGITS = r"(?:\\d|\[0-\d\])+(?:[+*?]|\{[\d,]+\})?"
 PARSER_PATTERNS = {
+    # `fullmatch` on digits alone, digits followed by `[.,]`, or a comma replaced with a point.
     "number_parsing": rf'fullmatch\(r?"(?:-\?)?{DIGITS}"|{DIGITS}[()?:]*\[(?:\.,|,\.)\]|replace\(",", "\."\)',
+    # An optional plus sign, then a class of digits and other characters, as in `\+?[0-9 ()]`.
     "phone_numbers": r"\\\+\?.{0,12}\[(?:\\d|0-9)[^\]]",
+    # `strptime`, or digits on both sides of a date or time separator, as in `\d\d:\d\d`.
     "date_parsing": rf"strptime\(|{DIGITS}\)?(?:[-/:]|\[[-./:h]+\])\(?{DIGITS}",
+    # The Unicode functions that are used to strip accents.
     "name_matching": r'normalize\("NFK?D"|unicodedata\.combining',
 }
 """Patterns that reveal a parser in source code, keyed by the `formatting` module to use instead."""
-# How many such lines a file may have, and why. An entry that is not needed fails.
+# The exact number of matches that a file may have, and what the matching code reads or does.
 EXEMPT = {
     "console/people/answers_view.py": (1, "decides which amounts are plain enough to pass to the parser"),
     "console/setup/new_event.py": (1, "a hidden field"),
@@ -38,7 +47,8 @@ EXEMPT = {
 }
 
 
-def parsers_in(source):
+def parsers_in(source: str) -> list[str]:
+    """Return, for each sign of a parser in the source code, the module to use instead."""
     return [
         module
         for line in source.splitlines()
@@ -72,8 +82,9 @@ def test_user_input_is_parsed_only_in_the_formatting_package():
         for path in (source / package).rglob("*.py")
         if (modules := parsers_in(path.read_text(encoding="utf-8")))
     }
+    allowed_counts = {name: count for name, (count, _reason) in EXEMPT.items()}
     unexpected = {
-        name: modules for name, modules in parsers.items() if len(modules) != EXEMPT.get(name, [0])[0]
+        name: modules for name, modules in parsers.items() if len(modules) != allowed_counts.get(name, 0)
     }
     assert not unexpected, "use these modules of veltrix.formatting"
-    assert EXEMPT.keys() <= parsers.keys()
+    assert EXEMPT.keys() <= parsers.keys(), "remove the exemptions that are no longer needed"

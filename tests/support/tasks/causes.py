@@ -45,6 +45,9 @@ from veltrix.ports.notification.notices import (
 )
 from veltrix.records.restores import Pause
 
+ONE_NOTICE = 1
+"""The limit for claiming notices (queued mails) for delivery."""
+
 
 def starting_in(shop, **delta):
     start = datetime.fromtimestamp(shop.clock.now_ms() / 1000, UTC) + timedelta(**delta)
@@ -84,19 +87,22 @@ async def _record_mail_result(shop, channel, status, detail=""):
         key_id="",
         created_ms=0,
     )
-    await notices.record(0, 0, 1, PlannedNotices([notice]))
-    (claimed,) = await notices.claim(await notices.now_ms(), 1, 1000)
+    after_seq, upto_seq = 0, notice.seq
+    await notices.record(notice.partition, after_seq, upto_seq, PlannedNotices([notice]))
+    (claimed,) = await notices.claim(await notices.now_ms(), ONE_NOTICE, 1000)  # a lease of 1,000 ms
     await notices.finish([Result(notice.id, claimed.fence, status, detail, at_ms=0, outcome=status.value)])
     return registration.id
 
 
 async def mail_not_set_up(shop):
+    """Let the server write mails to files instead of sending them."""
     _configure(shop, mail_leaves=False)
     yield
     _configure(shop, mail_leaves=True)
 
 
 async def missing_files(shop):
+    """Register a child for a camp without the consent form, and upload the form later."""
     platform = shop.platform
     event = await platform.open_event(**CAMP)
     order = (await platform.register(event, family(child()))).json()
@@ -153,10 +159,10 @@ async def mail_deferred(shop):
     notices = shop.platform.notices
     now_ms = shop.platform.clock.now_ms()
     await enqueue_notices(notices, replace(notice(1), organizer="acme"))
-    (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
-    await notices.finish([requeue_result(claim, "RCPT: 450", now_ms, 0)])
+    (claim,) = await notices.claim(now_ms, ONE_NOTICE, LEASE_MS)
+    await notices.finish([requeue_result(claim, "RCPT: 450", now_ms, wait_ms=0)])
     yield
-    (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
+    (claim,) = await notices.claim(now_ms, ONE_NOTICE, LEASE_MS)
     await notices.finish([attempt_result(claim, NoticeStatus.ACCEPTED)])
 
 
@@ -166,16 +172,16 @@ async def exhaust_sending_limit(shop, **sending_limits):
     await _send(shop, "PUT", "/v1/mail-account", account | {"sending_limits": sending_limits})
     notices = shop.platform.notices
     now_ms = shop.platform.clock.now_ms()
-    assert await notices.change_mail_usage(account_target("acme"), [(now_ms, 10)], 0)
+    assert await notices.change_mail_usage(account_target("acme"), [(now_ms, 10)], 0)  # at version 0
     await enqueue_notices(notices, replace(notice(1), organizer="acme", own_account=True))
-    (claim,) = await notices.claim(now_ms, 1, LEASE_MS)
-    await notices.finish([requeue_result(claim, OVER_BUDGET, now_ms, 0)])
+    (claim,) = await notices.claim(now_ms, ONE_NOTICE, LEASE_MS)
+    await notices.finish([requeue_result(claim, OVER_BUDGET, now_ms, wait_ms=0)])
 
 
 async def mail_over_limit(shop):
     await exhaust_sending_limit(shop, per_day=10)
     yield
-    (claim,) = await shop.platform.notices.claim(shop.platform.clock.now_ms(), 1, LEASE_MS)
+    (claim,) = await shop.platform.notices.claim(shop.platform.clock.now_ms(), ONE_NOTICE, LEASE_MS)
     await shop.platform.notices.finish([attempt_result(claim, NoticeStatus.ACCEPTED)])
 
 

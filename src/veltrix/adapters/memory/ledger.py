@@ -29,6 +29,24 @@ ERASE_PERSON_KIND = KIND_OF[ErasePerson]
 _ACTIVE_EVENT_STATUSES = (EventStatus.OPEN, EventStatus.CLOSED)
 
 
+def _initial_head(
+    partition: int, term: Term, owner: str, log: LogIdentity, next_offset: int
+) -> PartitionHead:
+    """Return the head of a partition that has neither recorded nor published any fact."""
+    return PartitionHead(
+        partition,
+        term,
+        owner,
+        next_offset,
+        log_time_ms=0,
+        rules_version=1,
+        next_seq=1,
+        relayed_seq=0,
+        last_hash="",
+        topic_id=log.topic_id,
+    )
+
+
 class MemoryLedger(MemoryQueries):
     """Implements the ports `Ledger`, `Queries` and `LedgerRows` on one set of tables."""
 
@@ -41,8 +59,7 @@ class MemoryLedger(MemoryQueries):
         self._check_log(log)
         stored = self._tables.partitions.get(partition)
         if stored is None:
-            # A new partition has offset 0, log time 0, rules version 1, next fact 1, and nothing published.
-            head = PartitionHead(partition, term, owner, 0, 0, 1, 1, 0, "", log.topic_id)
+            head = _initial_head(partition, term, owner, log, next_offset=0)
             self._tables.partitions[partition] = Partition(head, log.partitions)
             return head
         if stored.head.term > term or (stored.head.term == term and stored.head.owner != owner):
@@ -59,7 +76,7 @@ class MemoryLedger(MemoryQueries):
         start_offset = first_offset(log.generation)
         stored = self._tables.partitions.get(partition)
         if stored is None:
-            head = PartitionHead(partition, term, owner, start_offset, 0, 1, 1, 0, "", log.topic_id)
+            head = _initial_head(partition, term, owner, log, next_offset=start_offset)
             self._tables.partitions[partition] = Partition(head, log.partitions)
             return head
         head = stored.head
@@ -88,7 +105,7 @@ class MemoryLedger(MemoryQueries):
         for registration in needs.registrations:
             loaded.registrations[registration] = tables.registrations.get(registration)
         for ticket in needs.seats:
-            owner = tables.seats.get(ticket)
+            owner = tables.seats.get(ticket)  # a tuple that starts with the registration's id
             loaded.seat_owners[ticket] = None if owner is None else owner[0]
             if owner is not None:
                 loaded.registrations[owner[0]] = tables.registrations[owner[0]]
@@ -119,6 +136,7 @@ class MemoryLedger(MemoryQueries):
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
+        """Record that the facts up to `seq` are published. `times` has (fact number, time in ms) pairs."""
         self._check_open()
         stored = self._tables.partitions.get(partition)
         if stored is None or stored.head.term != term:

@@ -18,7 +18,10 @@ from veltrix.ports.notification.notices import Notice
 # The destination of a notice. Indexes use exactly this expression, and the conditions below.
 TARGET: Final = "CASE channel WHEN 'webhook' THEN recipient ELSE channel END"
 
-KIND: Final = DatabaseKind("store of notices", 0x56_4C_54_03, 1, "notices", secure_delete=True)
+# SQLite's application id marks the file type: "VLT" in ASCII, and this store's number.
+KIND: Final = DatabaseKind(
+    "store of notices", application_id=0x56_4C_54_03, version=1, schema="notices", secure_delete=True
+)
 
 WAITING: Final = "status IN ('pending', 'unknown')"
 OPEN: Final = "status IN ('pending', 'attempting', 'unknown')"
@@ -41,7 +44,10 @@ def json_of(value: object) -> str:
 
 
 def notice_rows(notices: Iterable[Notice], unset: int | None = None) -> list[tuple[Any, ...]]:
-    """Convert notices to rows of `NOTICE_COLUMNS`, with the value of `unset` in place of NULL."""
+    """Convert notices to rows of `NOTICE_COLUMNS`, with the value of `unset` in place of NULL.
+
+    Bulk inserts pass a placeholder number, because `sqlite3` binds integers much faster than None.
+    """
     return [
         (
             notice.id,

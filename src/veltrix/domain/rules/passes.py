@@ -43,7 +43,10 @@ from veltrix.domain.rules.lookup import (
 
 
 def use_visit(context: Context, body: UsePass) -> StepResult:
-    """Take a visit from a pass, if one is left and the pass is still valid when the occurrence starts."""
+    """Take a visit from a pass, if one is left and the pass is still valid when the occurrence starts.
+
+    The refusal `CARD_USED_UP` also covers unpaid and expired passes.
+    """
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit is used by booking a date")
     registration = find_registration(context, body.registration)
@@ -81,6 +84,7 @@ def return_visit(context: Context, body: ReturnVisit) -> StepResult:
     uses = tuple(use for use in state.uses if use.id != body.visit)
     if len(uses) == len(state.uses):
         return accepted()
+    # Returned visits share the reason `VISIT_USED`, for which no mail is sent.
     return _change_pass(context, registration, replace(state, uses=uses), VISIT_USED)
 
 
@@ -101,7 +105,10 @@ def correct_pass(context: Context, body: CorrectPass) -> StepResult:
 
 
 def withdraw(context: Context, body: Withdraw) -> StepResult:
-    """Cancel a pass within the legal withdrawal period. Only visits that have begun are charged."""
+    """Cancel a pass within the legal withdrawal period. Only visits that took place are charged.
+
+    These are the visits that have begun, and those that were checked in early (`body.admitted`).
+    """
     registration = find_registration(context, body.registration)
     if isinstance(registration, StepResult):
         return registration
@@ -110,6 +117,7 @@ def withdraw(context: Context, body: Withdraw) -> StepResult:
     if registration.status not in ACTIVE:
         return not_active(registration)
     spec = context.event.spec
+    # `envelope.seat` is set if the command came through one attendee's ticket link, not from the buyer.
     if context.envelope.seat is not None or not may_withdraw(spec, registration, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "the time to withdraw from the contract is over")
     after = next_version(context, registration, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)

@@ -1,8 +1,10 @@
 """The first step of `veltrix restore`: guards against conflicts with activity that was lost since the backup.
 
-- Invoices and tickets may have been issued, so events start a new range of invoice numbers, and skip ticket
-  numbers and holder versions (`domain/rules/restores.py`).
-- Bank transfers may have arrived, so holds are extended to give organizers time to record them again.
+If a backup from 10:00 is restored at 12:00, Veltrix knows nothing about these two hours (the lost period):
+
+- Invoices and tickets may have been issued. Events therefore start new number ranges, so that no invoice
+  number or ticket code is issued twice (`domain/rules/restores.py`).
+- Bank transfers may have arrived. Reservations (holds) are extended, so organizers can record them again.
 - Bank refunds may have been sent, so they need confirmation (`payments/bank/unconfirmed_refunds.py`).
 """
 
@@ -47,6 +49,7 @@ if TYPE_CHECKING:
     from veltrix.server.wiring.foundation import Foundation
 
 _BATCH_SIZE: Final = 50
+# The advice that is printed with each kind of unresolved problem (`OpenItem`).
 _UNPIN_REMEDY: Final = (
     f"Remove the pin of processing.rules_version (rules {Since.RESTORE_PRECAUTIONS} are needed), and run "
     "veltrix restore again before the start. Otherwise corrections of invoices, links, ticket codes and "
@@ -55,6 +58,7 @@ _UNPIN_REMEDY: Final = (
 _CONFIRM_REMEDY: Final = (
     "The organizer says under Needs you whether they were sent. Until then, no file has them."
 )
+"""The console's task list is titled "Needs you". Unconfirmed refunds are left out of bank files."""
 _DECIDE_REMEDY: Final = "The organizer decides about each on Finances in the console."
 
 
@@ -65,7 +69,8 @@ async def run(session: RestoreSession) -> None:
 async def take_precautions(foundation: Foundation, rules_version: int) -> None:
     """Start new number ranges and extend holds. Must run before any other command.
 
-    `rules_version` is the newest version that partitions may adopt. Every run starts a new range, because the
+    New ranges need recent business rules, so the log's partitions are first upgraded to `rules_version`,
+    the newest version that they may adopt. Every run starts a new range, because the
     previous one may have been used after the backup.
     """
     restore = await _save_restore(foundation)
@@ -112,7 +117,7 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
             event = view.event
             events_by_organizer.setdefault(event.organizer, []).append(event.id)
             # The event existed before the restore, but has not started a new number range for it.
-            if event.created_ms < restore.restored_ms != view.counters.restored_ms:
+            if event.created_ms < restore.restored_ms and view.counters.restored_ms != restore.restored_ms:
                 items.append(
                     event_item("repeated_numbers", event, "numbers may be given twice", _UNPIN_REMEDY)
                 )
@@ -139,6 +144,7 @@ def _is_in_period(payment: Record[UnmatchedPayment], from_ms: int, until_ms: int
     """Whether the payment was imported after `from_ms` and arrived before `until_ms`."""
     created_ms = payment.document.created_ms
     last_day = local_day(until_ms, "UTC").isoformat()
+    # `day` is the ISO date on the bank statement, or "" if the statement has none.
     return from_ms < created_ms and (created_ms < until_ms or "" < payment.value.day <= last_day)
 
 

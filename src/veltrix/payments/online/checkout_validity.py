@@ -1,4 +1,8 @@
-"""Decides whether a checkout may still be paid, as orders, events and provider accounts change."""
+"""Decides whether a checkout (a payment page at the provider) may still be paid.
+
+While the page is open, the order may lose its seats or change its price, the event may be cancelled, or the
+organizer may leave test mode.
+"""
 
 from __future__ import annotations
 
@@ -41,19 +45,26 @@ class CheckoutValidity:
             return False
         if not all([await self._is_payable_for(record, registration) for registration in registrations]):
             return False
-        transferred = record.value.transferred
-        return not transferred or transferred == await self._purchases.transferred_due(registrations[0])
+        # The checkout may also cover tickets that the buyer gave to others. These amounts must be unchanged.
+        due_for_transferred_tickets = record.value.transferred
+        return (
+            not due_for_transferred_tickets
+            or due_for_transferred_tickets == await self._purchases.transferred_due(registrations[0])
+        )
 
     async def _is_payable_for(self, record: Record[PaymentRecord], registration: Registration) -> bool:
         """Whether the checkout belongs to the current holder, matches the amount due and has not expired."""
         if not record.value.belongs_to_current_holder(registration):
             return False
-        opened, ends_ms = open_checkout_of(registration), registration.hold_deadline_ms
-        if opened is None or opened.id != record.id or registration.status not in SEATED:
+        checkout, hold_deadline_ms = open_checkout_of(registration), registration.hold_deadline_ms
+        if checkout is None or checkout.id != record.id or registration.status not in SEATED:
             return False
-        if opened.closing_until_ms is not UNSET or (ends_ms is not None and ends_ms <= self._clock.now_ms()):
+        # `closing_until_ms` is set once the reservation has expired and only awaits the provider's result.
+        if checkout.closing_until_ms is not UNSET or (
+            hold_deadline_ms is not None and hold_deadline_ms <= self._clock.now_ms()
+        ):
             return False
         event = (await self._event_cache.latest(registration.event)).event
         if event.status is EventStatus.CANCELLED:
             return False
-        return statement_of(event, registration).due_minor == opened.amount_minor
+        return statement_of(event, registration).due_minor == checkout.amount_minor

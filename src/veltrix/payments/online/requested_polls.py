@@ -31,13 +31,17 @@ class RequestedPolls:
     ) -> None:
         self._clock = clock
         self._work = work
+        """The background worker that handles webhooks and regular polls."""
         self._throttle_of = throttle_of
         self._advance = advance
+        """Polls the provider, applies the result, and returns the updated payment."""
         self._reload = reload
+        """Reads the stored payment again, without contacting the provider."""
         self._pending: dict[str, dict[str, asyncio.Event]] = {}
         """The running polls by organizer and payment id. Each event is set when its poll ends."""
 
     async def poll(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+        """Return the payment's latest state, asking the provider if the rate limit allows it."""
         if record.value.has_unread_webhook:
             record = await self._await_worker(record)
             if record.value.stage is not Stage.OPEN:
@@ -48,11 +52,13 @@ class RequestedPolls:
         if (ended := pending.get(record.id)) is not None:
             await ended.wait()
             return await self._reload(record)
-        if max(throttle.wait_s, len(pending) / throttle.requests_per_s) > limits.REQUESTED_POLLS_QUEUE_S:
+        expected_wait_s = max(throttle.wait_s, len(pending) / throttle.requests_per_s)
+        if expected_wait_s > limits.REQUESTED_POLLS_QUEUE_S:
             return record
         ended = pending[record.id] = asyncio.Event()
         try:
-            pause_s = limits.REQUESTED_POLL_PAUSE_S - (self._clock.now_ms() - record.value.looked_ms) / 1000
+            since_last_poll_s = (self._clock.now_ms() - record.value.looked_ms) / 1000
+            pause_s = limits.REQUESTED_POLL_PAUSE_S - since_last_poll_s
             if record.value.stage is Stage.OPEN and pause_s > 0:
                 await asyncio.sleep(min(pause_s, limits.REQUESTED_POLL_PAUSE_S))
                 record = await self._reload(record)

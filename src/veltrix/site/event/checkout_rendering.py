@@ -1,8 +1,8 @@
 """Renders a step of the checkout, for a single event or for several occurrences (dates) of a series.
 
-The caller has loaded context into the request: `course` is set if the series is sold only as a whole,
-`caution` is the key of a warning about online payment, and `few_dates` is 0 if a multi-visit pass has no
-dates left.
+`request.test_mode_notice` is the text key of a warning that no real money can be paid online: either payments
+are in test mode, or online payment is unavailable (`NOT_SET_UP`). A page view's `closed` is the sentence that
+tells visitors why they cannot order, and is empty if they can.
 """
 
 from __future__ import annotations
@@ -75,9 +75,9 @@ def render_checkout(
     spec = checkout.view.event.spec
     notice = feedback.notice
     problem = feedback.problem
-    earlier = _earlier_registration_time(values)
+    earlier_order_ms = _earlier_registration_time(values)
     errors = faults_by_field(problem, fmt.language)
-    key = values.get("key", "")
+    submitted_key = values.get("key", "")
     if feedback.code_fault:
         errors["new_code"] = problem_text(feedback.code_fault, fmt.language).title
     has_other_methods = request.test_mode_notice == NOT_SET_UP and page_view.ways_to_pay
@@ -88,7 +88,10 @@ def render_checkout(
         event=page_view,
         checkout=checkout,
         wishes=seat_wishes(values, spec, fmt.language),
-        key="" if is_shared else key if is_strong_key(key) else pages.new_idempotency_key(),
+        # A form that is shown again keeps its idempotency key, unless the key could be guessed.
+        key=""
+        if is_shared
+        else (submitted_key if is_strong_key(submitted_key) else pages.new_idempotency_key()),
         caution="" if page_view.closed or has_other_methods else request.test_mode_notice,
         invoices=request.invoice_form_settings,
         is_posted=request.method == "POST",
@@ -97,10 +100,11 @@ def render_checkout(
         errors=checkout.price_errors | errors,
         notice=texts(fmt.language, "pages")[notice] if notice else feedback.obstacle,
         shows_slot_faults=notice == SLOTS_NOTICE,
-        is_ordered=notice == "sent_before",
-        waits=checkout.waits or notice == "waits_now",
-        earlier=fmt.time(int(earlier), spec.time_zone) if earlier else "",
-        again=earlier or values.get("again", ""),
+        is_ordered=notice == "sent_before",  # this form has already placed an order
+        waits=checkout.waits or notice == "waits_now",  # the order would join the waitlist
+        # The page warns of the buyer's earlier order. Submitting the field `again` overrides the warning.
+        earlier=fmt.time(int(earlier_order_ms), spec.time_zone) if earlier_order_ms else "",
+        again=earlier_order_ms or values.get("again", ""),
         problem=None if problem is None else problem.body(fmt.language, request.trace_id),
     )
     response.status = feedback.status if problem is None else problem.status
@@ -120,7 +124,7 @@ def offered_page(
     now_ms = fmt.now_ms
     may_wait = spec.waitlist is not None and view.waiting < spec.waitlist.size
     page_view = event_view(translated, language, now_ms, view.pools, view.waiting, applied, may_wait=may_wait)
-    if request.course is not None:
+    if request.course is not None:  # the event belongs to a series that is sold only as a whole
         closed = page_view.closed or texts(language, "pages")["several_whole_only"]
         cancellation_policy = cancellation_policy_text(spec, language, now_ms, request.course)
         full = texts(language, "pages")["offer_full"]  # a course has no waitlist
@@ -131,14 +135,16 @@ def offered_page(
             for ticket in page_view.tickets
         ]
         page_view = page_view._replace(closed=closed, returning=cancellation_policy, tickets=tickets)
+    # "By invitation only" replaces "sold out" and "opens later", but no other reason for being closed.
     if spec.invited_only and (page_view.full or page_view.opens or not page_view.closed):
         closed = texts(language, "pages")["invitation"]["only"]
         page_view = page_view._replace(closed=closed, full=False, opens="", opens_in_ms=0)
-    if request.remaining_dates == 0:
+    if request.remaining_dates == 0:  # the event sells passes for a series with no dates left
         page_view = page_view._replace(closed=texts(language, "pages")["card_no_more"])
     if request.test_mode_notice == NOT_SET_UP:
         options = [option for option in page_view.ways_to_pay if option.value != PaymentMethod.ONLINE]
         page_view = page_view._replace(ways_to_pay=options)
+    # Without a usable payment method, close the sale unless some ticket may be free.
     if spec.payment is not None and not (page_view.ways_to_pay or page_view.closed):
         reason = request.test_mode_notice or ("transfers_ended" if spec.payment.transfer else "")
         if reason and not any(

@@ -14,8 +14,9 @@ from veltrix.ports.log import Record
 
 async def test_queued_record_is_not_sent_after_its_deadline() -> None:
     """The outcome of the record in flight is unknown, but the queued record is definitely not appended."""
+    # No broker listens on this port, so every delivery times out.
     settings = KafkaSettings((f"127.0.0.1:{free_port()}",), delivery_timeout_s=1.0)
-    appender = Appender(settings, settings.commands, 1)
+    appender = Appender(settings, topic=settings.commands, partitions=1)
     first = asyncio.create_task(appender.append(0, Record(b"under way")))
     await asyncio.sleep(0)  # the append starts
     await asyncio.sleep(0)  # the record reaches the producer
@@ -24,6 +25,8 @@ async def test_queued_record_is_not_sent_after_its_deadline() -> None:
     waiting = asyncio.create_task(appender.append(0, Record(b"waiting")))
     await asyncio.sleep(0)
     time.sleep(settings.delivery_timeout_s)  # noqa: ASYNC251 - blocks the loop on purpose
+    # Wait until the producer's thread has seen the timeout, and has emptied its list of delivery reports
+    # (`delivered`) by passing them to the blocked loop.
     while in_flight.error is None or appender._client.delivered:
         time.sleep(0.01)  # noqa: ASYNC251 - keeps the loop blocked
     results = await asyncio.gather(first, waiting, return_exceptions=True)

@@ -17,6 +17,7 @@ from veltrix.adapters.postgres.connections import Address, NotPrimary, Recency, 
 from veltrix.ports.errors import Unavailable
 
 SETTINGS = PostgresSettings(("silent:1", "standby:1"))
+SESSION_NAME = "probe"
 BOTH_HOSTS = [("silent", 1), ("standby", 1)]
 
 
@@ -40,8 +41,9 @@ class FakeHosts:
             raise TimeoutError
         connection = SimpleNamespace(is_closed=lambda: False, is_in_transaction=lambda: False)
         await asyncio.sleep(0.02)
+        # PostgreSQL increments the timeline with each promotion, so this is the second primary.
         return SimpleNamespace(
-            age=Recency(system=1, timeline=2), drop=self.drop, connection=connection, address=address
+            recency=Recency(system=1, timeline=2), drop=self.drop, connection=connection, address=address
         )
 
     async def require_primary(self, link: Any, oldest: Recency) -> None:
@@ -58,7 +60,7 @@ async def test_promoted_standby_is_found_without_waiting_for_silent_host(
 ) -> None:
     """The standby is polled over one connection, to spare the servers during the election."""
     hosts = FakeHosts(monkeypatch, promoted_after=3)
-    primary = await find_primary(SETTINGS, "probe", BOTH_HOSTS)
+    primary = await find_primary(SETTINGS, SESSION_NAME, BOTH_HOSTS)
     assert primary.recency.timeline == 2
     assert sorted(hosts.connected) == ["silent", "standby"]
     assert (hosts.checks, hosts.dropped) == (3, 0)
@@ -66,7 +68,7 @@ async def test_promoted_standby_is_found_without_waiting_for_silent_host(
 
 async def test_search_waits_for_promotion_when_only_a_standby_exists(monkeypatch: pytest.MonkeyPatch) -> None:
     hosts = FakeHosts(monkeypatch, promoted_after=3)
-    await find_primary(SETTINGS, "probe", [("standby", 1)])
+    await find_primary(SETTINGS, SESSION_NAME, [("standby", 1)])
     assert hosts.connected == ["standby"]
 
 
@@ -74,7 +76,7 @@ async def test_search_times_out_and_reports_last_error_of_each_host(monkeypatch:
     hosts = FakeHosts(monkeypatch, promoted_after=1_000)
     async with asyncio.timeout(10):
         with pytest.raises(Unavailable) as raised:
-            await find_primary(SETTINGS, "probe", BOTH_HOSTS)
+            await find_primary(SETTINGS, SESSION_NAME, BOTH_HOSTS)
     assert "silent:1: did not answer in time; standby:1: standby:1 is not the primary" in str(raised.value)
     assert "postgres.hosts" in str(raised.value)
     assert hosts.dropped == 1
@@ -92,7 +94,7 @@ async def test_pool_logs_in_to_a_standby_once_for_a_whole_election(monkeypatch):
 
 
 async def test_burst_of_short_queries_reuses_connections_instead_of_filling_the_pool(monkeypatch):
-    """All waiting requests reach a new primary at once."""
+    """Connections are opened one at a time, so at least half of the eight queries find an idle one."""
     hosts = FakeHosts(monkeypatch, promoted_after=0)
     pool = await Postgres.open(PostgresSettings(("standby:1",)))
     await asyncio.gather(*(pool.read(lambda _: asyncio.sleep(0)) for _ in range(8)))

@@ -60,6 +60,7 @@ async def test_report_matches_the_ledger_and_counts_every_request(payment, resul
     assert report.results[Result.WAITLIST] == 2
     assert sold_out_count(report) == 4
     assert sum(tally.requests for tally in report.traffic.values()) == len(shop.requests)
+    # Only paid orders have a separate page for the buyer's details.
     assert (Step.DETAILS in report.traffic) is (payment is not Payment.FREE)
     console = Console(file=io.StringIO(), width=80)
     print_tables(report, console)
@@ -67,7 +68,7 @@ async def test_report_matches_the_ledger_and_counts_every_request(payment, resul
     assert json.loads(json.dumps(as_json(report)))["browsers"]["results"]["waitlist"]["count"] == 2
     assert "never" not in console.file.getvalue()
     unanswered = [copy.copy(visitor) for visitor in report.visits]
-    unanswered[0].seen_ns = 0
+    unanswered[0].seen_ns = 0  # this visitor never saw a result
     print_tables(replace(report, visits=unanswered), console)
     assert re.search(r"all saw their result after +never", console.file.getvalue())
 
@@ -85,6 +86,7 @@ async def test_times_count_from_the_arrival_until_the_page_appears(monkeypatch):
     async with served_shop() as shop:
         report = await shop.browse(1)
     (visitor,) = report.visits
+    # The server's decision arrives, the visitor sees the order's page, and then that page's assets load.
     assert visitor.decided_ns <= visitor.seen_ns <= requested_ns[Step.OWN_FILES]
     assert report.orders.figures.registering_s == pytest.approx(
         (visitor.decided_ns - visitor.arrived_ns) / 1e9
@@ -123,6 +125,7 @@ async def test_required_questions_are_answered():
 
 
 async def test_visitors_use_distinct_networks_cache_assets_and_reload_conditionally():
+    """Each of four visitors fetches every asset once, and reloads the sold-out page twice."""
     async with served_shop() as shop:
         report = await shop.browse(4, capacity=0, reloads=1.0)
     assert (failed_checks(report), report.results) == ({}, {Result.SOLD_OUT: 4})

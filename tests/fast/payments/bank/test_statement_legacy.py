@@ -36,7 +36,11 @@ async def event_importer():
 
 
 async def downgrade_records_to_0_7(platform):
-    """Rewrite the stored records in the format of 0.7.0, which uses the same ids."""
+    """Rewrite the stored records in the format of 0.7.0, which uses the same ids.
+
+    That release kept no record of each imported payment, stored answers without content, and saved a payer's
+    bank account per registration instead of per payment.
+    """
     for document in await platform.documents.documents(Selection("acme", "bank-payment"), limit=100):
         await platform.documents.remove("acme", document.kind, document.id)
     questions = RecordStore(
@@ -58,18 +62,21 @@ async def downgrade_records_to_0_7(platform):
 
 
 async def test_payment_ids_match_release_0_7(event_importer):
+    """A row's command id and question id are derived from its content, and identify a repeated import."""
     event = "evt_" + "a" * 32
     rows = ("Ada,T9TEH-39XJK", "Bob,T9TEH-39XJK", "Zoë Löwe,Hi", ",Thank you")
     file = "Date,Amount,Name,Purpose\n" + "".join(f"2026-05-04,25.00,{row}\n" for row in rows)
-    params = msgspec.json.encode(StatementParseParams(10, events={event: "EUR"}))
+    params = msgspec.json.encode(StatementParseParams(rows_max=10, events={event: "EUR"}))
     output = io.BytesIO()
     read_bank_file(io.BytesIO(params + b"\n" + file.encode()), output, "")
     payments = msgspec.json.decode(output.getvalue(), type=ParsedStatement).payments
     ids = IdAllocator(
         event_importer.platform.ledger,
         "acme",
-        [],
-        QuestionIndex(open={}, answers={}, legacy_events=set(), reopened={}, dismissed_reversals=set()),
+        seen=[],
+        questions=QuestionIndex(
+            open={}, answers={}, legacy_events=set(), reopened={}, dismissed_reversals=set()
+        ),
     )
     assert [await ids.reserve(IdGroup.for_payment(payment, event, "reg_1")) for payment in payments] == [
         ("cmd_604fcb4b7cfc237c0a4f81c911793c3c", "pay_dba314d0d57a1d4b382a80075b51df93"),
@@ -80,6 +87,7 @@ async def test_payment_ids_match_release_0_7(event_importer):
 
 
 @pytest.mark.parametrize(
+    # `before` and `after` list the payers of the rows that are imported before and after the upgrade.
     ("seats", "before", "after", "results"),
     [
         (1, [ADA], [ADA], ["known"]),
@@ -106,7 +114,7 @@ async def test_payment_recorded_by_0_7_is_recognized_or_becomes_a_question(
 
 
 async def test_transfer_dated_after_the_0_7_import_becomes_a_question(event_importer):
-    """Both rows have the same id because day and month are swapped."""
+    """5 April and 4 May give the same id on purpose, because spreadsheets may swap day and month."""
     platform = event_importer.platform
     year = local_today().year
     ada = await order_by_transfer(platform, event_importer.event, "Ada")

@@ -31,6 +31,7 @@ VOLATILE_PATHS = re.compile(
 )
 """Paths whose responses change without any request, through background work or timestamps."""
 BY_LINK = re.compile(r"/v1/registrations/(r1[^/?]+)")
+"""Matches a request for a registration by the buyer's secret link token, which starts with "r1"."""
 
 
 def connect(**headers: str) -> httpx.AsyncClient:
@@ -41,7 +42,7 @@ def connect(**headers: str) -> httpx.AsyncClient:
 async def take_snapshot() -> list[list[Any]]:
     """Return the user, path and response of each recorded request."""
     requests = [
-        Question(*request, [])
+        Question(who=request.who, path=request.path)
         for request in PREVIOUS_RELEASE.answers("embedded")
         if request.path.startswith(INCLUDED_PATHS) and not VOLATILE_PATHS.search(request.path)
     ]
@@ -50,7 +51,7 @@ async def take_snapshot() -> list[list[Any]]:
         if isinstance(response, dict):
             response.pop("as_of", None)  # the position in the log, which grows without any request
     snapshot = [[*request, response] for request, response in responses.items()]
-    links = [match[1] for question in requests if (match := BY_LINK.fullmatch(question.path))]
+    links = [match[1] for request in requests if (match := BY_LINK.fullmatch(request.path))]
     async with connect() as public:
         for link in links:
             file = await public.get(f"/r/{link}/tickets.pdf")
