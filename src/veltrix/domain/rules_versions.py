@@ -1,7 +1,8 @@
 """The table of differences between versions of the business rules.
 
 Replaying the command log must reproduce the original decisions, so every change of behaviour belongs to a
-rules version, which each log partition adopts separately. Versions 11 and later share one code base.
+rules version, which each log partition adopts separately. Version 11 (the base version) and later ones
+share the same code.
 
 Commands and fields are hidden from versions that predate them, and rules check for a changed behaviour with
 `Context.has(Fix.…)`. Other code compares a partition's version only with a member of `Since` or `Fix`.
@@ -64,7 +65,7 @@ class Since:
     GUEST_ADDRESSES: Final = 8
     BOOKING_INVOICES: Final = 9  # the decider no longer corrects an invoice for several occurrences
     REBOOKING: Final = 10
-    JOURNAL: Final = 11
+    JOURNAL: Final = 11  # the accounting journal
     INVITATIONS: Final = 11
     RESTORE_PRECAUTIONS: Final = 11  # a restore begins new ranges of invoice and ticket numbers
     MAIL_ACCOUNTS: Final = 11
@@ -134,13 +135,15 @@ NEW_QUESTION_KINDS: Final = {QuestionKind.YES_NO: 12, QuestionKind.FILE: 12}
 class Fix(Enum):
     """A change in how existing commands are decided, from version `since`.
 
-    `veltrix doctor` shows `summary`.
+    Each member is a pair of `since` and `summary`, the label under which `veltrix doctor` lists the change.
     """
 
+    # A ticket that was booked with a multi-visit pass stays linked to that pass after a transfer.
     TRANSFER_KEEPS_VISIT = 12, "transferred tickets that name their pass"
     DRAW_PROVES_WINNERS = 12, "draws that prove their winners"
     DRAW_PUBLISHES_REMOVALS = 13, "draws that publish every removed entry"
     DAY_TICKETS = 12, "day tickets with daily limits, whose sale ends with their days"
+    # A changed order records the cancelled days that its new price already excludes as deducted.
     DEDUCTED_DAYS = 12, "notices of a cancelled day for free tickets that are upgraded"
     SWAP_KEEPS_INVOICE = 12, "swaps of add-ons without a new invoice"
     ANNOUNCED_CHANGES = 12, "announcements that say which time or place changed"
@@ -151,6 +154,7 @@ class Fix(Enum):
     WITHDRAWN_CATEGORIES = 13, "taking a ticket type off sale at the box office too"
     RESCHEDULING = 13, "rescheduling, cancelling after the end, and events that span their slots"
     DOOR_KEEPS_FEES = 13, "refund terms at the box office"
+    # Undoing a sale issues only a credit note, and no new invoice with a total of zero.
     REVERSAL_ONLY_CREDITS = 13, "undone sales without an invoice for nothing"
     BOOKING_BY_TRANSFER = 13, "one bank transfer for several dates"
     REBOOKING_KEEPS_TERMS = 13, "changes of date that keep codes, discounts and refund terms"

@@ -1,9 +1,9 @@
 """Issues and corrects, in the background, the invoices of orders that span several registrations.
 
-Bookings of several occurrences, ticket transfers and rebookings create such orders, and the business rules
-never see them as a whole. The journal calls `charges_changed` at least once for each changed charge. Other
-changes, such as payments, arrive through `apply_fact`. If the invoice needs work, an `InvoiceCheck` is stored
-for any process to pick up. `invoice_wish` is a buyer's request for an invoice at checkout.
+For example, a booking of four course dates is one order with one invoice, but four registrations. Ticket
+transfers and rebookings also create such orders. The business rules see only one event at a time, so this
+module loads the order's `Bill`: all its current charges, and the invoices and credit notes (`documents`)
+issued so far. If they disagree, an `InvoiceCheck` is stored for any process to pick up.
 
 Reads are preceded by `queries.sync_reads()`, because a replaced database primary could return stale data.
 """
@@ -73,6 +73,8 @@ class InvoiceReconciler:
         self._work = DueWork(WorkKind.INVOICE, self._checks, self._step, retries)
 
     async def charges_changed(self, organizer: str, orders: Collection[str]) -> None:
+        """Review these orders. The accounting journal calls this at least once for each changed charge."""
+        # An organizer without an invoice number prefix has no issued or requested invoices.
         if not await self._prefixes.has_any(organizer):
             return
         await self._ports.queries.sync_reads()
@@ -81,8 +83,9 @@ class InvoiceReconciler:
                 await self.review(registration, order)
 
     def apply_fact(self, numbered: NumberedFact) -> None:
+        """Queue a review of the orders affected by a committed change (fact), such as a payment."""
         fact = numbered.fact
-        registration = numbered.fact.registration
+        registration = fact.registration
         if registration is None or fact.reason == INVOICE_ISSUED or not _may_share_order(registration):
             return
         for order in orders_of(registration):

@@ -82,7 +82,9 @@ class DirectMailer:
             return None
         action = replace(
             await self.prepare(organizer, email, name, mail, dedup_key),
+            # For a direct mail, this filter names the sequence of mails (thread) that it joins.
             wanted=NoticeFilter(registration=thread_of(order)) if order else None,
+            # An address has one hash per spelling, and the first is the canonical one.
             by=email_hashes(self._signer, organizer, requested_by)[0] if requested_by else "",
         )
         return await self._notification.notification_settings.add_action(action)
@@ -120,11 +122,12 @@ class DirectMailer:
         )
 
     def _encode(self, letter: Letter, email: str) -> Mail:
+        """Encode a rendered mail (`Letter`) as a MIME message, using the service that also makes previews."""
         recipient = mailable_email(email)
-        previews = self._notification.previews
+        renderer = self._notification.previews
         assert recipient is not None
         message_id = f"ltr_{self._entropy.token(16).hex()}"
-        content = previews.letter(letter, recipient, message_id, self._clock.now_ms())
+        content = renderer.letter(letter, recipient, message_id, self._clock.now_ms())
         return Mail(message_id, letter.sender, recipient, content)
 
     def _action(

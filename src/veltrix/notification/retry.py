@@ -1,6 +1,8 @@
 """The retry policy for notices (mails and webhooks).
 
-Each delivery attempt updates the notice, and the circuit breaker of its target: the mail relay or endpoint.
+A worker claims a due notice for a limited time (a lease), and tries to deliver it. The attempt updates the
+notice, and the circuit breaker of its target: the mail relay or webhook endpoint. A notice that was given up
+is "dead".
 
 Adapters only say what happened, as an `Attempt`: `adapters/smtp/answers.py` reads SMTP replies,
 `adapters/webhook/responses.py` HTTP statuses. Whether to try again is decided here:
@@ -12,11 +14,11 @@ Adapters only say what happened, as an `Attempt`: `adapters/smtp/answers.py` rea
 | refused, `gone` (HTTP 410) | dead | disabled |
 | not sent | tried again on the channel's schedule, dead after the last attempt | failed |
 | unknown | the same, or held for an operator if `on_unknown` is `hold` | failed |
-| `unreached`: no relay took it | tried again, without spending an attempt | failed |
+| `is_server_unavailable` | tried again, without spending an attempt | failed |
 | no result within the lease | claimed again or held, by `Notices.claim` | unchanged |
 
-`own_fault`: the message is at fault, not the target. `retry_after_s` delays the next attempt, and with a
-status for "busy" everything else to that target.
+A failure that the message caused (`Attempt.own_fault`) does not count against the target. A server's
+`Retry-After` delays the next attempt. If the server says that it is busy, all its notices are delayed.
 """
 
 from __future__ import annotations
@@ -86,14 +88,14 @@ def result_of(
     """
     if attempt.is_server_unavailable:
         # Wait longer from the second claim on, because a relay may accept other mails but never this one.
-        # Each claim and each result increments `fence`.
+        # Each claim and each result increments the fencing token: 1 at the first claim, 3 at the second.
         claims = min((claimed.fence + 1) // 2, 2)
         wait_ms = delay_ms(claims, entropy, attempt.retry_after_s, schedule)
         return requeue_result(claimed, attempt.detail, now_ms, wait_ms)
     status, detail, next_ms = _next_state(claimed, attempt, now_ms, entropy, schedule, hold)
     expires_ms = claimed.notice.expires_ms
     if next_ms is not None and expires_ms is not None:
-        next_ms = min(next_ms, max(now_ms, expires_ms))  # the claim then ends it as expired
+        next_ms = min(next_ms, max(now_ms, expires_ms))  # the next claim then marks it as expired
     return Result(
         claimed.notice.id,
         claimed.fence,

@@ -18,22 +18,22 @@ from veltrix.encoding.requested_files import RequestedFile
 
 @dataclass(slots=True)
 class RegistrationAccess:
-    """The registration that a request is about, its cached event, and the caller's access rights.
-
-    `link` and `holder` (the link's holder version) are None for organizers. `seat` is set if the link covers
-    only one ticket. `location` is the URL to poll if the decision would reveal more than the caller may see.
-    `as_contact` is false if the caller acts for an attendee who offered their ticket for transfer.
-    `former_holder` is set for a previous holder's order link, which requires `Audience.FORMER_HOLDER`.
-    """
+    """The registration that a request is about, its cached event, and the caller's access rights."""
 
     registration: Registration
     cached_event: CachedEvent
     holder: int | None = None
+    """The link's holder version; None for organizers."""
     link: str | None = None
+    """The link's secret token; None for organizers."""
     seat: int | None = None
+    """The ticket's number, if the link covers only one ticket."""
     location: str = ""
+    """The URL to poll for a queued command, if the usual result URL would show the caller too much."""
     as_contact: bool = True
+    """False if the caller acts for an attendee who offered their ticket for transfer."""
     former_holder: FormerHolder | None = None
+    """Set if a previous holder uses their order link. Only routes for `Audience.FORMER_HOLDER` allow that."""
 
     @property
     def order(self) -> str:
@@ -54,12 +54,14 @@ class RegistrationAccess:
     @property
     def is_unclaimed(self) -> bool:
         """Whether the link is for a single ticket whose attendee has not entered their name yet."""
+        # A ticket's `box` is its attendee's encrypted personal data.
         return any(
             ticket.number == self.seat and ticket.box is None and ticket.active
             for ticket in self.registration.seats
         )
 
     def may_read(self, file: RequestedFile) -> bool:
+        """Organizers may read every upload. The contact and each attendee may read only their own."""
         return self.link is None or file.guest_seat == self.seat
 
     def add_preconditions(self, envelope: Envelope) -> None:
@@ -69,5 +71,6 @@ class RegistrationAccess:
         """
         envelope.holder, envelope.seat = self.holder, self.seat
         body = envelope.body
+        # A `Transfer` with `corrects` only changes the same person's e-mail address.
         if isinstance(body, ChangeAnswers | Decline) or (isinstance(body, Transfer) and body.corrects):
             envelope.version = self.registration.version

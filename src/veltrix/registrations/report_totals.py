@@ -38,10 +38,12 @@ _QUARTER_HOUR_S: Final = 900
 _ANY: Final = ""
 """A wildcard; real keys and answers are never empty. As a question it counts everybody, as an answer
 everybody who answered the question, and as a ticket type all types."""
-_SEATED, _WAITING, _CANCELLED = 0, 2, 3
-"""Ticket states, each also the index of its counter in a sales row (the field order of `Sales`)."""
-_UNPAID: Final = 1
-_AMOUNT: Final = 4
+_SEATED, _UNPAID, _WAITING, _CANCELLED, _AMOUNT = range(5)
+"""The indexes in a sales row: four ticket counts, and the total price of the seated tickets.
+
+A ticket's state is the index under which it is counted: `_SEATED`, `_WAITING` or `_CANCELLED`. `_UNPAID`
+counts the seated tickets that are not paid yet.
+"""
 _EVERYBODY: Final = (_ANY, _ANY)
 
 AnswerValue = str | int | float
@@ -90,7 +92,7 @@ class ReportTotals:
             state = _ticket_state(registration, item)
             if state is None:
                 continue
-            is_ticket = item.admits
+            is_ticket = item.admits  # whether it admits a person, unlike an add-on
             row = self._sales.setdefault((quarter, item.category, is_ticket), [0] * 5)
             row[state] += times
             if state == _SEATED:

@@ -24,7 +24,7 @@ class PlaceNames:
         self._slots = options.slots
         self._seats = defaultdict[tuple[str, ...], set[str]](set)
         for key in options.spots:
-            # A seat can be named by its full key, or by row and number without the section.
+            # A seat can be named by its full key ("Stalls/A/9"), or without the section ("A 9").
             for name in key, " ".join(key.split("/")[-2:]):
                 self._seats[_words(name)].add(key)
 
@@ -33,22 +33,27 @@ class PlaceNames:
 
         An unknown or ambiguous name is omitted, and reported in `warnings`.
         """
-        candidates, place = {}, {}
+        matching_keys, resolved = {}, {}
+        # First collect the keys that each cell could mean, by (field, text of the cell).
         if cells["spot"]:
             name = " ".join(filter(None, map(cells.get, ("section", "row", "spot"))))
-            candidates["spot", name] = self._seats[_words(name)]
+            matching_keys["spot", name] = self._seats[_words(name)]
         if cells["slot"] and (slots := self._slots.get(type_key)):
+            # A cell has a slot's key, its start ("2031-10-04T14:00"), or only the part after the date.
             time = _local_time(cells["slot"])
-            candidates["slot", cells["slot"]] = {
-                key for key, starts in slots.items() if key == cells["slot"] or time in (starts, starts[10:])
+            matching_keys["slot", cells["slot"]] = {
+                key
+                for key, iso_start in slots.items()
+                if key == cells["slot"] or time in (iso_start, iso_start[10:])
             }
-        for (field, name), keys in candidates.items():
+        for (field, name), keys in matching_keys.items():
+            # Accept an exact key, or else the only match.
             if name in keys or len(keys) == 1:
-                place[field] = name if name in keys else min(keys)
+                resolved[field] = name if name in keys else min(keys)
             else:
                 fault = "unknown_spot" if field == "spot" else "unknown_slot"
                 warnings.append(ReaderFault(f"/{field}", fault, {"given": name[:SHOWN_CHARS]}))
-        return place
+        return resolved
 
 
 def ticket_cells(cells: Mapping[str, str], index: int, count: int) -> dict[str, str]:

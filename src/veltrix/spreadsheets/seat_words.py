@@ -11,6 +11,7 @@ from typing import Final
 from veltrix.domain.seats.hall import TABLE_MARK
 from veltrix.spreadsheets.layouts import layout_key
 
+# The space-separated headings that identify each field. "last" ends a range of seats that "seat" begins.
 _HEADINGS: Final = {
     "section": "section zone block sector tier level floor bereich sektor ebene secteur niveau zona settore"
     " seccion setor vak сектор ブロック القسم",
@@ -28,11 +29,17 @@ _HEADINGS: Final = {
 }
 SEAT_FIELDS: Final = tuple(_HEADINGS)
 _FIELDS: Final = {layout_key(word): field for field, words in _HEADINGS.items() for word in words.split()}
+"""The field of each heading. `layout_key` normalizes case and drops spaces and punctuation."""
 _NUMBER: Final = re.compile(r"(?:numbers?|num|nummer|numero|no|nr|label|name)$")
+"""Matches a heading's generic ending, such as "number" in "Row number"."""
 _ROW_WORD: Final = re.compile(r"(\w+) #?(.+)")
+"""Splits "Row A" or "Table #3" into the word and the name."""
 _SEAT_LABEL: Final = re.compile(r"(?P<row>[^\W\d]{1,2})[ ./-]?(?=\d)")
+"""Matches the row's one or two letters in "A7" or "AB-12"."""
 _SEAT_WORD: Final = re.compile(r"^(?:seats?|platz|place|si[eè]ge|n[or]\.?|#) ?", re.IGNORECASE)
+"""Matches the prefix in "Seat 7", "No. 7" or "#7"."""
 _RANGE_SIGN: Final = re.compile(r"(?<=\d) ?(?:-|to|bis|à|\.\.+|~) ?")
+"""Matches the separator in "1-12", "1 to 12" or "1..12"."""
 TOTAL: Final = re.compile(
     r"(?:(?:grand |sub-?)?tota[alesux]+|\w*summe|sum|\w*gesamt|razem|合計)\b", re.IGNORECASE
 )
@@ -51,7 +58,8 @@ def fields_of(headings: list[str]) -> list[str]:
     fields = [_FIELDS.get(stem) or _FIELDS.get(stem.removeprefix("seat"), "") for stem in stems]
     if "rang" in stems and fields.count("row") > 1:  # a row in French, but a tier in German
         fields[stems.index("rang")] = "section"
-    if any(fields) and not {"seat", "count"} & set(fields):  # a bare "Number" may also count the lines
+    # A bare "Number" could be a line number, so it means the seat only if no other column gives seats.
+    if any(fields) and not {"seat", "count"} & set(fields):
         fields = ["seat" if _NUMBER.match(key) else field for key, field in zip(keys, fields, strict=True)]
     if "seat" in fields:
         fields = ["" if field == "count" else field for field in fields]

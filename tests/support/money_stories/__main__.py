@@ -17,6 +17,8 @@ from tests.support.money_stories.steps import Step
 from tests.support.money_stories.story import ACTIONS, FIRST_VENUE_SEED, Story, play
 
 SEEDS_SHOWN = 8
+ViolationKind = tuple[Law, str]
+"""A broken law and its symptom. Failed stories are grouped by this pair."""
 
 
 def play_seed(seed: int, steps: Sequence[Step] | None = None) -> Story:
@@ -32,7 +34,8 @@ def timed_play(seed: int) -> tuple[Story, float]:
     return play_seed(seed), time.process_time() - started_s
 
 
-def shrunk(story: Story, kind: tuple[Law, str]) -> Story:
+def shrunk(story: Story, kind: ViolationKind) -> Story:
+    """Minimize a story while it still has this kind of violation."""
     return shrink(story, kind, lambda steps: play_seed(story.seed, steps))
 
 
@@ -49,7 +52,7 @@ def action_table(stories: Sequence[Story]) -> Iterable[str]:
         yield f"{name:<22}{played[name]:>7}  {', '.join(refusals)}"
 
 
-def law_table(failures: dict[tuple[Law, str], list[Story]]) -> Iterable[str]:
+def law_table(failures: dict[ViolationKind, list[Story]]) -> Iterable[str]:
     yield f"{'law':<72}{'broken':>7}  seeds"
     for law in Law:
         symptoms = {symptom: stories for (broken, symptom), stories in failures.items() if broken is law}
@@ -66,6 +69,7 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=1, help="how many processes")
     parser.add_argument("--no-shrink", action="store_true", help="print the examples as they were played")
     options = parser.parse_args()
+    # By default, skip the lower seeds, whose stories use fewer product features.
     first = FIRST_VENUE_SEED if options.seed is None else options.seed
     count = options.count or (200 if options.seed is None else 1)
     with ExitStack() as stack:
@@ -75,7 +79,7 @@ def main() -> int:
             else map
         )
         stories, seconds = zip(*run_all(timed_play, range(first, first + count)), strict=True)
-        failures = defaultdict[tuple[Law, str], list[Story]](list)
+        failures = defaultdict[ViolationKind, list[Story]](list)
         for story in sorted(stories, key=lambda story: len(story.steps)):
             for kind in dict.fromkeys(violation.kind for violation in story.violations):
                 failures[kind].append(story)

@@ -77,9 +77,14 @@ class Sale:
         return self.partition.submit(body, self.event, **sender)
 
     def order(self, *categories: str, actor: Actor = Actor.REGISTRANT, **fields: Any) -> str:
+        """Order one ticket of each given type as a new person, and return the registration's id."""
         fields.setdefault("payment", PaymentMethod.TRANSFER)
         body = commands.Register(
-            f"person-{self.partition.envelope_count}", ENCRYPTED_PAYLOAD, categories or ("std",), 1, **fields
+            f"person-{self.partition.envelope_count}",
+            ENCRYPTED_PAYLOAD,
+            categories or ("std",),
+            form_version=1,
+            **fields,
         )
         return self.submit(body, actor=actor).decision.subject
 
@@ -102,10 +107,11 @@ class Sale:
         self.submit(commands.EndRefund(order, person, "refund-1", status, *money))
 
     def transfer(self, order: str, seat: int | None = None) -> str:
-        """Return the new holder's registration."""
+        """Transfer the order or one ticket to a new person, and return their registration's id."""
         judgement = self.submit(
             commands.Transfer(order, f"person-{self.partition.envelope_count}", ENCRYPTED_PAYLOAD, seat)
         )
+        # A single ticket becomes a new registration, which the second recorded change (fact) creates.
         return order if seat is None else judgement.facts[1].registration.id
 
     def ticket_number(self, order: str, index: int = 0) -> int:
@@ -122,7 +128,7 @@ class Sale:
 
 def suspicious_orders(partition: Partition) -> None:
     """Confirm and cancel orders that count towards the limit on unpaid tickets."""
-    sale = Sale(partition, unpaid_limit=UnpaidLimit(100))
+    sale = Sale(partition, unpaid_limit=UnpaidLimit(network_percent=100))
     for method in PaymentMethod:
         order = sale.order(payment=method, origin=Origin("network", f"mailbox-{method}"))
         sale.submit(commands.Cancel(order, unless_confirmed=True))
@@ -145,7 +151,7 @@ def rare_orders(partition: Partition) -> None:
         categories=(replace(STD, minimum_minor=1000), make_ticket_type("free"), *extras),
         access_codes=(AccessCode("code", locks=False),),
         codes_by_category=True,
-        returning_until=48,
+        returning_until=48,  # buyers may cancel until 48 hours before the start
         refund_steps=(RefundStep(hours=72, percent=100), RefundStep(hours=24, percent=50)),
     )
     sale.order(addons=tuple(ChosenAddOn(seat=0, category=extra.key) for extra in extras))
@@ -155,7 +161,7 @@ def rare_orders(partition: Partition) -> None:
     sale.order(prices=(500,), **imported)
     sale.submit(commands.ConfirmHold(sale.order(booking="booking-1", payment=AT_DOOR)), **AS_HOLDER)
     Sale(partition, categories=(make_ticket_type("std"),), payment=PaymentTerms()).order(payment=UNSET)
-    sale = Sale(partition, payment=None, holds=Holds(600))
+    sale = Sale(partition, payment=None, holds=Holds(ttl_s=600))
     order = sale.order(payment=UNSET)
     sale.submit(commands.ConfirmHold(order), seat=sale.ticket_number(order), **AS_HOLDER)
 
@@ -175,7 +181,7 @@ def price_steps(partition: Partition) -> None:
     sale.order("early", "early", max_total_minor=6000, access_code="code")
     sale.order("std", "std", "std", max_total_minor=12_000)
     closing = replace(STD, window=Window(closes_ms=partition.now_ms + 1000))
-    sale = Sale(partition, 1, categories=(closing,), needs_approval=True)
+    sale = Sale(partition, capacity=1, categories=(closing,), needs_approval=True)
     applications = [sale.order(), sale.order()]
     partition.advance_time(2)
     sale.change(payment=PaymentTerms(at_door=True))
@@ -203,7 +209,7 @@ def ticket_changes(partition: Partition) -> None:
     )
     order = sale.order(access_code="code")
     sale.submit(commands.Move(order, sale.ticket_number(order), "vip"), **AS_HOLDER)
-    sale = Sale(partition, 1, waitlist=Waitlist(5))
+    sale = Sale(partition, capacity=1, waitlist=Waitlist(5))
     _, waiting = sale.order(), sale.order()
     sale.pay(waiting, 100, accept_less=True)
     sale.submit(commands.Transfer(waiting, "friend", ENCRYPTED_PAYLOAD, sale.ticket_number(waiting)))
@@ -286,7 +292,7 @@ def rare_invoices(partition: Partition) -> None:
 
 def rebookings(partition: Partition) -> None:
     """Move checked-in, paid, unpaid and waitlisted orders from a cancelled event to another one."""
-    source, target = Sale(partition, 3, waitlist=Waitlist(5)), Sale(partition, categories=(VIP,))
+    source, target = Sale(partition, capacity=3, waitlist=Waitlist(5)), Sale(partition, categories=(VIP,))
     admitted = source.paid_order()
     paid = source.paid_order()
     unpaid = source.order()

@@ -1,7 +1,9 @@
 """Records a release for compatibility tests: its new public interface, stored data and API responses.
 
-Run `make released NAME=0.7.0` on the release commit, and commit the new folder in tests/released. The data
-comes from running `tests.support.filling` on an embedded platform and on a cluster.
+Run `make released NAME=0.7.0` on the release commit, and commit the new folder in tests/released. The
+scenarios in `tests.support.filling` create sample data, on a single machine ("embedded") and on a cluster.
+Then every GET operation is called. Later versions load the data, repeat the requests and compare the
+responses.
 """
 
 from __future__ import annotations
@@ -91,7 +93,7 @@ async def populate(
     # `fill` moves the clock ahead of PostgreSQL's, which delays mails. Steps that wait for mail come first.
     await create_announcement_samples(platform)
     async with own_mail_accounts(platform, services.microsoft):
-        draw = await open_beacon_draw(platform)
+        draw = await open_beacon_draw(platform)  # a ticket lottery seeded by a public randomness beacon
         await change_guest_lists(platform)  # its erasure would delete the bank statement that `fill` uploads
         await fill(platform)
         await fill_venues(platform)
@@ -99,12 +101,14 @@ async def populate(
         await finish_beacon_draw(platform, draw)
         await merchant.sell()
         await merchant.leave_refund_requested()
+    # An example is a set of parameter values, such as ids, with which to call GET operations.
     for payout in provider.payouts:
         platform.record_example(MERCHANT, payout=payout.id)
     for organizer in ORGANIZERS:
         platform.examples += [example async for example in listed_examples(platform, organizer)]
-        await count_tasks(platform, organizer)
+        await count_tasks(platform, organizer)  # refreshes the organizer's stored to-do list
     operations = get_operations(await platform.api("", "GET", "/openapi.json"))
+    # Plan requests ("questions") for each operation, with every example that fits its parameters.
     platform.recorded_requests += questions_for(operations, platform.examples)
     return list(operations)
 
@@ -126,6 +130,7 @@ async def write_responses(
     missing = unanswered(operations, responses)
     assert not missing, f"no successful answer; add data or an example in tests/support/filling: {missing}"
     for request, response in responses.items():
+        # Refusals such as 404 are worth recording, but rate limits (429) and server errors are not.
         assert not is_refusal(response) or response["status"] < 429, f"{request} failed: {response}"
     lines = [{"who": who, "path": path, "answer": response} for (who, path), response in responses.items()]
     write_lines(folder / f"{deployment}-answers.jsonl.xz", lines)
@@ -139,18 +144,18 @@ async def write_embedded(folder: Path, directory: Path) -> None:
             config = config_of(directory, services.settings + provider.settings)
             keys = {name: await new_key(config, name, FULL_SCOPES) for name in ORGANIZERS}
             async with served(config) as connect:
-                platform = RemotePlatform(
-                    connect, URL, services.url, clock.later, partial(spooled, config), keys
-                )
+                read_sent_mails = partial(spooled, config)
+                platform = RemotePlatform(connect, URL, services.url, clock.later, read_sent_mails, keys)
                 operations = await populate(platform, services, provider, clock)
             write_context(folder, "embedded", platform, provider, clock.now_ms())
             write_data_directory(folder, config.data.directory)
+            # Restart without command processing, so that the responses match the archived data.
             async with served(config, decides=False) as connect:
                 await write_responses(folder, "embedded", platform, connect, operations)
 
 
 def write_data_directory(folder: Path, data: Path) -> None:
-    """Archive the data directory, without the keys that no record uses."""
+    """Archive the data directory, without the encryption keys that no logged command uses."""
     with (
         closing(sqlite3.connect(data / "log.db")) as log,
         closing(sqlite3.connect(data / "vault.db")) as vault,
@@ -159,7 +164,7 @@ def write_data_directory(folder: Path, data: Path) -> None:
         used = [(f"key_{key.decode()}",) for key in re.findall(rb"\bkey_([0-9a-f]{32})\b", records)]
         vault.execute("CREATE TEMP TABLE used (id TEXT)")
         vault.executemany("INSERT INTO used VALUES (?)", used)
-        vault.execute("DELETE FROM keys WHERE id NOT IN (SELECT id FROM used)")  # most are only a reserve
+        vault.execute("DELETE FROM keys WHERE id NOT IN (SELECT id FROM used)")  # most keys are spares
         vault.commit()
         vault.execute("VACUUM")
     with tarfile.open(folder / "embedded.tar.xz", "w:xz", preset=9) as archive:

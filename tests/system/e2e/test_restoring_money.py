@@ -26,14 +26,18 @@ def use_provider(platform: ServerProcess, provider: Provider) -> None:
 
 
 async def buy(client: Buyer, event: str, number: int):
-    """Buy a ticket, and return the registration's path, the payment id and the provider's payment."""
+    """Buy a ticket, and return the registration's path, the payment id and the provider's payment.
+
+    `number` selects the sample person. Here and in the tests, it also gives a request its idempotency key.
+    """
+    stripe = client.double
     order = await client.request("POST", f"/v1/events/{event}/registrations", person(number), number=number)
     path = f"/v1/registrations/{order['registration']['id']}"
     payment = await client.until(f"{path}/online-payments", lambda body: body["url"], {}, method="POST")
     checkout_id = payment["url"].rpartition("/")[2]
-    assert client.double.pay(checkout_id)
+    assert stripe.pay(checkout_id)
     await client.until(path, lambda body: body["registration"]["status"] == "confirmed")
-    return path, payment["id"], client.double.payments[checkout_id]
+    return path, payment["id"], stripe.payments[checkout_id]
 
 
 async def test_the_restore_passes_only_once_the_money_is_settled(platform: ServerProcess, tmp_path) -> None:
@@ -47,13 +51,14 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
         event = await platform.open_event(key, **ONLINE)
         account = {"provider": "stripe", "secret": stripe.secret, "notice_secret": stripe.signing_secret}
         await client.request("PUT", "/v1/payment-account", account)
-        ada_path, ada_payment, ada_checkout = await buy(client, event, 1)
+        known_path, known_payment, known_checkout = await buy(client, event, 1)
         assert (await platform.run("backup", str(tmp_path / "backups")))[0] == 0
+        # The backup lacks the following purchase, and the refund of €2.50 to the first buyer.
         _, _, lost_checkout = await buy(client, event, 2)
         await client.request(
-            "POST", f"{ada_path}/refunds", {"payment": ada_payment, "amount_minor": 250}, number=100
+            "POST", f"{known_path}/refunds", {"payment": known_payment, "amount_minor": 250}, number=100
         )
-        await until(lambda: bool(ada_checkout.refunds), "the refund")
+        await until(lambda: bool(known_checkout.refunds), "the refund")
         await platform.stop()
         shutil.rmtree(platform.directory)
 
@@ -70,7 +75,7 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
 
         await platform.start()
         _, out = await platform.run("doctor", "--no-canary", "--url", platform.url)
-        assert "3 item(s) of acme" in out
+        assert "3 item(s) of acme" in out  # the organizer's open items, listed below
         code, out = await platform.run("payments", "check", "--data", str(platform.directory), "--json")
         kinds = sorted(item["kind"] for item in json.loads(out)["open_items"])
         assert (code, kinds) == (1, ["paused_sales", "refunded_ticket", "unknown_payment"])
@@ -78,14 +83,15 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
         assert code == 1
         assert "person2@example.org" in out
         assert "VERDICT OPEN" in out
-        assert (await platform.run("restore", "--check", "--new-log"))[0] == 2
-        await client.request("POST", f"{ada_path}/cancel", {}, number=101)
-        await client.request("POST", f"{ada_path}/money-returns", {}, number=102)
-        await until(lambda: ada_checkout.refunded == 2500, "the rest of the refund")
+        assert (await platform.run("restore", "--check", "--new-log"))[0] == 2  # incompatible options
+        # Resolve the items: cancel and refund the ticket, refund the unknown payer, and resume sales.
+        await client.request("POST", f"{known_path}/cancel", {}, number=101)
+        await client.request("POST", f"{known_path}/money-returns", {}, number=102)
+        await until(lambda: known_checkout.refunded == 2500, "the rest of the refund")
         (item,) = (await client.request("GET", "/v1/unaccounted-payments"))["items"]
         await client.request("POST", f"/v1/unaccounted-payments/{item['id']}/settle", {"action": "refund"})
-        await client.until(ada_path, lambda body: body["registration"]["payment"]["paid_minor"] == 0)
-        assert (ada_checkout.refunds[0].amount, lost_checkout.refunded) == (250, 2500)
+        await client.until(known_path, lambda body: body["registration"]["payment"]["paid_minor"] == 0)
+        assert (known_checkout.refunds[0].amount, lost_checkout.refunded) == (250, 2500)
         await client.request("POST", "/v1/restore/resolve", {"resume_sales": [event]})
         assert await platform.run("payments", "check") == (0, "Compared 2 payments: no differences.\n")
         code, out = await platform.run("restore", "--check", "--json")
@@ -96,7 +102,7 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Serve
         assert (await platform.run("audit"))[0] == 0
 
 
-@pytest.mark.alike
+@pytest.mark.alike  # only the first case runs, unless pytest gets --full
 @pytest.mark.parametrize("rules_version", ["10", "11"])
 async def test_restore_reconciles_payments_and_refunds_of_an_earlier_release(tmp_path, rules_version) -> None:
     release = Release(RELEASED / "0.7.0")

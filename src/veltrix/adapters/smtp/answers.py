@@ -21,12 +21,22 @@ CLOSING: Final = 421
 
 # The server is closing, a login is missing or wrong, or commands came in the wrong order.
 _ACCOUNT_CODES: Final = frozenset({CLOSING, 503, 530, 534, 535, 538})
-# A "subject" here is an enhanced status code without its first digit: "1.7" for 5.1.7. The account's subjects
-# cover a bad sender address, a full, closed or congested server, a failed login, and Microsoft's codes for a
-# foreign sender and disabled passwords.
-_ACCOUNT_SUBJECTS: Final = frozenset({"1.7", "1.8", "3.1", "3.2", "4.5", "7.8", "2.252", "7.60", "7.30"})
+# A "subject" here is an enhanced status code without its first digit: "1.7" for 5.1.7.
+_ACCOUNT_SUBJECTS: Final = frozenset(
+    {
+        "1.7",  # bad sender mailbox
+        "1.8",  # bad sender domain
+        "3.1",  # the server is full
+        "3.2",  # the server accepts no mail
+        "4.5",  # the server is congested
+        "7.8",  # the login failed
+        "2.252",  # Microsoft: the account may not use this sender address
+        "7.60",  # Microsoft: the same
+        "7.30",  # Microsoft: password logins are disabled
+    }
+)
 _MESSAGE_SUBJECTS: Final = frozenset({"2.3", "3.4", "6.1", "6.3", "6.7"})  # size or encoding
-_ADDRESS_SUBJECTS: Final = frozenset({"1.1", "1.2", "1.3", "1.4", "1.6", "1.10"})
+_ADDRESS_SUBJECTS: Final = frozenset({"1.1", "1.2", "1.3", "1.4", "1.6", "1.10"})  # bad recipient
 _MAILBOX_FULL: Final = "2.2"
 _ADDRESS_CODES: Final = frozenset({501, 556})  # bad syntax; the domain accepts no mail (RFC 7504)
 _MAILBOX_CODES: Final = frozenset({550, 551, 553})
@@ -71,6 +81,7 @@ def classify_refusal(step: str, reply: SmtpReply, mail: Mail) -> Attempt:
         wait_s,
         reply.code,
         bounced=is_permanent and is_mail_at_fault and _is_mailbox_missing(reply),
+        # Blame this mail rather than the server. For an ambiguous refusal, that is only provisional.
         own_fault=True,
         ambiguous=not is_mail_at_fault,
     )

@@ -54,45 +54,51 @@ class RecurrencePlan(NamedTuple):
 
 
 def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
-    """Return the RRULE, without interval and end, of each repeat choice for a series that begins at
-    `starts`.
+    """Return the RRULE, without interval and end, of each repeat choice that fits the first date, `starts`.
+
+    For a start on the second Tuesday of a month, "month_week" is `FREQ=MONTHLY;BYDAY=2TU`.
     """
     weekday = WEEKDAY_CODES[starts.weekday()]
     nth = (starts.day - 1) // len(WEEKDAY_CODES) + 1
     days_left = monthrange(starts.year, starts.month)[1] - starts.day
-    is_fifth = starts.day > SHORTEST_MONTH_DAYS
-    is_last = days_left < len(WEEKDAY_CODES)
-    nth_weekday = f"{-1 if is_fifth else nth}{weekday}"
+    is_after_28th = starts.day > SHORTEST_MONTH_DAYS
+    is_in_last_week = days_left < len(WEEKDAY_CODES)
+    # Not every month has a fifth Tuesday, for example, so use the last one (-1) instead.
+    nth_weekday = f"{-1 if is_after_28th else nth}{weekday}"
     weekdays = [day for day in WEEKDAY_CODES if fields.get(f"day.{day}")] or [weekday]
     positions = [str(position) for position in _POSITIONS if fields.get(f"position.{position}")]
     nth_weekdays = ",".join(position + day for position in positions or [str(nth)] for day in weekdays)
     set_positions = ",".join(positions) or "1"
-    numbers = re.findall(r"(?<!\d)-1\b|\d+", fields.get("day_numbers", "")) or [str(starts.day)]
-    month_end = ",".join(map(str, range(SHORTEST_MONTH_DAYS, starts.day + 1)))
+    day_numbers = re.findall(r"(?<!\d)-1\b|\d+", fields.get("day_numbers", "")) or [str(starts.day)]
+    days_from_28th = ",".join(map(str, range(SHORTEST_MONTH_DAYS, starts.day + 1)))
     monthly = "FREQ=MONTHLY"
     yearly = f"FREQ=YEARLY;BYMONTH={starts.month}"
+    # An entry of the form `condition and rule` is offered only if the condition holds.
     rules = {
         "day": "FREQ=DAILY",
         "workdays": f"FREQ=WEEKLY;BYDAY={_WORKDAYS}",
         "week": f"FREQ=WEEKLY;BYDAY={','.join(weekdays)}",
         "month_day": monthly,
-        "month_day_or_last": is_fifth
+        # For a start on the 30th: the last of the days 28, 29 and 30 that the month has.
+        "month_day_or_last": is_after_28th
         and starts.day < _LONGEST_MONTH_DAYS
-        and f"{monthly};BYMONTHDAY={month_end};BYSETPOS=-1",
+        and f"{monthly};BYMONTHDAY={days_from_28th};BYSETPOS=-1",
         "month_week": f"{monthly};BYDAY={nth_weekday}",
-        "month_last_week": is_last and not is_fifth and f"{monthly};BYDAY=-1{weekday}",
+        "month_last_week": is_in_last_week and not is_after_28th and f"{monthly};BYDAY=-1{weekday}",
         # The first and third, or the second and fourth, of this weekday in the month.
-        "month_two_weeks": not is_fifth and f"{monthly};BYDAY={2 - nth % 2}{weekday},{4 - nth % 2}{weekday}",
+        "month_two_weeks": not is_after_28th
+        and f"{monthly};BYDAY={2 - nth % 2}{weekday},{4 - nth % 2}{weekday}",
         "month_last_day": f"{monthly};BYMONTHDAY=-1",
         "month_last_workday": f"{monthly};BYDAY={_WORKDAYS};BYSETPOS=-1",
+        # The next four choices use the positions, weekdays or day numbers entered in the form.
         "month_weeks": f"{monthly};BYDAY={nth_weekdays}",
         "month_workdays": f"{monthly};BYDAY={_WORKDAYS};BYSETPOS={set_positions}",
         "month_weekend_days": f"{monthly};BYDAY=SA,SU;BYSETPOS={set_positions}",
-        "month_days": f"{monthly};BYMONTHDAY={','.join(dict.fromkeys(numbers))}",
+        "month_days": f"{monthly};BYMONTHDAY={','.join(dict.fromkeys(day_numbers))}",
         "year": "FREQ=YEARLY",
         "year_last_day": starts.month == _FEBRUARY and not days_left and f"{yearly};BYMONTHDAY=-1",
         "year_week": f"{yearly};BYDAY={nth_weekday}",
-        "year_last_week": is_last and not is_fifth and f"{yearly};BYDAY=-1{weekday}",
+        "year_last_week": is_in_last_week and not is_after_28th and f"{yearly};BYDAY=-1{weekday}",
     }
     return {name: rule for name, rule in rules.items() if rule}
 

@@ -43,54 +43,54 @@ from veltrix.schemas.events import CategoryOut, EventOut
 from veltrix.schemas.payment_methods import parse_discounts
 from veltrix.site.common.ticket_types import admits_text
 
+# The inputs that a row's form hides until they are used or requested: row letter → input → its form fields.
 _OPTIONAL_INPUTS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
-    "t": {
+    "t": {  # ticket type
         "summary": ("summary",),
-        "seats": ("seats",),
-        "admits": ("admits",),
-        "days": (),
-        "who": ("who",),
+        "seats": ("seats",),  # the type's own capacity
+        "admits": ("admits",),  # people per ticket
+        "days": (),  # the days on which the ticket is valid
+        "who": ("who",),  # who may buy: everybody, or only people with an access code
         "approval": ("approval",),
-        "least": ("least",),
+        "least": ("least",),  # the minimum price, if buyers choose what to pay
         "period": ("opens", "closes"),
         "tax": ("tax",),
-        "part": ("part", "part_price", "part_tax"),
-        "worth": ("worth",),
+        "part": ("part", "part_price", "part_tax"),  # a part of the price with its own tax rate
+        "worth": ("worth",),  # the value above which a payment is a donation
     },
-    "x": {
+    "x": {  # extra
         "summary": ("summary",),
         "who": ("who",),
-        "group": ("group",),
-        "for": (),
+        "group": ("group",),  # a group of extras that exclude each other
+        "for": (),  # the ticket types to which the row applies
         "period": ("opens", "closes"),
         "tax": ("tax",),
-        "part": ("part", "part_price", "part_tax"),
-        "worth": ("worth",),
+        "part": ("part", "part_price", "part_tax"),  # a part of the price with its own tax rate
+        "worth": ("worth",),  # the value above which a payment is a donation
     },
     "c": {"for": (), "uses": ("uses",), "until": ("until",), "label": ("label",)},
     "b": {"for": (), "until": ("until",)},
 }
-"""The optional inputs and their fields, by row letter. They are hidden until used or requested."""
 
 
 @dataclass(frozen=True, slots=True)
 class RowView:
-    """A row for a ticket type, extra or code.
-
-    `name` identifies it in links (`t-regular`). `sold` counts sales or uses, and `most` is their limit, or 0
-    for none. `link` is the URL that applies a code.
-    """
+    """A row for a ticket type, extra or code."""
 
     name: str
+    """The row's id in links, such as `t-regular`."""
     key: str
     title: str
     detail: str
     sold: int
+    """The number of sales, or of a code's uses."""
     most: int
+    """The limit of `sold`, or 0 for none."""
     price: str = ""
     badges: list[Badge] = field(default_factory=list)
     is_off_sale: bool = False
     link: str = ""
+    """For an access code, the event's URL with the code applied."""
 
 
 class Editor(NamedTuple):
@@ -116,6 +116,8 @@ class Editor(NamedTuple):
 
 
 class TicketsView:
+    """The Tickets page of one event. Templates read the public attributes."""
+
     def __init__(self, visitor: Visitor, event: EventOut, sales: Sales) -> None:
         self._words: Mapping[str, Any] = visitor.text["tickets"]
         self._shows_codes = visitor.api.may(Scope.WRITE)
@@ -132,6 +134,7 @@ class TicketsView:
             for day in event.days
         }
         self.areas = area_names(event, visitor.text["seating"]["areas"])
+        # Whether to offer the input that gives each day of the event its own capacity.
         self.may_limit_days = (
             event.status == "draft"
             and not event.hall
@@ -148,8 +151,10 @@ class TicketsView:
             ticket.key: Text(ticket.last.title.default, ticket.last.title.values).best(visitor.language)
             for ticket in types
         }
+        # Whether any ticket type or extra can cost money.
         self.costs = any(ticket.may_cost for ticket in self._types)
         slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
+        # Free extras that only serve to book a time slot are left out of the page's list of extras.
         self.free_slot_extras = slot_type_keys - {ticket.key for ticket in types if ticket.may_cost}
         self.rows = {
             "t": [self._ticket_row("t", ticket) for ticket in self._types if not ticket.is_extra],

@@ -42,11 +42,15 @@ _ENOUGH_SEATS: Final = 100_000
 _SERVER_PROCESS_COUNT: Final = 2
 _SOCKET_BYTES: Final = 5_000  # kernel memory per socket, which a process's memory use does not include
 _SEATS_PER_PERSON: Final = (0.1, 0.4, 1.0, 2.0)
+"""The ratio of capacity to visitors in each rush, from heavily oversubscribed to half empty."""
 _PAID_EVENT_COUNT: Final = 8
 _BUSY_SHARE: Final = 0.95  # even a saturated process waits for the others now and then
 _PAGE_STEPS: Final = (Step.EVENT_PAGE, Step.FILES)
+"""Loading the event's page and its assets."""
 _ORDER_STEPS: Final = (Step.ORDER, Step.LINE, Step.FORM)
+"""Sending the order, by script or as a plain form, and polling its place in the queue."""
 _TICKET_STEPS: Final = (Step.OWN_PAGE, Step.OWN_FILES, Step.OWN_STREAM)
+"""Loading the buyer's order page, its assets and its stream of live updates."""
 
 
 class Usage:
@@ -61,7 +65,7 @@ class Usage:
         return Cost(self.processes.cpu_s(self._http), self.processes.cpu_s(self._decider), time.thread_time())
 
     def since(self, before: Cost) -> Cost:
-        return self.read() + before * -1
+        return self.read() + before * -1  # `Cost` has no subtraction
 
 
 class _StepRecorder(Lockstep):
@@ -97,6 +101,7 @@ class _Journey:
 
 async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE) -> Costs:
     """Measure on a new platform with one HTTP process. Raises `ClientError` if a visit fails."""
+    # Allow two open files per visitor.
     people = min(people, (raise_file_limit() or 2 * people) // 2)
     small_crowd = max(1, people // 4)
     usage = Usage(platform)
@@ -132,7 +137,7 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
         sold_out_page=sold_out.cost_of(*_PAGE_STEPS),
         reload=mostly_refused.reload,
         form=mostly_refused.cost_of(Step.DETAILS),
-        renderings=Cost(),
+        renderings=Cost(),  # the cost of filling the page caches, which `_scale_costs` measures
         seats_poll=replace(mostly_refused.reload, http_s=poll_s, decider_s=0.0),
         refusal=mostly_refused.cost_of(*_ORDER_STEPS),
         free_order=free.cost_of(*_ORDER_STEPS),

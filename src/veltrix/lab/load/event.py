@@ -87,6 +87,7 @@ async def publish_event(
     )
     _json_or_raise(opened)
     load_event = await find_event(http, event)
+    # Nobody else uses the new event, so the final checks may assume that this run made every change.
     return replace(load_event, rules=replace(load_event.rules, exclusive=True))
 
 
@@ -115,7 +116,10 @@ async def read_ledger(http: HttpClient, event: str) -> tuple[ExportedRegistratio
 async def read_settled_pools(
     http: HttpClient, event: str, attempts: Iterable[Attempt]
 ) -> tuple[PoolRow, ...] | None:
-    """Return the pools' counters once they include all these attempts, or None on timeout."""
+    """Return the pools' counters once they include all these order attempts, or None on timeout.
+
+    The counters can lag behind the command log. If they report no log offset, they are returned at once.
+    """
     last_offset = max((attempt.answer.offset for attempt in attempts if attempt.answer), default=-1)
     for _ in range(_SETTLE_TRIES):
         pools, counted_offset = await read_pools(http, event)
@@ -126,7 +130,7 @@ async def read_settled_pools(
 
 
 async def read_pools(http: HttpClient, event: str) -> tuple[tuple[PoolRow, ...], int]:
-    """Return the pools' counters, and the log offset that they reflect."""
+    """Return the pools' counters, and the log offset of the last counted command (-1 if not reported)."""
     seats = _json_or_raise(await http.request("GET", f"/v1/events/{event}/seats"))
     pools = tuple(
         PoolRow(pool["key"], pool["capacity"], pool["taken"], pool["free"]) for pool in seats["pools"]

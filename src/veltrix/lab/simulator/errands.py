@@ -1,4 +1,8 @@
-"""Plays the errands of `errands.toml`: short sequences of API calls by organizers, helpers and buyers."""
+"""Plays the errands of `errands.toml` in the fault simulator.
+
+An errand is a short sequence of API calls by organizers, helpers and buyers. Steps pass data on through
+placeholders: after `keep = { event = "$response.id" }`, later steps can use `$event`.
+"""
 
 from __future__ import annotations
 
@@ -25,11 +29,14 @@ _PLACEHOLDER: Final = re.compile(r"\$(\w+(?:\.\w+)*)")
 
 
 class Step(msgspec.Struct, forbid_unknown_fields=True):
-    """One call. The head of `errands.toml` explains the fields."""
+    """One API call of an errand."""
 
     call: str
+    """The id of the API operation."""
     body: Any = None
+    """The request body; by default the operation's documented example. A string is sent as a CSV file."""
     public: bool = False
+    """Whether to send the request without an API key."""
     keep: dict[str, Any] = {}
     """Values to store for later steps, by placeholder name."""
     at_provider: dict[str, str] = {}
@@ -40,6 +47,7 @@ class Step(msgspec.Struct, forbid_unknown_fields=True):
 
 class Script(msgspec.Struct):
     values: dict[str, Any]
+    """The initial values of the placeholders."""
     parts: dict[str, list[Step | str]]
     """Named sequences of steps, which errands include by name."""
     errands: dict[str, list[Step | str]]
@@ -113,6 +121,7 @@ class Errands:
         """Replace the placeholders. Raises `LookupError` for one that has no value."""
         if isinstance(template, dict):
             resolved = {name: self._resolve(value, values) for name, value in template.items()}
+            # A table inherits the entries of the table in its `extends` key.
             return resolved.pop("extends", {}) | resolved
         if isinstance(template, list):
             return [self._resolve(value, values) for value in template]
@@ -124,13 +133,13 @@ class Errands:
 
     def _look_up(self, path: str, values: dict[str, Any]) -> Any:
         """Return a placeholder's value: a dotted path into `values`, or one of two tokens taken from URLs."""
-        if path == "mailed_proof":
+        if path == "mailed_proof":  # the token of the link /a/TOKEN in the latest mail to `$mailbox`
             mail = [
                 mail for mail in self._cluster.mailbox.sent.values() if mail.recipient == values["mailbox"]
             ][-1]
             text: Any = message_from_bytes(mail.content, policy=policy.default).get_body(("plain",))
             return re.findall(r"/a/([\w.~-]+)", text.get_content())[0]
-        if path == "invitation_link":
+        if path == "invitation_link":  # the token of the first invitation in the latest response
             return values["response"]["items"][0]["url"].rpartition("/")[2]
         value: Any = values
         for name in path.split("."):

@@ -40,72 +40,88 @@ _log = get_logger("notification")
 # A recipient who reads one of these languages gets the built-in text rather than an organizer's text in
 # another language, as in release 0.1. All other recipients get the organizer's text.
 _BUILT_IN_FIRST: Final = ("en", "de")
+# The size limits of `CustomTextCache`: organizers, compiled templates, and results of `find`.
 _ORGANIZERS_MAX: Final = 1_000
 _COMPILED_MAX: Final = 256
 _LOOKUPS_MAX: Final = 4_096
 
+# The variables that templates can use, with their descriptions for organizers. The "reader" is the mail's
+# recipient. A `personal` value differs by recipient, so a template can insert it but not test it.
 VARIABLES: Final = (
-    Variable("title", "The event's title, in the reader's language as far as there is one.", False),
-    Variable("venue", "Where it takes place; may be empty.", False),
-    Variable("join_url", "The link to join online; empty unless the reader has a valid ticket.", False),
-    Variable("when", "Day and time, written out in the language of the mail.", False),
-    Variable("zone", "The time zone with its offset.", False),
-    Variable("date", "The day it begins, as 2027-05-01.", False),
-    Variable("time", "The time it begins, as 10:00.", False),
-    Variable("end_date", "The day it ends.", False),
-    Variable("end_time", "The time it ends.", False),
-    Variable("moved_from", "When a day that was moved would have begun; otherwise empty.", False),
-    Variable("change", "What changed, such as `New place: Town hall`; may be empty.", False),
-    Variable("change_instead", "The previous time or place, as `Instead of …`; may be empty.", False),
-    Variable("change_note", "Your note on a new time or place; may be empty.", False),
-    Variable("reduced", "Whether the price is lower because a day is cancelled.", False),
+    Variable("title", "The event's title, in the reader's language as far as there is one.", personal=False),
+    Variable("venue", "Where it takes place; may be empty.", personal=False),
+    Variable(
+        "join_url", "The link to join online; empty unless the reader has a valid ticket.", personal=False
+    ),
+    Variable("when", "Day and time, written out in the language of the mail.", personal=False),
+    Variable("zone", "The time zone with its offset.", personal=False),
+    Variable("date", "The day it begins, as 2027-05-01.", personal=False),
+    Variable("time", "The time it begins, as 10:00.", personal=False),
+    Variable("end_date", "The day it ends.", personal=False),
+    Variable("end_time", "The time it ends.", personal=False),
+    Variable("moved_from", "When a day that was moved would have begun; otherwise empty.", personal=False),
+    Variable("change", "What changed, such as `New place: Town hall`; may be empty.", personal=False),
+    Variable(
+        "change_instead", "The previous time or place, as `Instead of …`; may be empty.", personal=False
+    ),
+    Variable("change_note", "Your note on a new time or place; may be empty.", personal=False),
+    Variable("reduced", "Whether the price is lower because a day is cancelled.", personal=False),
     Variable(
         "status",
         "Of the registration: `confirmed`, `held`, `waitlisted`, `applied`, `declined`, `unverified`,"
         " `entered`, `cancelled` or `expired`.",
-        False,
+        personal=False,
     ),
-    Variable("single", "Whether the reader holds a single seat of somebody else's registration.", False),
-    Variable("may_confirm", "Whether the reader may confirm the hold.", False),
-    Variable("priced", "Whether any ticket of the event costs something.", False),
-    Variable("addon", "The add-on that the mail is about, such as a workshop; may be empty.", False),
-    Variable("addon_status", "Of that add-on: `given`, `held` until it is paid, `waiting` or empty.", False),
-    Variable("by_transfer", "Whether the registration is paid by bank transfer.", False),
-    Variable("by_online", "Whether the registration is paid online.", False),
-    Variable("approved", "Whether the mail says that an application was approved.", False),
-    Variable("draw_time", "When entries for the draw close; empty without a draw.", False),
-    Variable("commitment", "The hash of the draw's secret; empty without a draw.", False),
-    Variable("entries", "How many entries the draw had; empty before it has closed.", False),
-    Variable("is_late", "Whether the reader entered after the draw had closed.", False),
-    Variable("has_decline_note", "Whether there is a `decline_note`.", False),
-    Variable("has_giver", "Whether there is a `giver`.", False),
-    Variable("has_earlier", "Whether there is an `earlier`.", False),
-    Variable("has_link", "Whether there is a `link`.", False),
-    Variable("has_seats", "Whether there are `seats`.", False),
-    Variable("has_deadline", "Whether there is a `deadline`.", False),
-    Variable("has_card", "Whether they bought a card with several visits.", False),
-    Variable("has_invite", "Whether a calendar file is attached.", False),
     Variable(
-        "has_unsubscribe", "Whether there is an `unsubscribe`: the reader can do without such mails.", False
+        "single", "Whether the reader holds a single seat of somebody else's registration.", personal=False
     ),
-    Variable("name", "The reader's name.", True),
-    Variable("link", "The address of their registration, which is the only key to it.", True),
-    Variable("deadline", "Until when their seats are held.", True),
+    Variable("may_confirm", "Whether the reader may confirm the hold.", personal=False),
+    Variable("priced", "Whether any ticket of the event costs something.", personal=False),
+    Variable("addon", "The add-on that the mail is about, such as a workshop; may be empty.", personal=False),
+    Variable(
+        "addon_status",
+        "Of that add-on: `given`, `held` until it is paid, `waiting` or empty.",
+        personal=False,
+    ),
+    Variable("by_transfer", "Whether the registration is paid by bank transfer.", personal=False),
+    Variable("by_online", "Whether the registration is paid online.", personal=False),
+    Variable("approved", "Whether the mail says that an application was approved.", personal=False),
+    Variable("draw_time", "When entries for the draw close; empty without a draw.", personal=False),
+    Variable("commitment", "The hash of the draw's secret; empty without a draw.", personal=False),
+    Variable("entries", "How many entries the draw had; empty before it has closed.", personal=False),
+    Variable("is_late", "Whether the reader entered after the draw had closed.", personal=False),
+    Variable("has_decline_note", "Whether there is a `decline_note`.", personal=False),
+    Variable("has_giver", "Whether there is a `giver`.", personal=False),
+    Variable("has_earlier", "Whether there is an `earlier`.", personal=False),
+    Variable("has_link", "Whether there is a `link`.", personal=False),
+    Variable("has_seats", "Whether there are `seats`.", personal=False),
+    Variable("has_deadline", "Whether there is a `deadline`.", personal=False),
+    Variable("has_card", "Whether they bought a card with several visits.", personal=False),
+    Variable("has_invite", "Whether a calendar file is attached.", personal=False),
+    Variable(
+        "has_unsubscribe",
+        "Whether there is an `unsubscribe`: the reader can do without such mails.",
+        personal=False,
+    ),
+    Variable("name", "The reader's name.", personal=True),
+    Variable("link", "The address of their registration, which is the only key to it.", personal=True),
+    Variable("deadline", "Until when their seats are held.", personal=True),
     Variable(
         "seats",
         "Their seats with prices and ticket codes, and how to pay: lines in text, rows of a table in HTML.",
-        True,
+        personal=True,
     ),
-    Variable("giver", "Who registered the reader, or passed the ticket on to them.", True),
-    Variable("earlier", "The address of an earlier registration of the reader for the same event.", True),
-    Variable("decline_note", "What you wrote when you declined their application.", True),
-    Variable("entry_id", "The id of their entry on the draw's public list.", True),
-    Variable("entry_code", "Its short form, such as 7KQ4-9XWD.", True),
-    Variable("place", "Their place in the drawn order.", True),
-    Variable("registration", "The registration's id.", True),
-    Variable("unsubscribe", "Where the reader says that they do not want such mails.", True),
+    Variable("giver", "Who registered the reader, or passed the ticket on to them.", personal=True),
+    Variable(
+        "earlier", "The address of an earlier registration of the reader for the same event.", personal=True
+    ),
+    Variable("decline_note", "What you wrote when you declined their application.", personal=True),
+    Variable("entry_id", "The id of their entry on the draw's public list.", personal=True),
+    Variable("entry_code", "Its short form, such as 7KQ4-9XWD.", personal=True),
+    Variable("place", "Their place in the drawn order.", personal=True),
+    Variable("registration", "The registration's id.", personal=True),
+    Variable("unsubscribe", "Where the reader says that they do not want such mails.", personal=True),
 )
-"""The template variables: name, description, and whether the value differs by recipient."""
 TEMPLATE_VOCABULARY: Final = Vocabulary(
     frozenset(variable.name for variable in VARIABLES if not variable.personal),
     frozenset(variable.name for variable in VARIABLES if variable.personal),

@@ -34,7 +34,7 @@ DecisionWithFact = tuple[Decision, NumberedFact | None]
 
 @dataclass(slots=True)
 class SubjectEventData:
-    """A person's data in one event."""
+    """A person's data in one event, also called their presence in that event."""
 
     cached_event: CachedEvent
     person: str
@@ -68,21 +68,26 @@ class SubjectEventData:
         ]
 
     def holder_versions(self, registration: Registration) -> set[int]:
-        """Return the values of the counter `registration.holder` during which the person held the
-        registration.
+        """Return the holder versions during which the person held the registration.
 
-        Values ended by an address correction are excluded: the person only received somebody else's mail.
+        The counter `registration.holder` rises with each transfer or address correction, and
+        `registration.corrected` lists the versions that a correction began. If it lists 2, then version 1 had
+        a wrong address. That version is excluded, because the person only received somebody else's mail.
         """
         holders = {
-            version.holder for version in self.registration_snapshots() if version.id == registration.id
+            snapshot.holder for snapshot in self.registration_snapshots() if snapshot.id == registration.id
         }
         return {holder for holder in holders if holder + 1 not in (registration.corrected or ())}
 
     def statement(self, registration: Registration) -> Statement:
+        """Return the person's share of the registration's charges, payments and refunds."""
         return orders_statement(self.orders, [(self.cached_event.event, registration)])
 
     def refunds_due(self) -> list[NotReturned]:
-        """Return the person's unsent refunds, including those in progress, which may need their account."""
+        """Return the amounts not yet refunded to the person.
+
+        Refunds in progress are included, because they may still need the person's bank details.
+        """
         refunds = []
         for registration in self.registrations:
             statement = self.statement(registration)
@@ -99,6 +104,7 @@ class DataSubject:
     email: str | None
     """The person's address, or None if it was erased or never given."""
     presences: Sequence[SubjectEventData]
+    """The person's data, by event."""
     by_link: bool = False
     """Whether the person is identified only by a registration link.
 
@@ -107,7 +113,7 @@ class DataSubject:
     earlier_emails: Sequence[str] = ()
     """Addresses that were later corrected to `email`. Only erasures use them."""
     searched_events: Sequence[CachedEvent] = ()
-    """The events that an export by address covers, also those without a presence."""
+    """The events that an export by address covers, including those that have no data of the person."""
 
 
 async def find_presence(

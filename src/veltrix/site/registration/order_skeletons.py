@@ -38,7 +38,7 @@ from veltrix.site.registration.seat_warnings import seat_warnings
 from veltrix.site.registration.slot_page import TicketSchedule
 
 _PERSONAL_TEXT_FIELDS: Final = ("name", "email", "lead")
-"""The text fields of `RegistrationPageView` that differ between buyers."""
+"""The texts of `RegistrationPageView` that differ between buyers. `lead` is the introductory sentence."""
 _FREE_TEXT_KINDS: Final = frozenset(map(QuestionKind, ("text", "long_text", "email", "phone", "date")))
 """The kinds of question for which the page depends only on whether there is an answer."""
 
@@ -51,6 +51,8 @@ def _fields_except(struct_type: type, names: str) -> Callable[[Any], object]:
     return lambda value: struct(*read_fields(value))
 
 
+# Each function returns an object's part of the cache key. The listed fields are left out: they differ
+# between similar orders, or `_order_shape` adds them in a normalized form.
 _order_key: Final = _fields_except(
     Registration,
     "id arrival person box seats decided_ms changed_ms hold_deadline_ms account origin external_ref",
@@ -128,7 +130,11 @@ class OrderSkeletons:
         if shape is not None and (cached or len(self._by_shape) < limits.PAGES_CACHED):
             values = dict(placeholders.numbered)
             # Proven if another order produced the same model and placeholder values.
-            is_proven = cached is not None and cached.order_id != order.id and cached[:2] == (model, values)
+            is_proven = (
+                cached is not None
+                and cached.order_id != order.id
+                and (cached.model, cached.placeholder_values) == (model, values)
+            )
             self._by_shape[shape] = _Skeleton(model, values, order.id, now_s, is_proven)
         return model
 
@@ -139,7 +145,8 @@ class OrderSkeletons:
         booking.
         """
         order = access.registration
-        person = builder.reader
+        person = builder.reader  # who views the page; None if their data is erased or not entered yet
+        # `access.seat` is set for a link that shows only one ticket of the order.
         if person is None or access.seat is not None or order.booking or order.former_holders:
             return None
         shapes = _order_shape(order, self._event), self._person_shape(person), builder.personal_data.seats

@@ -1,8 +1,11 @@
 """Tests of how the SQLite ledger (the main database) finds earlier decisions by command id and by person.
 
-These lookups detect duplicate commands and repeated registrations. An in-memory probabilistic filter, loaded
-in the background, rules out new keys. The stored index is divided into blocks of log offsets, and is written
-in batches. A test's `driver` decides commands and commits the results to the ledger.
+A decision is the stored outcome of a command. Looking it up detects duplicate commands and repeated
+registrations, in two stages. An in-memory Bloom filter (`KeyFilter`), loaded in the background, rules out
+unseen ids. The remaining ids are searched in a stored index, which is divided into blocks of log offsets and
+written in batches.
+
+A test's `driver` decides commands and commits the results to the ledger.
 """
 
 from __future__ import annotations
@@ -29,6 +32,9 @@ from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.ports.errors import Rejected
 from veltrix.ports.queries import Filter
 
+BEYOND_LOG_END = 1 << 47
+"""An offset above that of every decision in these tests."""
+
 
 @pytest.fixture
 async def ledger(tmp_path: Path) -> AsyncIterator[SqliteLedger]:
@@ -38,19 +44,19 @@ async def ledger(tmp_path: Path) -> AsyncIterator[SqliteLedger]:
 
 
 async def wait_until_keys_loaded(ledger: SqliteLedger) -> None:
-    reading = ledger._key_filters._load_task
-    assert reading is not None
-    await reading
+    load_task = ledger._key_filters._load_task
+    assert load_task is not None
+    await load_task
     assert ledger._key_filters._loaded
 
 
 async def switch_to_new_log(ledger: SqliteLedger, driver: PartitionOwner) -> PartitionOwner:
     """Rebind the partition to a new log, whose much higher offsets fall into another index block."""
-    before = driver.state.next_offset
+    old_offset = driver.state.next_offset
     head = await ledger.rebind(
         driver.partition, driver.term, driver.owner, replace(LOG, topic_id="log-2", generation=1)
     )
-    assert head.next_offset >> BLOCK_SHIFT > before >> BLOCK_SHIFT
+    assert head.next_offset >> BLOCK_SHIFT > old_offset >> BLOCK_SHIFT
     driver.state.generation, driver.state.next_offset = 1, head.next_offset
     driver.state.events.clear()
     driver.state.decided.clear()
@@ -62,8 +68,9 @@ async def switch_to_new_log(ledger: SqliteLedger, driver: PartitionOwner) -> Par
 def test_growing_filter_has_no_false_negatives_and_few_false_positives(seed: int):
     rng = random.Random(seed)
     texts = [f"cmd_{rng.getrandbits(128):032x}" for _ in range(30_000)]
-    key_filter = KeyFilter(1_000)
+    key_filter = KeyFilter(expected=1_000)
     added, others = texts[:20_000], texts[20_000:]
+    # `add` returns whether the text seemed to be present already. Less than 5% may seem so.
     false_positives = sum(key_filter.add(text) for text in added)
     assert all(text in key_filter for text in added)
     assert false_positives < len(added) / 20
@@ -72,11 +79,13 @@ def test_growing_filter_has_no_false_negatives_and_few_false_positives(seed: int
 
 def test_filter_memory_is_bounded_without_false_negatives(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(limits, "LEDGER_KEYS_REMEMBERED", 1_000)
-    key_filter = KeyFilter(1)
+    key_filter = KeyFilter(expected=1)
     texts = [f"cmd_{number}" for number in range(20_000)]
     for text in texts:
         key_filter.add(text)
-    assert sum(4 * len(words) for words, _ in key_filter._segments) <= 6 * 1_000 * 2
+    used_bytes = sum(words.itemsize * len(words) for words, _ in key_filter._segments)
+    largest_segment_bytes = 6 * limits.LEDGER_KEYS_REMEMBERED  # a key takes at most six bytes
+    assert used_bytes <= 2 * largest_segment_bytes  # doubled to allow for the smaller, earlier segments
     assert all(text in key_filter for text in texts)
 
 
@@ -102,7 +111,8 @@ async def test_commands_and_people_are_found_in_old_block(
     stored = await ledger.decision(command.id)
     assert stored is not None
     assert stored[0].subject == first.id
-    assert (await ledger.keys_of(event, "anna", before_offset=1 << 47))[0] == first.box.key_id
+    # `keys_of` finds a person's encryption keys. A registration's `box` is its encrypted personal data.
+    assert (await ledger.keys_of(event, "anna", before_offset=BEYOND_LOG_END))[0] == first.box.key_id
     assert [entry.subject for entry, _ in await ledger.history(event, "anna", after=-1, limit=10)][:1] == [
         first.id
     ]
@@ -119,14 +129,16 @@ async def test_an_earlier_registration_is_found_in_an_old_block(ledger: SqliteLe
     assert await ledger.earlier([second, other]) == {second.id: first.id}
 
 
-@pytest.mark.parametrize("complete", [False, True])
-async def test_second_decision_of_command_is_rejected_across_blocks(ledger: SqliteLedger, complete: bool):
+@pytest.mark.parametrize("is_filter_loaded", [False, True])
+async def test_second_decision_of_command_is_rejected_across_blocks(
+    ledger: SqliteLedger, is_filter_loaded: bool
+):
     """The index is unique only within a block, so the commit must check the other blocks."""
     driver = await new_partition_owner(ledger)
     command = driver.envelope(driver.register("evt_none").body)
     await driver.decide(command)
     other_partition = await new_partition_owner(ledger, partition=1)
-    if complete:
+    if is_filter_loaded:
         await wait_until_keys_loaded(ledger)
     else:
         await ledger._key_filters.close()
@@ -221,7 +233,7 @@ async def test_decisions_are_found_before_and_after_being_indexed(
                     Filter(event, person=f"p{number}"), after=-1, limit=10
                 )
                 assert registration.id == stored[0].subject
-                assert await ledger.keys_of(event, f"p{number}", before_offset=1 << 47) == [
+                assert await ledger.keys_of(event, f"p{number}", before_offset=BEYOND_LOG_END) == [
                     registration.box.key_id
                 ]
     await reader.close()

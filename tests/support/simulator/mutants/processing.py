@@ -1,9 +1,12 @@
 """Deliberate bugs (mutants) in the processing service. The simulator must detect each one.
 
 The processor commits decisions to the ledger (the database), the relay publishes the resulting facts (domain
-events), and the ticker appends commands when deadlines pass. A mutant has a name, the invariant it breaks,
-source patches, and a pattern for the expected error (`complaint`). An `equivalent` mutant is harmless for the
-stated reason, and must pass.
+events), and the ticker appends commands when deadlines pass. If a commit times out, its outcome is unknown:
+the processor must then take over its log partition again, which reloads the state from the ledger.
+
+`Patch(module, old, new)` replaces source text. The simulator tries up to `seeds` runs with the injected
+`faults`, and must report an error that matches `complaint`. A `rare` bug needs more runs than the test suite
+can afford. An `equivalent` mutant is harmless for the stated reason, and must pass.
 """
 
 from tests.support.simulator.mutants.planting import HARMLESS_FAULTS, Mutant, Patch
@@ -13,9 +16,6 @@ _RELAY = "veltrix.processing.relay"
 _BATCH = "veltrix.processing.batch"
 _TICKER = "veltrix.processing.ticker"
 _COMMITS = "        await self.ledger.commit(outcome.changes)\n"
-_UNKNOWN = """            self._unknown_at = offset
-            await self._take_over()
-"""
 _STATE = """        self.state = PartitionState(
             self.partition,
             identity.generation,
@@ -28,9 +28,10 @@ _STATE = """        self.state = PartitionState(
 
 MUTANTS = (
     Mutant(
-        "state kept after an unknown commit",
-        "never assume: what was not acknowledged is read back",
-        (
+        # The cached events survive the reload, although the ledger may lack their last changes.
+        name="state kept after an unknown commit",
+        breaks="never assume: what was not acknowledged is read back",
+        patches=(
             Patch(
                 _PROCESSOR,
                 _STATE,
@@ -42,9 +43,9 @@ MUTANTS = (
         complaint="^audit:",
     ),
     Mutant(
-        "reply taken for truth: sent before the commit",
-        "nothing of an uncommitted batch leaves the process",
-        (
+        name="reply taken for truth: sent before the commit",
+        breaks="nothing of an uncommitted batch leaves the process",
+        patches=(
             Patch(
                 _PROCESSOR,
                 _COMMITS,
@@ -55,9 +56,9 @@ MUTANTS = (
         complaint="was answered, decided is",
     ),
     Mutant(
-        "facts published before the commit",
-        "nothing of an uncommitted batch leaves the process",
-        (
+        name="facts published before the commit",
+        breaks="nothing of an uncommitted batch leaves the process",
+        patches=(
             Patch(
                 _PROCESSOR,
                 _COMMITS,
@@ -68,9 +69,10 @@ MUTANTS = (
         complaint="was published, .* are committed",
     ),
     Mutant(
-        "retry of an ambiguous transaction",
-        "a commit whose outcome is unknown is not simply tried again",
-        (
+        # Harmless: if the first commit succeeded, the ledger rejects the second, and the processor reloads.
+        name="retry of an ambiguous transaction",
+        breaks="a commit whose outcome is unknown is not simply tried again",
+        patches=(
             Patch(
                 _PROCESSOR,
                 "            self._unknown_commit_offset = offset\n            await self._take_over()\n",
@@ -84,9 +86,9 @@ MUTANTS = (
         faults=("ledger_resets",),
     ),
     Mutant(
-        "a commit with unknown outcome taken for done",
-        "never assume: what was not acknowledged is read back",
-        (
+        name="a commit with unknown outcome taken for done",
+        breaks="never assume: what was not acknowledged is read back",
+        patches=(
             Patch(
                 _PROCESSOR,
                 "            self._unknown_commit_offset = offset\n            await self._take_over()\n",
@@ -99,9 +101,10 @@ MUTANTS = (
         complaint="not converged.*(undecided|unpublished)",
     ),
     Mutant(
-        "read-back of an unreplicated commit",
-        "never assume, and never just read: a failover may take back what can be read",
-        (
+        # The processor trusts a commit that it can read, although a database failover can still lose it.
+        name="read-back of an unreplicated commit",
+        breaks="never assume, and never just read: a failover may take back what can be read",
+        patches=(
             Patch(
                 _PROCESSOR,
                 _COMMITS,
@@ -118,17 +121,17 @@ MUTANTS = (
         faults=("ledger_loses_tail",),
     ),
     Mutant(
-        "facts without an acknowledged commit are published",
-        "nothing of an uncommitted batch leaves the process",
-        (Patch(_RELAY, "min(page, unpublished_count))", "page)"),),
+        name="facts without an acknowledged commit are published",
+        breaks="nothing of an uncommitted batch leaves the process",
+        patches=(Patch(_RELAY, "min(page, unpublished_count))", "page)"),),
         rare=True,
         complaint="was published, and a failover lost it",
         faults=("ledger_loses_tail",),
     ),
     Mutant(
-        "wake-up lost",
-        "what is committed is published",
-        (
+        name="wake-up lost",
+        breaks="what is committed is published",
+        patches=(
             Patch(
                 _RELAY,
                 "        self._appended_ms.extend(appended_ms[: limits.RELAY_BUFFER_MAX - "
@@ -140,9 +143,9 @@ MUTANTS = (
         complaint="not converged.*unpublished",
     ),
     Mutant(
-        "relay marks what it has not published",
-        "the relay's position moves only past what was acknowledged",
-        (
+        name="relay marks what it has not published",
+        breaks="the relay's position moves only past what was acknowledged",
+        patches=(
             Patch(
                 _RELAY,
                 "            await self.feed.publish(self.partition, facts, next_offset)\n",
@@ -156,9 +159,9 @@ MUTANTS = (
         faults=("topics_down",),
     ),
     Mutant(
-        "duplicates looked for in the batch alone",
-        "same request twice, same answer, no second effect",
-        (
+        name="duplicates looked for in the batch alone",
+        breaks="same request twice, same answer, no second effect",
+        patches=(
             Patch(
                 _BATCH,
                 "            collect_needs(entry.decoded, needs)\n    first_event_id",
@@ -170,9 +173,9 @@ MUTANTS = (
         complaint="was decided at .* already|has a first decision already",
     ),
     Mutant(
-        "new rules without a logged change",
-        "another rules version starts at a logged command",
-        (
+        name="new rules without a logged change",
+        breaks="another rules version starts at a logged command",
+        patches=(
             Patch(
                 _PROCESSOR,
                 "            head.rules_version,\n            head.next_seq,\n",
@@ -183,9 +186,9 @@ MUTANTS = (
         faults=("hand_over",),
     ),
     Mutant(
-        "continuation of promotions forgotten",
-        "nobody waits for seats that are free",
-        (
+        name="continuation of promotions forgotten",
+        breaks="nobody waits for seats that are free",
+        patches=(
             Patch(
                 _PROCESSOR,
                 "        for continuation in outcome.continuations:\n"
@@ -198,9 +201,9 @@ MUTANTS = (
         faults=HARMLESS_FAULTS,
     ),
     Mutant(
-        "a correction's key is taken for abandoned",
-        "what was not erased can be decrypted",
-        (
+        name="a correction's key is taken for abandoned",
+        breaks="what was not erased can be decrypted",
+        patches=(
             Patch("veltrix.processing.key_ownership", "        if key_id not in in_use\n", ""),
             # The race that refuses a correction is rare, so each one loses it.
             Patch(
@@ -213,9 +216,9 @@ MUTANTS = (
         complaint="cannot decrypt",
     ),
     Mutant(
-        "ticker runs on every process",
-        "one ticks at a time",
-        (
+        name="ticker runs on every process",
+        breaks="one ticks at a time",
+        patches=(
             Patch(
                 _TICKER,
                 "                grant = await self._acquire()\n",

@@ -28,10 +28,13 @@ class Checkpoints:
     Methods block, and raise `sqlite3.Error`.
     """
 
-    log_level, busy_timeout = "error", "250ms"
+    # Settings that this strategy needs in Litestream's configuration file.
+    log_level = "error"
+    busy_timeout = "250ms"
 
     def __init__(self, litestream: Litestream, stack: ExitStack) -> None:
         self._files = litestream.files
+        # Open two connections per database, so that one can checkpoint while the other holds the write lock.
         self._readers, self._writers = (
             {
                 name: stack.enter_context(closing(connect_existing(file.path)))
@@ -64,6 +67,7 @@ class Checkpoints:
         with writer:
             writer.execute("BEGIN IMMEDIATE")
             _, frames, _ = self._readers[VAULT].execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
+            # SQLite reuses a WAL from its start, so everything after the current frames is old data.
             if frames > 0:
                 os.truncate(wal, _WAL_HEADER_BYTES + frames * frame_bytes)
 

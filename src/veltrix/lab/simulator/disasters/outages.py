@@ -79,7 +79,7 @@ class Outage:
     def __init__(self, name: str, cluster: Cluster, at_s: float) -> None:
         self._name = name
         self._cluster = cluster
-        self._random = cluster.chance.dice("outage")
+        self._random = cluster.chance.dice("outage")  # a generator seeded by the run and this name
         self._skips = round(self._random.choice(OUTAGE_HOURS) * 3_600 / SKIPPED_S)
         first_skip_s = at_s + BACKED_OFF_S + COUNTING_WINDOW_S
         # Two seconds before the middle skip, while the cluster is running.
@@ -88,15 +88,18 @@ class Outage:
         self.excused_payments: Container[str] = ()
         """The payments that the final check allows to differ from the accounts: none after an outage."""
         self.key_times_s = (at_s, at_s + 2, midway_s, ends_s + 1)
+        """When customers act: as the outage begins, just after that, midway, and just after it ends."""
 
     async def strike(self, workload: DisasterWorkload) -> list[str]:
         """Run the outage, and report callers that retried without backing off."""
         cluster = self._cluster
         with OUTAGES[self._name](cluster, self._random):
             await asyncio.sleep(BACKED_OFF_S)
-            retries, calls = Counter(cluster.network.attempts), Counter(cluster.network.calls)
+            # `attempts` counts how often each command or provider request was sent.
+            # `calls` counts all requests from each host to each server.
+            attempts_before, calls_before = Counter(cluster.network.attempts), Counter(cluster.network.calls)
             await asyncio.sleep(COUNTING_WINDOW_S)
-            retries, calls = cluster.network.attempts - retries, cluster.network.calls - calls
+            retries, calls = cluster.network.attempts - attempts_before, cluster.network.calls - calls_before
             for _ in range(self._skips):
                 cluster.loop.skip(SKIPPED_S)
                 await asyncio.sleep(RUN_BETWEEN_SKIPS_S)
@@ -127,7 +130,7 @@ class Outage:
         original = replace(request)
         key = request.headers["idempotency-key"]
         random = self._cluster.chance.dice(key)
-        await asyncio.sleep(10 * random.random())
+        await asyncio.sleep(10 * random.random())  # spread the repeats over ten seconds
         if not await workload.send(random, request, FOLLOW_UP_TRIES):
             return f"{key} gets no result although all is well: {request.path}"
         if original.accepted and not request.accepted:
