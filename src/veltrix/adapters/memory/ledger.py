@@ -133,10 +133,10 @@ class MemoryLedger(MemoryQueries):
             head.topic_id,
         )
 
+    # Records that the facts up to `seq` are published. `times` has (fact number, time in ms) pairs.
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
-        """Record that the facts up to `seq` are published. `times` has (fact number, time in ms) pairs."""
         self._check_open()
         stored = self._tables.partitions.get(partition)
         if stored is None or stored.head.term != term:
