@@ -75,8 +75,9 @@ def variables(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> N
         print_json(definitions)
         return
     for variable in definitions:
-        kind = " (placed only)" if variable["personal"] else ""
-        print_text(f"{variable['name']:<16} {variable['meaning']}{kind}")
+        # A personal variable, such as the recipient's name, can be inserted but not used in a condition.
+        restriction = " (placed only)" if variable["personal"] else ""
+        print_text(f"{variable['name']:<16} {variable['meaning']}{restriction}")
 
 
 @app.command("show")

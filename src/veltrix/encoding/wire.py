@@ -69,6 +69,8 @@ class WireError(ValueError):
 
 
 class _CommandOut(msgspec.Struct):
+    """The JSON form of an `Envelope`: a command (`body`) and its metadata."""
+
     v: int
     kind: str
     id: str
@@ -76,11 +78,16 @@ class _CommandOut(msgspec.Struct):
     event: str
     actor: Actor
     stamp_ms: int | None
+    """When the request was accepted."""
     fingerprint: str
+    """A keyed hash of the request body, which detects a reused idempotency key."""
     holder: int | None
+    """The holder version in the sender's link. A ticket transfer raises it, which invalidates the link."""
     body: Command
     version: int | msgspec.UnsetType = msgspec.UNSET
+    """The version of the registration that the request was based on."""
     seat: int | msgspec.UnsetType = msgspec.UNSET
+    """The ticket's number, if the sender's link covers only one ticket."""
 
 
 class _Version(msgspec.Struct):
@@ -88,11 +95,15 @@ class _Version(msgspec.Struct):
 
 
 class _Head(msgspec.Struct):
+    """The fields of a command that select its decoder."""
+
     v: int
     kind: str = ""
 
 
 class _FactData(msgspec.Struct, omit_defaults=True):
+    """The payload of a CloudEvent. It mirrors `Fact`, except that the kind is in the CloudEvent's type."""
+
     organizer: str
     event: str
     registration: Registration | None = None
@@ -247,9 +258,8 @@ _string_getters = {
 _KIND_BY_PREFIX: Final = {f'{{"v":{COMMAND_VERSION},"kind":"{kind}'.encode(): kind for kind in KINDS}
 _KIND_OFFSET: Final = len(f'{{"v":{COMMAND_VERSION},"kind":"')
 _is_command_id = re.compile(COMMAND + "[0-9a-f]{32}").fullmatch
-_BACKSLASH: Final = ord(
-    "\\"
-)  # as a number, because searching for `bytes` of length 1 takes ten times as long
+_BACKSLASH: Final = ord("\\")
+"""A number, because searching for `bytes` of length 1 takes ten times as long."""
 _has_nul = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000").search
 _fact_decoder = msgspec.json.Decoder(_CloudEvent)
 _spec_decoder = msgspec.json.Decoder(EventSpec)

@@ -19,6 +19,7 @@ from prometheus_client.registry import Collector
 from veltrix.observability.instruments import Family, Histogram, Metric, Number, Type
 
 AnyFamily = Family[Number] | Family[Histogram]
+"""A metric with one child (time series) for each combination of label values."""
 _OPENMETRICS = "application/openmetrics-text"
 _START_TIME_METRIC = "process_start_time_seconds"
 
@@ -68,7 +69,8 @@ class _FamilyWriter:
 
     def __init__(self, family: AnyFamily) -> None:
         self._family = family
-        # The HELP and TYPE lines for the text format and for OpenMetrics, indexed by `openmetrics`.
+        # The HELP and TYPE lines, indexed by `openmetrics`. The text format names a counter with the suffix
+        # `_total` (`exposed`), and OpenMetrics without it.
         self._heads = (_head(family.metric, family.metric.exposed), _head(family.metric, family.metric.name))
         self._prefixes: dict[tuple[str, ...], list[str]] = {}
 
@@ -102,9 +104,7 @@ def _prefixes(metric: Metric, values: tuple[str, ...]) -> list[str]:
     if metric.type is not Type.HISTOGRAM:
         return [f"{metric.exposed}{plain}"]
     bounds = [*map(repr, metric.buckets), "+Inf"]
-    buckets = [
-        f"{metric.name}_bucket{{{','.join([*labels, f'le={chr(34)}{le}{chr(34)}'])}}} " for le in bounds
-    ]
+    buckets = [metric.name + "_bucket{" + ",".join([*labels, f'le="{bound}"']) + "} " for bound in bounds]
     return [*buckets, f"{metric.name}_count{plain}", f"{metric.name}_sum{plain}"]
 
 
@@ -128,6 +128,7 @@ class _SummedProcessCollector(Collector):
         """Return the process metrics, summed over all processes."""
         metrics = list(ProcessCollector(registry=None).collect())
         for process in self._other_pids():
+            # The library expects a function that returns the process id.
             other_metrics = ProcessCollector(pid=partial(int, process), registry=None).collect()
             values = {sample.name: sample.value for metric in other_metrics for sample in metric.samples}
             for metric in metrics:

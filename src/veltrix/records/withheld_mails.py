@@ -1,8 +1,11 @@
-"""Records the mails withheld by the per-recipient limit (`commands/mail_limit.py`), and the mailboxes for
-which the limit was lifted.
+"""Records the mails withheld by the per-recipient limit, and the mailboxes for which it was lifted.
 
-The registration service writes these records before it appends a command. Addresses are stored only as keyed
-hashes.
+Anybody can order with a stranger's address, so a mailbox gets only a limited number of mails a day
+(`commands/mail_limit.py`). Further mails are replaced by one daily "combined" mail with a link to all
+tickets, through which the recipient can lift the limit.
+
+The registration service writes these records before it submits the command that would cause a mail. Addresses
+are stored only as keyed hashes.
 """
 
 from __future__ import annotations
@@ -57,7 +60,7 @@ class WithheldMailStore:
         )
 
     async def combined(self, organizer: str, email: str) -> list[tuple[str, str]]:
-        """Return the latest (event, person) pairs of the address's mailbox."""
+        """Return the latest (event id, address hash) pairs that the mailbox's combined mail covers."""
         records = await self._combined.page(organizer, limits.PAGE_MAX_ROWS, about=self.mailbox(email))
         return [record.value for record in records]
 

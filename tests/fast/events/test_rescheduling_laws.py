@@ -33,6 +33,7 @@ from veltrix.console.door.slot_settings import slot_settings
 
 ZONE = ZoneInfo("Europe/Berlin")
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
+SLOT_LENGTH_S = 30 * 60
 NOW, EARLIEST = "2031-10-01T10:00", datetime.fromisoformat("2031-10-20T00:00")
 """Events start within twelve days of `EARLIEST`, which includes the clock change on 26 October."""
 
@@ -59,7 +60,10 @@ class RescheduleScenario:
     def seeded(cls, seed):
         random = Random(seed)
         starts = [EARLIEST + half_hours * HOUR / 2 for half_hours in random.sample(range(12 * 48), 3)]
-        return cls(1 + seed % 2, random.randrange(6) * HOUR if seed % 3 else None, starts)
+        # Every second event has two days, and two out of three have slots.
+        return cls(
+            days=1 + seed % 2, slot_delay=random.randrange(6) * HOUR if seed % 3 else None, starts=starts
+        )
 
     def last_day(self, start):
         return start + (self.days - 1) * DAY
@@ -95,7 +99,9 @@ class RescheduleScenario:
     def ticket_start(self, start):
         """Return the start that the ticket should show: that of its slot, or else of its day."""
         first = (self.last_day(start) + (self.slot_delay or timedelta())).replace(tzinfo=ZONE)
-        return datetime.fromtimestamp(first.timestamp() + (0 if self.slot_delay is None else 1800), ZONE)
+        return datetime.fromtimestamp(
+            first.timestamp() + (0 if self.slot_delay is None else SLOT_LENGTH_S), ZONE
+        )
 
 
 async def observable_state(event_client, order):
@@ -122,9 +128,11 @@ async def test_a_moved_event_behaves_like_one_created_at_the_new_time(batch, ful
         event_pairs = {}
         for seed in range(100 * batch, 100 * batch + (60 if full else 6)):
             scenario, event_pairs[seed] = RescheduleScenario.seeded(seed), []
-            for first, *later in scenario.starts, scenario.starts[-1:]:
+            moved_twice, never_moved = scenario.starts, scenario.starts[-1:]
+            for first, *later in moved_twice, never_moved:
                 body = scenario.event(first) | {
                     "payment": {"transfer": TRANSFER | {"days": 60}},
+                    # Half of the batches offer bank transfer only while the money can arrive in time.
                     "transfers_in_time": batch < 2,
                 }
                 body["categories"][0]["price"] = {"amount_minor": 2000}
@@ -135,7 +143,7 @@ async def test_a_moved_event_behaves_like_one_created_at_the_new_time(batch, ful
                 )
                 for start in later:
                     await event_client.call("POST", "/reschedule", starts_at=format_local(start))
-        for days in 0, 22, 4, 4:
+        for days in 0, 22, 4, 4:  # to 1, 23, 27 and 31 October
             wall_clock.advance(days * 86_400_000)
             await settle()
             for seed, (moved, created) in event_pairs.items():

@@ -33,7 +33,9 @@ ENCRYPTION_KEY = b"s" * 32
 async def test_mail_queued_by_release_0_1_is_sent_to_the_ascii_domain():
     """Release 0.1 stored the address as it was typed."""
     content = msgspec.msgpack.encode(("me@straße.de", b"Subject: x\r\n\r\n"))
-    payload = encrypt_secret(content, ENCRYPTION_KEY, b"n" * 12, "acme", AdminActionKind.DIRECT_MAIL)
+    payload = encrypt_secret(
+        content, ENCRYPTION_KEY, nonce=b"n" * 12, owner="acme", name=AdminActionKind.DIRECT_MAIL
+    )
     notification_settings = MemoryNotificationSettings()
     action = AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1, payload=payload)
     notice = notice_for_direct_mail(
@@ -61,6 +63,7 @@ async def test_sign_in_mail_expires_with_its_link_and_other_direct_mails_do_not(
     """A sign-in link is valid for 15 minutes (900,000 ms). A direct mail without a kind is a test mail."""
     action = AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1_000, seq=1)
     for kind, expires_ms in ((NoticeKind.SIGN_IN, 901_000), (NoticeKind.INVITATION, None), ("", None)):
+        # The queue entry stores the mail's kind as its `target`.
         notice = notice_for_direct_mail(replace(action, target=kind), "email")
         assert (notice.kind, notice.expires_ms) == (kind or "test", expires_ms)
         assert notice.is_direct
@@ -80,12 +83,15 @@ def in_the_format_of_release_0_8(content: bytes) -> bytes:
     return mail.as_bytes()
 
 
+# `bytes` leaves the mail in the current format.
 @pytest.mark.parametrize("to_stored_format", [bytes, in_the_format_of_release_0_8])
 def test_changing_the_sender_rewrites_calendar_attachments(to_stored_format):
     """The body text imitates a calendar part, and must not be mistaken for one."""
     entries = [CalendarEntry(event(), uid, sequence=1) for uid in "ab"]
     text = "\n--=_veltrix_mixed\nContent-Type: text/calendar; x\n\nHello\n"
-    letter = Letter("Subject", text, text, "en", "Ada", entries, Branding("Töpferei mailto: " * 5))
+    # The organizer's name is long enough to fold its calendar line, and imitates the address's prefix.
+    branding = Branding("Töpferei mailto: " * 5)
+    letter = Letter("Subject", text, text, "en", "Ada", entries, branding)
     queued, expected = (
         TemplatePreviews(SENDER, TEXTS).letter(
             replace(letter, sender=sender), "ada@example.org", "ltr_1", created_ms=0

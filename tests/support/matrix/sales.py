@@ -24,23 +24,25 @@ TESTED_TYPE, ORDINARY_TYPE, NEXT_PRICE_STEP_TYPE = "tested", "ordinary", "regula
 DONATION = "donation"
 """The key of a ticket type that, if the event has it, replaces the first ticket of the order."""
 PARTY_SIZE = 2
+"""The number of tickets in the order."""
 
 
 @dataclass(frozen=True)
 class Sale:
-    """Event and order settings that can be merged with `|`.
-
-    `ticket_type` holds the fields of the tested type, and `seat` those of each ordered ticket of that type.
-    `quota` limits both types. In a `mixed_party`, the first ticket has the ordinary type.
-    """
+    """Event and order settings that can be merged: `BASE | Sale(quota=0)` is a sold-out event."""
 
     event: Json = field(default_factory=dict)
     ticket_type: Json = field(default_factory=dict)
+    """The fields of the tested ticket type. The API calls ticket types `categories`."""
     order: Json = field(default_factory=dict)
     seat: Json = field(default_factory=dict)
+    """The fields of each ordered ticket of the tested type."""
     quota: int | None = None
+    """How many tickets of the tested and the ordinary type can be sold in total."""
     days: tuple[str, ...] | None = None
+    """The event's days, as keys of `DAYS`."""
     mixed_party: bool | None = None
+    """Whether the order's first ticket has the ordinary type instead of the tested one."""
 
     def __or__(self, other: Sale) -> Sale:
         return Sale(**_merge(vars(self), vars(other)))
@@ -51,6 +53,7 @@ class Sale:
 
     @property
     def is_step_sold_out(self) -> bool:
+        """Whether the early-bird tickets are gone, so that the next price step applies."""
         return {"key": "early", "capacity": 0} in self.event["pools"]
 
     @property
@@ -66,6 +69,8 @@ class Sale:
             tickets[0] = {"category": ORDINARY_TYPE} | select(self.seat, "spot")
         if DONATION in self.categories:
             tickets[0] = {"category": DONATION}
+        # `spot` is a pattern for the reserved seat, such as "/C/{}" for row C. The tickets sit side by side:
+        # if each admits two people, they begin at seats 1 and 3.
         return [
             ticket | {"spot": ticket["spot"].format(1 + index * self.admits)} if "spot" in ticket else ticket
             for index, ticket in enumerate(tickets)
@@ -90,12 +95,14 @@ class Sale:
     def _with_equal_steps(self, body: Json) -> Json:
         """Give the next price step the days, slots and questions of the tested type, as the console does."""
         body = deepcopy(body)
-        rows = (item["slots"] for item in body.get("programme", ()))
-        for part in (*rows, *body.get("form", {}).get("questions", ())):
-            if TESTED_TYPE in part["categories"]:
-                part["categories"].append(NEXT_PRICE_STEP_TYPE)
-        step = next(category for category in body["categories"] if category["key"] == NEXT_PRICE_STEP_TYPE)
-        step |= select(self.ticket_type, "days", "hidden", "needs_code", "closes_at", "admits")
+        slot_settings = (item["slots"] for item in body.get("programme", ()))
+        for slots_or_question in (*slot_settings, *body.get("form", {}).get("questions", ())):
+            if TESTED_TYPE in slots_or_question["categories"]:
+                slots_or_question["categories"].append(NEXT_PRICE_STEP_TYPE)
+        next_step = next(
+            category for category in body["categories"] if category["key"] == NEXT_PRICE_STEP_TYPE
+        )
+        next_step |= select(self.ticket_type, "days", "hidden", "needs_code", "closes_at", "admits")
         return body
 
 

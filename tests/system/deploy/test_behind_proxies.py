@@ -22,6 +22,9 @@ from veltrix.texts import texts
 from veltrix.web.rate_limits import forwarded_for
 
 MIB = 2**20
+TICKETS_SAVED_OFFLINE = "document.querySelector('article').dataset.kept"
+CHECK_IN_PAGE_SAVED_OFFLINE = "document.querySelector('[data-door]').dataset.kept"
+ENTRY_REFUSED = "no"
 
 
 def caddy_command(directory, port, backend_address):
@@ -43,6 +46,7 @@ def proxy(request, tmp_path):
     url = f"http://127.0.0.1:{port}"
 
     def is_ready():
+        """The proxy hides `/metrics`, so it answers this path even without a backend."""
         with suppress(httpx.TransportError):
             return httpx.get(f"{url}/metrics", trust_env=False).status_code == 404
 
@@ -65,18 +69,18 @@ async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
             await tab.emulate(width=390, dark=False, language="en")
             async with served_app(platform.service.app, backend_port):
                 await tab.open(f"{url}/r/{order['link']}")
-                await wait_on_page(tab, "document.querySelector('article').dataset.kept")
+                await wait_on_page(tab, TICKETS_SAVED_OFFLINE)
                 await tab.open(url + helper_url[helper_url.index("/door/") :])
                 await tab.fill({labels["your_name"]: "Tom"})
                 await tab.follow(labels["join_button"])
-                await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
+                await wait_on_page(tab, CHECK_IN_PAGE_SAVED_OFFLINE)
             await tab.open(f"{url}/r/{order['link']}")
             assert code in await tab.run("document.body.textContent")
-            for _ in range(2):
+            for _ in range(2):  # the second visit shows that the first left the saved page intact
                 await tab.open(f"{url}/door/{event}")
-                await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
+                await wait_on_page(tab, CHECK_IN_PAGE_SAVED_OFFLINE)
             result_kind, text = await scan(tab, code)
-            assert result_kind != "no" and "Ada" in text
+            assert result_kind != ENTRY_REFUSED and "Ada" in text
             async with served_app(platform.service.app, backend_port):
                 await tab.open(f"{url}/door/{event}")
                 path = f"/v1/registrations/{order['registration']['id']}"
@@ -125,6 +129,7 @@ async def test_bodies_are_streamed_and_limited(proxy):
 
     async with served_app(app, backend_port), httpx.AsyncClient(trust_env=False, timeout=60) as client:
         assert (await client.post(url, content=body(largest_mib))).status_code == 204
+        # The proxies allow 1 MiB more than the largest upload, so 8 MiB more is well over their limit.
         with suppress(httpx.TransportError):  # the proxy may close the connection first
             assert (await client.post(url, content=body(largest_mib + 8))).status_code == 413
         assert app.size <= (largest_mib + 1) * MIB

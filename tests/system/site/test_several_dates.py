@@ -13,10 +13,17 @@ from tests.support.series.subscriptions import (
     three_dates,
 )
 
+ADD_RENTAL_MAT = "document.querySelector('[data-key=mat] button:last-of-type').click()"
+SHOW_CODE_FIELD = "document.querySelector('[data-reveal]').click()"
+SEAT_MAP_IS_READY = "document.querySelector('.seat-map [aria-live]')?.textContent"
+MOVE_ONE_SEAT_RIGHT = "document.querySelector('[data-shift=\"1\"]').click()"
+
 
 async def test_buyer_orders_all_dates_with_add_ons_and_a_seat_on_a_phone(tmp_path):
-    """A discount code, an entry time slot, add-ons, a seat (`spot`) and a bank transfer apply to all
-    dates.
+    """The discount code, time slots, add-ons, reserved seat and payment method apply to all three dates.
+
+    Each date costs €20 for the class, €3 for a mat and €9 for a massage. The code MEMBER halves the total of
+    €96. `YOGA` defines this code and the capacities, and `THEATRE` adds a seating plan.
     """
     programme = [slot_row("entry", "std"), slot_row("massage", "massage")]
     async with served_console() as (platform, url, _):
@@ -31,17 +38,17 @@ async def test_buyer_orders_all_dates_with_add_ons_and_a_seat_on_a_phone(tmp_pat
             await tab.emulate(width=320, dark=False, language="en")
             await tab.open(url + path)
             await tab.follow("Select all")
-            await tick("entry/2")
-            await tab.run("document.querySelector('[data-key=mat] button:last-of-type').click()")
-            await tab.run("document.querySelector('[data-reveal]').click()")
+            await tick("entry/2")  # the second entry slot
+            await tab.run(ADD_RENTAL_MAT)
+            await tab.run(SHOW_CODE_FIELD)
             await tab.fill({"Code": "MEMBER"})
             await tab.follow("Apply")
             await check_page(tab)
             await tab.follow("Continue")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
             await tab.follow("Choose seats")
-            await tab.until("document.querySelector('.seat-map [aria-live]')?.textContent")
-            await tab.run("document.querySelector('[data-shift=\"1\"]').click()")
+            await tab.until(SEAT_MAP_IS_READY)
+            await tab.run(MOVE_ONE_SEAT_RIGHT)
             await tick("massage/3")
             await tab.until("document.getElementById('total').textContent == '€48.00'")
             await tick("transfer")
@@ -51,4 +58,5 @@ async def test_buyer_orders_all_dates_with_add_ons_and_a_seat_on_a_phone(tmp_pat
             assert "€48" in await tab.run("document.querySelector('h1').textContent")
             assert tab.errors == []
         tickets = [order["seats"][0] for order in await last_orders(platform, events)]
+        # `spot` is the reserved seat: the one next to the seat that the map suggested.
         assert [ticket["spot"] for ticket in tickets] == ["Stalls/A/5"] * 3

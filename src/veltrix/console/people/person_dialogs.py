@@ -38,7 +38,9 @@ DIALOGS: Final = {
     "date": "change_date.html",
     "spots": "change_spots.html",
     "card": "change_pass.html",
+    # Add a ticket, add an add-on, or change a ticket's type.
     **dict.fromkeys(("seats", "addons", "move"), "choose_ticket.html"),
+    # Record a payment for this date, or for all dates that were booked together.
     **dict.fromkeys(("paid", "paid_all"), "record_payment.html"),
     "give_back": "refund_online.html",
 }
@@ -53,6 +55,7 @@ _FIELD_OF_POINTER: Final = {
     "/text": "text",
     "/note": "note",
 }
+"""The form field that shows an API error, by the error's JSON pointer."""
 _Form = tuple[Fields, dict[str, Any]]
 """The initial values of a form's fields, and what else its template needs."""
 
@@ -103,9 +106,11 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
         parts = editable_sections(order.event, order.view)
         values = {
             "parts": parts,
+            # The form sends these hashes back, so that a colleague's concurrent edit can be detected.
             "seen": field_hashes(current_field_values(parts)),
             "countries": country_names(visitor.language),
         }
+        # A submitted form has an "action" field, and is shown again with only the submitted values.
         return ({} if "action" in fields else current_field_values(parts)), values
     if action == "note":
         note = await visitor.api.read(NoteOut, f"{api_path(visitor)}/note")
@@ -114,6 +119,7 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
             "seen": field_hashes(note_fields(note), note.version),
         }
     if action == "decline":
+        # Say whether the applicant gets a mail, in the words of the confirmation dialogs ("questions").
         mails = visitor.text["questions"]["mails_zero" if order.view.contact is None else "mails"].format(
             count=1
         )

@@ -61,15 +61,16 @@ def late_payments(facts: Iterable[NumberedFact]) -> set[tuple[str, str]]:
         if registration is None or fact.kind is FactKind.REGISTRATION_REFUSED:
             continue
         money = provider_money(registration)
-        increased = [
+        increased_payments = [
             payment
             for payment in money
             if money[payment] > previous_money.get(registration.id, {}).get(payment, 0)
         ]
+        # `SEATED` are the statuses that occupy places: held and confirmed.
         if registration.status not in SEATED or (
             fact.event in cancelled_events and not _was_rebooked(registration)
         ):
-            late |= {(registration.id, payment) for payment in increased}
+            late |= {(registration.id, payment) for payment in increased_payments}
         previous_money[registration.id] = money
     return late
 
@@ -77,7 +78,8 @@ def late_payments(facts: Iterable[NumberedFact]) -> set[tuple[str, str]]:
 def _was_rebooked(registration: Registration) -> bool:
     """Return whether a rebooking created the registration.
 
-    In a simulation, only rebooking jobs register in the organizer's name without a guest arrangement.
+    A simulation registers in the organizer's name only to rebook or to add a guest. A guest's ticket has
+    special payment terms (`arranged`), such as "paid elsewhere".
     """
     is_guest = any(ticket.arranged is not UNSET for ticket in registration.seats)
     return registration.status in SEATED and registration.source is Source.ORGANIZER and not is_guest
@@ -86,15 +88,16 @@ def _was_rebooked(registration: Registration) -> bool:
 def provider_money(registration: Registration) -> dict[str, int]:
     """Return the amount that a registration holds of each online payment."""
     account = _account(registration)
-    online = {
+    reference_by_payment_id = {
         payment.id: payment.reference
         for payment in account.payments
         if payment.source is MoneySource.PROVIDER
     }
     amounts = Counter[str]()
+    # An account splits each payment into `funds` by purpose, such as paying for tickets or being owed back.
     for funds in account.funds:
-        if funds.payment in online:
-            amounts[online[funds.payment]] += funds.amount_minor
+        if funds.payment in reference_by_payment_id:
+            amounts[reference_by_payment_id[funds.payment]] += funds.amount_minor
     return amounts
 
 

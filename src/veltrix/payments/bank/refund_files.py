@@ -85,7 +85,9 @@ class RefundFiles:
     ) -> Record[RefundFile] | None:
         """Create a file with all owed refunds that can be sent, or return None if there are none.
 
-        Idempotent for the same `random_id`. Raises `Problem`.
+        Refunds that may have been sent before a backup was restored are "unconfirmed", and are left out until
+        `confirm` resolves them. `can_see` says whether the caller may access an event id, since a booking can
+        span several events. Idempotent for the same `random_id`. Raises `Problem`.
         """
         file_id = _FILE_ID_PREFIX + random_id.hex()
         if (existing := await self._store.records.get(event.organizer, file_id)) is not None:
@@ -128,6 +130,7 @@ class RefundFiles:
         If `sent`, they are recorded as sent; otherwise they may go into a file again. Raises `Problem`.
         """
         async with self._lock(event.organizer):
+            # A part is one registration's share of a refund. It has a route for each refunded payment.
             parts = [
                 part
                 async for refund in self._refunds.refunds_not_in_files(event, can_see)
@@ -137,8 +140,10 @@ class RefundFiles:
             if sent:
                 await _run_concurrently(self._record_lost_refund(part) for part in parts)
             elif parts:
-                lines = (route.line for part in parts for route in part.routes)
-                await self._unconfirmed.mark_unsent(event.organizer, lines, self._ports.clock.now_ms())
+                payment_lines = (route.line for part in parts for route in part.routes)
+                await self._unconfirmed.mark_unsent(
+                    event.organizer, payment_lines, self._ports.clock.now_ms()
+                )
 
     async def mark_sent(self, record: Record[RefundFile]) -> Record[RefundFile]:
         """Record the refunds of a file, once. Raises `Problem`."""

@@ -1,12 +1,12 @@
-"""Imports ("takes over") refunds that exist at the provider but not in our payment record, because they were
-made in the provider's dashboard or lost by restoring a backup.
+"""Imports ("takes over") refunds that exist at the payment provider but not in our payment record.
 
-Such a refund is first added to the record as `is_unbooked`. It is then booked in the registrations' accounts
-without a mail: first against refunds that are owed, and last against the ticket price, which a dashboard
-refund lowers.
+A refund is normally known in three places: at the provider, in our payment record, and in a registration's
+account, which is changed by commands in the log. A refund made in the provider's dashboard is known only to
+the provider. Restoring a backup can also lose a refund from the record, or from both record and account.
 
-Methods modify `draft`, an unsaved copy of the record, in place. `holdings` are the registrations' shares of
-the payment. `remote.order` is our id of a provider's refund, and is empty for a dashboard refund.
+`take_over` adds the missing refunds to the record, and `book` then adds them to the accounts, without a mail.
+For example, if 20 euros are owed to a buyer and the organizer refunds 30 in the dashboard, 20 settle the debt
+and 10 lower the price of the remaining tickets.
 """
 
 from __future__ import annotations
@@ -52,8 +52,11 @@ _STATE_BY_UNSENT_STATUS: Final = {
     RefundStatus.FAILED: RefundState.FAILED,
 }
 _ID_CHARS: Final = 12
+"""How many characters of our id for an imported refund are derived from the provider's id."""
 Draft = Record[PaymentRecord]
+"""An unsaved copy of a payment record, which is modified in place."""
 Holdings = Mapping[str, PaymentShare]
+"""Each registration's share of the payment (its "holding"), by registration id."""
 
 
 class RefundTakeover:
@@ -86,18 +89,22 @@ class RefundTakeover:
         for remote in provider_refunds:
             if remote.id in known_ids:
                 continue
+            # `remote.order` is the id under which we requested the refund; empty for a dashboard refund.
             is_new = all(refund.id != remote.order for refund in payment.refunds)
-            # If only the record was lost, the log knows the refund. The next poll records its state.
+            # A refund that the accounts still know is restored as under way. The next poll of the provider
+            # records its actual state.
             sent = replace(remote, state=RefundState.ON_ITS_WAY)
             if is_new and (holding := await self._find_reserving_holding(draft, holdings, remote.order)):
                 self._add(draft, remote.order, sent, holding)
             elif parts := _missing_parts(payment, holdings, remote.order):
+                # Several of our refunds were sent to the provider as one.
                 for part, holding in parts:
                     self._add(draft, part.id, replace(sent, amount_minor=part.amount_minor), holding)
             elif remote.state is not RefundState.FAILED:
                 unknown.append(remote)
         if len(payment.refunds) > initial_count or not unknown:
             return len(payment.refunds) > initial_count
+        # Our unsent refunds are withdrawn first, because the unknown ones may cover the same money.
         if requested := [refund for refund in payment.refunds if refund.state is RefundState.REQUESTED]:
             for refund in requested:
                 await self._withdraw(draft, holdings, refund)
@@ -132,6 +139,7 @@ class RefundTakeover:
         self, draft: Draft, holdings: Holdings, refund_id: str
     ) -> PaymentShare | None:
         """Return the holding in which the log has reserved money for this refund id, if any."""
+        # Search each event once. A dashboard refund has an empty id, so nothing is searched for it.
         for event in {holding.event.id: holding.event for holding in holdings.values() if refund_id}.values():
             result = await self._queries.decision(payment_command_id(event, draft.id, refund_id))
             if result is None:
@@ -149,7 +157,9 @@ class RefundTakeover:
 
         Money that is still owed is requested again later. The organizer is told if the refund was theirs.
         """
-        no_op = QuestionPayment(refund.registration, "", answered=True)  # waits for a queued BeginRefund
+        # This command changes nothing. Commands are decided in order, so once it has a result, any queued
+        # command that reserves money for the refund has one too.
+        no_op = QuestionPayment(refund.registration, question="", answered=True)
         if await self._submit(draft, no_op, f"{refund.id}/withdrawn") is None:
             return
         if holding := await self._find_reserving_holding(draft, holdings, refund.id):

@@ -44,8 +44,10 @@ from veltrix.web.requests import HttpRequest
 
 KEY_ATTEMPTS_MAX: Final = 10
 """How many Idempotency-Keys one submission tries, skipping those of refused attempts and other orders."""
+_KEY_MAX_CHARS: Final = 256
 _TAG_CHARS: Final = 32
 _COOKIE_VALUE: Final = re.compile(rf"([a-z0-9_]{{1,64}})\.([0-9]{{1,9}})\.([0-9a-f]{{{_TAG_CHARS}}})")
+"""The order's id, its holder version (a counter of ticket transfers), and their signature ("tag")."""
 
 
 class ReservationNotice(NamedTuple):
@@ -113,8 +115,9 @@ class Reservations:
 
     async def is_key_spent(self, cached_event: CachedEvent, values: Mapping[str, str]) -> bool:
         """Whether the form's key belongs to an order that has ended unpaid or is another person's."""
-        # `public_ids` derives the command id from the key. The decision's subject is the order's id.
-        prior = await self._queries.decision(cached_event.public_ids.of(values["key"][:256]))
+        # `public_ids` derives the command id from the key. `prior` is that command's (decision, fact) pair,
+        # and the decision's subject is the order's id.
+        prior = await self._queries.decision(cached_event.public_ids.of(values["key"][:_KEY_MAX_CHARS]))
         if prior is None or prior[0].outcome is not Outcome.ACCEPTED:
             return False
         order = await self._queries.registration(prior[0].subject)
@@ -137,11 +140,13 @@ class Reservations:
         event = access.cached_event.event
         if not offers_transfer(event.spec, self._clock.now_ms()):
             return ""
+        # `access.seat` is set if the link covers only one ticket instead of the whole order.
         is_own = access.seat is None and self._read_cookie(request, event.id) == (order.id, order.holder)
         if not (is_own and is_reservation(order) and event.status is EventStatus.OPEN):
             return ""
         selection = self._selection(order, event.spec, "")
         view = await self._queries.event(event.id)
+        # If people are waiting, the released seats would go to them instead of to the new order.
         if not selection or view is None or view.waiting:
             return ""
         pools = without_reservation(view, order).pools
@@ -178,7 +183,11 @@ class Reservations:
         """Return whether the order was placed with this idempotency key or one derived from it."""
         cached_event = await self._event_cache.find(order.event)
         for _ in range(KEY_ATTEMPTS_MAX):
-            prior = await self._queries.decision(cached_event.public_ids.of(key[:256])) if key else None
+            prior = (
+                await self._queries.decision(cached_event.public_ids.of(key[:_KEY_MAX_CHARS]))
+                if key
+                else None
+            )
             if prior is None:
                 return False
             if prior[0].outcome is Outcome.ACCEPTED and prior[0].subject == order.id:

@@ -1,8 +1,10 @@
-"""Asks the form questions that become necessary when a buyer adds a ticket or an add-on to an order, or
-changes a ticket's type (`category` in commands).
+"""Asks the form questions that become necessary when a buyer changes an order.
 
-The answers are validated before the change is submitted, and stored by a second command once the change is
-accepted. If the second command fails, the order shows the answers as missing.
+For example, a buyer who adds a dinner to a ticket is first asked for a menu. The answers are validated before
+the change is submitted, and stored by a second command once the change is accepted. If the second command
+fails, the order shows the answers as missing.
+
+In commands and request bodies, a `seat` is a ticket and a `category` is a ticket type.
 """
 
 from __future__ import annotations
@@ -34,7 +36,9 @@ from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error
 
 _Addition = AddTicket | ChooseAddOn | Move
+"""The commands that can make new questions apply. `Move` changes a ticket's type."""
 _PREFIX: Final = "s0.q."
+"""The dialog names its fields as the checkout does for the first ticket's ("s0") questions ("q")."""
 
 
 class AddedQuestions:
@@ -67,9 +71,11 @@ class AddedQuestions:
     ) -> HttpResponse:
         """Submit the command of the form `name`, or first show a dialog if the change requires answers.
 
-        Raises `Problem` if the command is refused.
+        `content` describes the change, so that a retry can be told from another request with the same
+        idempotency key. Raises `Problem` if the command is refused.
         """
         pages = self._pages
+        # The command's id is derived from this identity, which is the same for a retry.
         identity = self._pages.request(access, name, values)
         if not isinstance(command, _Addition):
             return await pages.submit_and_redirect(request, access, identity, command, content)
@@ -87,15 +93,13 @@ class AddedQuestions:
         except Problem as problem:
             return self._render_dialog(request, access, name, values, command.category, form, problem)
         response = await pages.submit_and_redirect(request, access, identity, command, content)
-        _, decided = await self._queries.decision(
-            self._submitter.command_id(identity, access.cached_event)
-        ) or (
-            None,
-            None,
-        )
+        # The command's stored result has the changed order, in which an added ticket comes last.
+        addition_id = self._submitter.command_id(identity, access.cached_event)
+        _, decided = await self._queries.decision(addition_id) or (None, None)
         if change.answers and decided and (changed_order := decided.fact.registration):
             ticket = ticket or changed_order.tickets()[-1]
-            access, change.number = await self._registrations.resolve_for_page(request), ticket.number
+            access = await self._registrations.resolve_for_page(request)
+            change.number = ticket.number
             body = ChangeBody(seats=[change], form_version=form.version)
             if ticket.box is not None:  # a guest with separate personal data; the contact answers for them
                 access = replace(access, holder=ticket.holder, seat=ticket.number)
@@ -125,7 +129,8 @@ class AddedQuestions:
         questions: dict[str, Question] = {}
         for question in ticket_questions(form, [command.category]):
             condition = question.only_if
-            # Questions for all ticket types were asked before, unless they depend on a new question.
+            # A question with an empty `asked_with` applies to all ticket types, so it was asked before,
+            # unless it depends on a new question.
             if not question.asked_with and not (condition and condition.question in questions):
                 continue
             if is_answered(question, answers):

@@ -1,4 +1,7 @@
-"""The dialog in which buyers change their reserved seats. Routes and stored fields call a seat `spot`."""
+"""The dialog in which buyers change their reserved seats.
+
+In routes, commands and stored fields, a `spot` is a reserved seat, and `seats` are an order's tickets.
+"""
 
 from __future__ import annotations
 
@@ -33,12 +36,16 @@ class SeatChoicePages:
     async def choose(self, request: HttpRequest) -> HttpResponse:
         values, access = await self._pages.read_registration_form(request)
         chosen = _chosen_seats(access, values)
+        # The "redraw" button shows another part of the hall without saving the choice.
         if "redraw" in values or not chosen:
             return await self._render_dialog(request, access, values)
-        command = ChangeSeats(access.registration.id, tuple(chosen), tuple(chosen.values()))
+        command = ChangeSeats(access.registration.id, seats=tuple(chosen), spots=tuple(chosen.values()))
         try:
+            # The identity and the content let a repeated submission be recognized.
             identity = self._pages.request(access, "spots", values)
-            return await self._pages.submit_and_redirect(request, access, identity, command, repr(chosen))
+            return await self._pages.submit_and_redirect(
+                request, access, identity, command, content=repr(chosen)
+            )
         except Problem as problem:
             return await self._render_dialog(request, access, values, problem)
 
@@ -55,14 +62,17 @@ class SeatChoicePages:
         hall = hall_of(event.spec)
         chosen = _chosen_seats(access, values)
         if not (hall and chosen and event.spec.choose_spots and can_change(order, event)):
-            return pages.redirect(request, f"/r/{access.link}", "&all=1")
+            # `all=1` shows the whole order page, which might otherwise redirect to the tickets.
+            return pages.redirect(request, f"/r/{access.link}", extra_query="&all=1")
         await pages.load_branding(request, event.organizer, event.id)
         spec = pages.translated(request, event).spec
         fmt = pages.formatter(request)
         taken = (await self._availability.taken(event)).difference(order.reserved_seats().values())
         tickets = [
             MapTicket(
-                f"spot.{ticket.number}", ticket_kind_label(spec, ticket.kind, fmt), chosen[ticket.number]
+                field=f"spot.{ticket.number}",
+                title=ticket_kind_label(spec, ticket.kind, fmt),
+                spot=chosen[ticket.number],
             )
             for ticket in order.seats
             if ticket.number in chosen
@@ -73,7 +83,7 @@ class SeatChoicePages:
             link=access.link,
             key=pages.new_idempotency_key(),
             seat_map=SeatMap(hall, taken, tickets, values.get("hall_part", ""), fmt.language),
-            redrawing={},
+            redrawing={},  # the "redraw" button needs no extra HTML attributes
             values={},
             errors={},
             problem=None if problem is None else problem.body(fmt.language, request.trace_id),
