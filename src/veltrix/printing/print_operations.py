@@ -96,7 +96,9 @@ class PrintOperations:
     )
     async def badges(self, request: HttpRequest, query: Query) -> Sendable:
         skip = query.get("skip", "0")
-        skip = skip[:-1].lstrip("0") + skip[-1:]  # leading zeros would hide digits from the range check
+        # Strip leading zeros ("007" becomes "7", and "0" stays). The first nine digits then suffice for the
+        # range check, which matters because `int` raises an error for thousands of digits.
+        skip = skip[:-1].lstrip("0") + skip[-1:]
         if not (skip.isascii() and skip.isdigit() and int(skip[:9]) <= limits.LABELS_SKIPPED_MAX):
             raise invalid_query("skip", "wrong_value", expected=f"0 … {limits.LABELS_SKIPPED_MAX}")
         cached_event = await load_own_event(self._event_cache, request)

@@ -1,7 +1,7 @@
-"""The API bodies of a capacity prediction for an on-sale (the rush when ticket sales open).
+"""The API responses of the capacity planner, which predicts whether the servers can handle a sale's opening.
 
-They mirror the types in `planning/results.py`, which documents the fields. A measurement is the calibration
-run on which predictions are based.
+A prediction is based on a measurement, which is a benchmark of this installation. Fields that end in `_s` are
+seconds; points in time count from the start of the sale.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from veltrix.planning.results import ChangeKind, Prediction, Range, Resource, Tr
 
 class MeasurementStatus(StrEnum):
     DONE = "done"
-    POSSIBLE = "possible"
+    POSSIBLE = "possible"  # the benchmark can be started now
     RUNNING = "running"
-    BUSY = "busy"
-    MANUAL = "manual"
+    BUSY = "busy"  # the server is under too much load for a benchmark
+    MANUAL = "manual"  # an operator must run the benchmark: the server cannot, or has tried recently
 
 
 class MeasurementOut(msgspec.Struct):
@@ -34,31 +34,34 @@ class Estimate(msgspec.Struct):
 
 class PlanTrouble(msgspec.Struct):
     kind: TroubleKind
-    share: float
-    people: Estimate
+    share: float  # the fraction of buyers whom the overload affects
+    people: Estimate  # how many buyers the installation could handle
 
 
+# The effect of a crash at peak load.
 class PlanFailure(msgspec.Struct):
-    waiting: int
-    process_s: float
-    node_s: float | None
+    waiting: int  # how many people are waiting for a response at that moment
+    process_s: float  # their extra wait if a process crashes
+    node_s: float | None  # their extra wait if a cluster node fails; None on a single machine
 
 
 class PlanCurve(msgspec.Struct):
     step_s: int
-    waiting: list[int]
+    waiting: list[int]  # how many people are waiting for a response, sampled every `step_s`
 
 
+# A suggested improvement, and its predicted effect.
 class PlanChange(msgspec.Struct):
     kind: ChangeKind
-    value: int | None
-    processes: int | None
+    value: int | None  # the new amount of the resource that `kind` names, such as 8 for cores
+    processes: int | None  # the matching number of HTTP processes, if more cores are suggested
     verdict: Verdict
-    before_s: float
-    after_s: float
+    before_s: float  # the longest wait without the change; for a mail limit, when the last mail is sent
+    after_s: float  # the same figure with the change
     curve: PlanCurve
 
 
+# The outcome if the tickets were allocated by a draw (lottery) instead.
 class PlanWithDraw(msgspec.Struct):
     verdict: Verdict
     longest_wait_s: float
@@ -66,23 +69,23 @@ class PlanWithDraw(msgspec.Struct):
 
 class PredictionOut(msgspec.Struct):
     measured_at: str
-    extrapolated: bool
-    cache: bool
+    extrapolated: bool  # whether the setup differs from the measured one
+    cache: bool  # whether the prediction assumes a cache in front of the servers
     tls: Tls
-    wide_range: bool
+    wide_range: bool  # whether the estimates are unusually uncertain, as happens near saturation
     verdict: Verdict
-    trouble: PlanTrouble | None
-    sold_out_s: Estimate | None
-    half_answered_s: Estimate
+    trouble: PlanTrouble | None  # the predicted overload, if any
+    sold_out_s: Estimate | None  # None if seats remain or are allocated by a draw
+    half_answered_s: Estimate  # when half of the buyers have their response
     all_answered_s: Estimate
-    longest_wait_s: Estimate
-    total_wait_s: Estimate
-    waits_for: WaitKind
-    turned_away: int
+    longest_wait_s: Estimate  # the longest wait for a response
+    total_wait_s: Estimate  # the longest wait including payment and mail
+    waits_for: WaitKind  # the stage that ends `total_wait_s`
+    turned_away: int  # how many people find no free connection and get a retry page
     bottleneck: Resource | None
     memory_bytes: Estimate
-    paid_s: Estimate | None
-    mailed_s: Estimate | None
+    paid_s: Estimate | None  # when the last online payment completes
+    mailed_s: Estimate | None  # when the last mail is sent
     failure: PlanFailure
     changes: list[PlanChange]
     with_draw: PlanWithDraw | None
@@ -90,7 +93,7 @@ class PredictionOut(msgspec.Struct):
 
 
 class PlanOut(msgspec.Struct):
-    people: int
+    people: int  # the expected number of buyers
     seats: int
     draw: DrawState
     measurement: MeasurementStatus

@@ -101,10 +101,13 @@ class SeriesUpdateParams(msgspec.Struct):
     """The id of the source event, from which `fields` are copied."""
     what: What
     fields: list[str]
+    """The API names of the event fields to copy."""
     occurrences: list[int] = msgspec.field(name="dates")
     """The numbers of the occurrences to update."""
     refund: bool
+    """Whether cancelled occurrences are refunded."""
     previous_starts: dict[str, str] | UnsetType = msgspec.field(default=UNSET, name="before")
+    """The source event's local start time before the edit, keyed by its id."""
     notify: bool | UnsetType = msgspec.field(default=UNSET, name="tells")
     """Whether the edit of the source event requires a mail to attendees."""
     by_hand: bool | UnsetType = UNSET
@@ -116,21 +119,25 @@ class SeriesUpdateParams(msgspec.Struct):
     announcement: dict[str, Any] | UnsetType = UNSET
     """`change_note` and `notify` of the first patch, which apply to all occurrences."""
     queued: Inclusion | UnsetType = UNSET
-    """Set if other updates were in progress. The job then selects its occurrences again after them."""
+    """The organizer's selection, kept only if the job has to wait for earlier updates.
+
+    When those have finished, the job uses the selection to determine its occurrences again.
+    """
 
 
 class SeriesUpdateProgress(msgspec.Struct, omit_defaults=True):
-    """The saved state of an update job.
-
-    The first step stores the source event's fields and scheduled time. `previous_starts` maps each changed
-    event to its old start.
-    """
+    """The saved state of an update job. `name=` gives a field's key in the stored record."""
 
     begun: bool = False
+    """Whether the first step, which updates the series itself, is done."""
     source_fields: dict[str, Any] = msgspec.field(default_factory=dict, name="body")
+    """The source event's editable fields, as of the first step."""
     source_at: str = msgspec.field(default="", name="at")
+    """The source event's scheduled start. Copied times are shifted by each occurrence's distance from it."""
     previous_starts: dict[str, str] | UnsetType = msgspec.field(default=UNSET, name="before")
+    """The local start time of each updated event before the update, by event id."""
     occurrences: list[int] | UnsetType = UNSET
+    """Replaces `SeriesUpdateParams.occurrences` if the job had to wait for earlier updates."""
 
 
 _Context = JobContext[SeriesUpdateParams, SeriesUpdateProgress]

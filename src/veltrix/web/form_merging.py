@@ -46,6 +46,7 @@ def field_hashes(fields: Mapping[str, str], version: object = "") -> str:
 def merge_form(submitted: Mapping[str, str], current: Mapping[str, str]) -> MergeResult:
     """Merge the submitted fields into the currently stored ones. In a conflict `fields` has the submitted
     value."""
+    # Parse "version=3 title=9f2c…". `[::2]` takes the parts before and after the equals sign.
     seen_hashes = dict(pair.rpartition("=")[::2] for pair in submitted.get(SEEN, "").split())
     # Without hashes for the submitted version, every field counts as changed by this user. If the form has no
     # version either, conflicts are not checked.
@@ -56,21 +57,22 @@ def merge_form(submitted: Mapping[str, str], current: Mapping[str, str]) -> Merg
         if name in (SEEN, VERSION):
             continue
         current_name, row_key = _current_field_name(name, submitted, rows)
+        seen_hash = seen_hashes.get(name, _field_hash(""))
         if current_name is None:
-            if hashes_valid and _field_hash(text) != seen_hashes.get(name, _field_hash("")):
+            if hashes_valid and _field_hash(text) != seen_hash:
                 result.removed_rows.add(row_key)
             continue
         current_text = current.get(current_name, "")
-        changed = not hashes_valid or _field_hash(text) != seen_hashes.get(name, _field_hash(""))
+        changed_by_user = not hashes_valid or _field_hash(text) != seen_hash
         if _normalized(text) == _normalized(current_text):
             result.fields[current_name] = text
-        elif changed:
+        elif changed_by_user:
             result.fields[current_name] = text
-            if (
-                _field_hash(current_text) != seen_hashes.get(name, _field_hash(""))
-                if hashes_valid
-                else VERSION in submitted and current_name in current
-            ):
+            if hashes_valid:
+                changed_by_others = _field_hash(current_text) != seen_hash
+            else:
+                changed_by_others = VERSION in submitted and current_name in current
+            if changed_by_others:
                 result.conflicts[current_name] = current_text
     return result
 

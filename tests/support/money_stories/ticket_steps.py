@@ -32,6 +32,7 @@ async def order(player: Player, choose: Chooser):
     skip_unless(len(player.world.purchases) < PURCHASES_MAX)
     skip_unless(not any(entry.tickets for entry in player.snapshot.registrations) or choose.one_in(10))
     kind = player.setup.kind
+    # Take the next unused name. `choose` skips the step if none is left.
     name = choose(player.world.unused_names()[:1])
     if kind == "pass":
         events = player.events[-1:]
@@ -41,8 +42,12 @@ async def order(player: Player, choose: Chooser):
         events = player.events[:count]
         basket = choose(BASKETS)
     methods = ["online"]
-    by_transfer = kind != "series" or len(events) == 1 or bool(player.setup.venue)
-    methods += ["at_door"] * (kind != "pass") + ["transfer"] * by_transfer
+    if kind != "pass":
+        methods.append("at_door")
+    # Only scenarios with venue features (such as reserved seats) pay several dates of a series by transfer.
+    # Low seeds have no such features, and `mutants.py` depends on their choices staying the same.
+    if kind != "series" or len(events) == 1 or player.setup.venue:
+        methods.append("transfer")
     method = choose(methods)
     with_invoice = choose.one_in(3)
     with_code = kind in ("event", "series") and choose.one_in(6)
@@ -59,7 +64,7 @@ async def order(player: Player, choose: Chooser):
     )
     if kind == "pass":
         body["answers"] = {"begin": True}  # consent to start within the withdrawal period
-    extras = ", with an invoice" * with_invoice + ", with a code" * with_code
+    extras = (", with an invoice" if with_invoice else "") + (", with a code" if with_code else "")
     player.narrate(f"{buyer} orders {basket} at {' and '.join(map(str, events))}, to pay {method}{extras}.")
     if len(dates) > 1:
         await player.attempt(buyer, "/v1/bookings", body | {"dates": dates})
@@ -129,6 +134,7 @@ async def change_ticket(player: Player, choose: Chooser):
     prices = {seat["number"]: seat["price"]["amount_minor"] for seat in seats}
     difference = max(0, ticket["price"]["amount_minor"] - prices.get(ticket["number"], PRICES[category]))
     promised = difference * REFUND_PERCENT[player.setup.terms] // 100
+    # Allow one cent for rounding.
     if (refunded := _refunded_or_owed(player, actor) - refunded_before) > promised + 1:
         detail = f"{euros(refunded)} is refunded, {euros(promised)} was promised"
         return [Violation(Law.DECISIONS, "a cheaper ticket ignores the refund terms", detail)]

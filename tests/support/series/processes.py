@@ -70,6 +70,7 @@ class Process:
 
     def kill(self):
         self.killed.set_result(None)
+        # The caller may be running in this process, so crash it from outside. A timer at 0 is due at once.
         self._simulation.loop.schedule_at(
             self._simulation.loop.outside, 0, self._simulation.loop.crash, self._process
         )
@@ -105,10 +106,9 @@ class Simulation:
     """The shared stores, with a main process that has no delays and finishes the others' abandoned work."""
 
     def __init__(self, loop, seed, rules_version):
-        # `switchboard` is the shared registry through which replies reach each process.
         self.loop = loop
         self.random = Random(seed)
-        self.switchboard = {}
+        self.switchboard = {}  # the shared registry through which replies reach each process
         self.provider = SimulatedProvider()
         clock = VirtualClock(loop)
         self.platform = Platform(
@@ -116,7 +116,7 @@ class Simulation:
             clock=clock,
             entropy=SeededEntropy(seed),
             log=MemoryLog(PARTITIONS, clock=clock),
-            replies=MemoryReplies("house", self.switchboard),
+            replies=MemoryReplies("house", self.switchboard),  # "house" is the main process's address
             payment_providers={"stripe": self.provider},
         )
 
@@ -126,7 +126,7 @@ class Simulation:
         return process
 
     async def wait_hours(self, hours):
-        """Advance the clock by `hours`, and let the workers run for two minutes."""
+        """Advance the clock by `hours`, letting the background workers run before and after the jump."""
         await asyncio.sleep(90)
         now_s = self.platform.clock.now_s
         self.platform.clock.now_s = lambda: now_s() + hours * 3600

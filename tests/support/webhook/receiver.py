@@ -66,8 +66,10 @@ async def truncated_response(request: web.Request) -> web.StreamResponse:
 
 
 def drip(status_line: bool) -> Behaviour:
-    """Return a handler that sends bytes slowly forever: in a header if `status_line`, otherwise in the
-    body.
+    """Return a handler that sends its response one byte at a time, and never finishes.
+
+    With `status_line`, only the status line is complete, and the first header never ends. Otherwise the
+    headers are complete too, and the body never ends.
     """
 
     async def behave(request: web.Request) -> web.StreamResponse:
@@ -87,15 +89,18 @@ def drip(status_line: bool) -> Behaviour:
 
 @dataclass
 class Receiver:
-    """Records webhook requests. Set `made_up_time` for a fake clock."""
+    """Records webhook requests, and answers them with `behaviour`."""
 
     behaviour: Behaviour = accept
     url: str = ""
     ids: list[str] = field(default_factory=list)
+    """The `webhook-id` header of each request."""
     requests: list[tuple[dict[str, str], bytes]] = field(default_factory=list)
     invalid_signatures: int = 0
     made_up_time: bool = False
+    """Whether the sender uses a fake clock, so that the age of its timestamps cannot be checked."""
     peers: set[object] = field(default_factory=set)
+    """The client address and port of each connection."""
     streamed_bytes: int = 0
     request_arrived: asyncio.Event = field(default_factory=asyncio.Event)
 

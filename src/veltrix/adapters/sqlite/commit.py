@@ -46,6 +46,9 @@ from veltrix.ports.ledger import (
     ticket_row_status,
 )
 
+# `commit_error` translates the codes of RAISE. 'gap' means that the facts do not continue the stored sequence
+# numbers. 'fault' (an inconsistent batch) and 'decided' (a repeated command) are detected in Python, but
+# raised here so that a failed fence takes precedence.
 _CHECK_FENCE: Final = """
 SELECT RAISE(ABORT, 'fenced') WHERE NOT EXISTS (
     SELECT 1 FROM partitions WHERE partition = NEW.head ->> 'partition' AND epoch = NEW.head ->> 'epoch'
@@ -59,6 +62,7 @@ SELECT RAISE(ABORT, 'gap') WHERE changes() <> 1;
 SELECT RAISE(ABORT, 'fault') WHERE NEW.head ->> 'fault' <> '';
 SELECT RAISE(ABORT, 'decided') WHERE NEW.head ->> 'repeats';
 """
+# `WHERE true` keeps SQLite from parsing the ON of ON CONFLICT as part of a join.
 _WRITE_EVENTS: Final = """
 INSERT INTO events (id, partition, organizer, slug, status, version, hash_key, created_ms, changed_ms,
                     ends_ms, starts_ms, remind_ms, reminded_ms, spec)

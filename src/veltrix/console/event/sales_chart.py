@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime
+from math import ceil
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
@@ -35,13 +36,17 @@ class Chart(NamedTuple):
     """SVG paths and axis labels for a box of `width` by `height`."""
 
     line: str
+    """The path of this event's cumulative sales."""
     area: str
+    """The path of the filled area below `line`."""
     beside: str
     """The path of the earlier event's line; empty without a comparison."""
     then: int
-    """The tickets that the earlier event had sold equally long before its start."""
+    """How many tickets the earlier event had sold when its start was as far away as this event's is now."""
     counts: list[int]
+    """The labels of the vertical axis, from the top down to 0."""
     times: list[str]
+    """The labels of the time axis."""
     width: int = _WIDTH
     height: int = _HEIGHT
 
@@ -96,13 +101,13 @@ def _time_axis(first: int, end: int, zone: str) -> tuple[int, int]:
 
     A long axis spans whole days from midnight.
     """
-    # `-(-a // b)` divides and rounds up, so that the length is a multiple of `_TIME_INTERVALS`.
+    # The length is rounded up, so that the labels fall on whole hours or days.
     if end - first <= _SHORT_AXIS_MAX_H:
-        return first, -(-max(end - first, 1) // _TIME_INTERVALS) * _TIME_INTERVALS
+        return first, ceil(max(end - first, 1) / _TIME_INTERVALS) * _TIME_INTERVALS
     moment = datetime.fromtimestamp(first * HOUR_MS / 1000, ZoneInfo(zone))
     midnight = first - moment.hour
-    days = -(-(end - midnight) // _HOURS_PER_DAY)
-    return midnight, -(-days // _TIME_INTERVALS) * _TIME_INTERVALS * _HOURS_PER_DAY
+    days = ceil((end - midnight) / _HOURS_PER_DAY)
+    return midnight, ceil(days / _TIME_INTERVALS) * _TIME_INTERVALS * _HOURS_PER_DAY
 
 
 def _time_labels(first: int, hours: int, zone: str, fmt: Formatter) -> Iterator[str]:
@@ -116,11 +121,11 @@ def _time_labels(first: int, hours: int, zone: str, fmt: Formatter) -> Iterator[
 
 def round_scale(highest: int) -> list[int]:
     """Return evenly spaced round axis labels, descending from at least `highest` to 0."""
-    step, power = 1, 0
-    while -(-highest // step) > _GRID_LINES_MAX:
-        power += 1
-        step = _STEPS[power % len(_STEPS)] * 10 ** (power // len(_STEPS))
-    top = -(-highest // step) * step
+    step, step_index = 1, 0  # the steps are 1, 2, 5, 10, 20, 50, …
+    while ceil(highest / step) > _GRID_LINES_MAX:
+        step_index += 1
+        step = _STEPS[step_index % len(_STEPS)] * 10 ** (step_index // len(_STEPS))
+    top = ceil(highest / step) * step
     return list(range(top, -1, -step))
 
 

@@ -54,6 +54,7 @@ def editable_sections(event: EventOut, view: RegistrationView) -> list[FormSecti
             pointer = f"/seats/{len(sections) - 1}"
             prefix = f"{ticket.number}."
             ticket_answers = ticket.answers or {}
+            # The ticket types of this ticket and of its add-ons.
             type_keys = {
                 other.category
                 for other in view.registration.seats
@@ -115,10 +116,10 @@ def current_field_values(sections: Sequence[FormSection]) -> Fields:
             if question.kind == "multiple":
                 fields[name] = ""
                 fields |= {f"{name}.{choice}": "1" for choice in answer or ()}
+            elif isinstance(answer, bool):
+                fields[name] = str(answer).lower()
             else:
-                fields[name] = (
-                    "" if answer is None else str(answer).lower() if answer in (True, False) else str(answer)
-                )
+                fields[name] = "" if answer is None else str(answer)
     return fields
 
 

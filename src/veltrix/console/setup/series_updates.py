@@ -1,7 +1,8 @@
 """Console pages that change, cancel or open one occurrence of a series and all later occurrences.
 
-The API calls an occurrence a date, and the action `what`. Its preview lists individually edited occurrences
-as `by_hand`; checkboxes prefixed with `also.` include them in the action.
+The field `what` selects the action: "change", "cancel" or "open". The organizer first sees a preview of the
+affected occurrences, which the API calls `dates`. Occurrences that were edited individually are listed apart
+(`by_hand`), each with a checkbox `also.<event id>` that includes it in the action.
 """
 
 from __future__ import annotations
@@ -80,6 +81,7 @@ class LaterDatePages:
             paid=paid,
             refund=refund,
             unsent=unsent,
+            # The unused visits on the series' multi-visit passes ("cards").
             visits_left=action == "cancel" and (await api.read(CardSaleOut, f"{series.api_path}/cards")).left,
         )
 
@@ -103,9 +105,10 @@ async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpRes
 
 
 async def _refund_totals(visitor: Visitor, dates: list[SeriesDateOut]) -> tuple[str, str]:
-    """Return the refund total for cancelling these occurrences, and the amount that cannot be sent.
+    """Return the formatted sums that cancelling these occurrences would and would not refund.
 
-    Both are empty while any summary is incomplete.
+    Money is not refunded if it was charged back, or if its refund has failed before. Both texts are empty
+    while an event's payments are still being counted.
     """
     refunds, unsent = Counter[str](), Counter[str]()
     for path in (f"/v1/events/{date.event}" for date in dates if date.event):

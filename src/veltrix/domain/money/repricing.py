@@ -2,12 +2,11 @@
 
 A ticket counts towards a quantity discount until its buyer returns it, even if it is transferred or the
 organizer cancels it. If a return costs the remaining tickets their discount, the lost discount is deducted
-from the returned ticket's value before the refund terms apply. So the total never rises, and it does not
-matter which of two equal tickets is returned.
+from the refund. Suppose that tickets cost €10, or €8 each for three. Returning one of three raises the other
+two to €10, so the refund terms apply to only €4. The total never rises.
 
 `before` and `after` are a registration's old and new version; `after` is modified in place.
-`Registration.seats` holds the tickets, and `group_price` a ticket's prices with and without the
-discount.
+`Registration.seats` holds the tickets. Amounts are in minor units (cents), and `UNSET` marks an absent field.
 """
 
 from __future__ import annotations
@@ -34,6 +33,7 @@ def reprice_ticket(
     # A further member of a group ticket has no price; the group's first ticket carries it.
     if ticket.part_of:
         return replace(ticket, category=target.key, currency=target.currency)
+    # If late joiners pay only for the remaining days (prorating), `list_minor` keeps the price of all days.
     list_minor = UNSET if ticket.list_minor is UNSET else target.price_minor
     target = prorated(
         event.spec, target, ticket.late_join.at_ms if ticket.late_join else bought_ms(registration)
@@ -43,6 +43,7 @@ def reprice_ticket(
         ticket, category=target.key, currency=target.currency, group_price=UNSET, list_minor=list_minor
     )
     if registration.payment and registration.payment.discounts and counts_for_quantity(target):
+        # Start without a quantity discount, and then compute the discount from all tickets of the order.
         changed.group_price = GroupPrice(
             target.price_minor, single_minor=price_minor, charged_minor=price_minor
         )
@@ -50,11 +51,13 @@ def reprice_ticket(
             ticket.number
         ]
         price_minor = changed.group_price.charged_minor
+    # Deduct what the organizer waived or received elsewhere (`covered_minor`), and earlier refunds.
     changed.price_minor = max(0, price_minor - ticket.covered_minor - (ticket.refunded_minor or 0))
     changed = less_refunded_days(event, registration, changed)
     extra_minor = changed.price_minor - ticket.price_minor
     if extra_minor > 0 and ticket.downgrade_minor and ticket.has_place and registration.status in SEATED:
-        # Money left undecided by an earlier downgrade goes towards the higher price.
+        # After an earlier change to a cheaper ticket, the organizer has not yet decided whether to refund
+        # `downgrade_minor`. That money now goes towards the higher price.
         changed.downgrade_minor = max(0, ticket.downgrade_minor - extra_minor) or UNSET
     return changed
 
@@ -73,6 +76,7 @@ def add_priced_ticket(
     With `as_checkout`, the ticket is priced as in a new order: it is prorated as of now, and may earn the
     order's other tickets a quantity discount. Rules versions without `Fix.UNIFORM_SALE_CHECKS` do neither.
     """
+    # `admits` is the number of people per ticket. A ticket type that admits nobody is a donation.
     ticket.donation = not ticket_type.admits or UNSET
     other_members = [
         replace(ticket, number=ticket.number + offset, price_minor=0, part_of=ticket.number)
@@ -123,6 +127,7 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
 
     def priced_now(ticket: Ticket) -> Ticket:
         ticket_type = spec.ticket_type(ticket.category)
+        # A ticket type with a minimum price lets buyers choose what to pay, so it is not prorated.
         if not (ticket.active and ticket_type) or ticket.addon or ticket_type.minimum_minor is not None:
             return ticket
         if ticket.list_minor is not UNSET:

@@ -1,8 +1,8 @@
 """Rules for an event's life cycle: create, change, open, close, cancel, end, delete, remind, and edit days.
 
-Each rule refuses its command or returns facts (recorded changes) with the event's next version. `spec` is the
-event's settings. `context.has(Fix.…)` selects behaviour by rules version, so that old logs replay unchanged.
-`Event.moves` records reschedulings, and a `Fault` is a validation error.
+Each rule refuses its command (`body`) or returns facts (recorded changes) with the event's next version.
+`spec` is the event's settings. `context.has(Fix.…)` tells whether a later correction of the rules applies to
+the command, so that old command logs replay unchanged.
 """
 
 from __future__ import annotations
@@ -66,11 +66,12 @@ def create_event(context: Context, body: CreateEvent) -> StepResult:
     if slug_owner is not None:
         return refused(Refusal.SLUG_TAKEN, f"slug {body.spec.slug!r} is event {slug_owner}")
     if faults := check_spec(body.spec, _max_pools_per_ticket_type(context)):
+        # `recorded` formats a validation error as the text that is stored with the refusal.
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
     event = Event(
         id=entity_id(EVENT, context.now_ms, context.state.partition, context.envelope.id),
         organizer=context.envelope.organizer,
-        spec=_with_draw_protocol(context, spec_covering_slots(context, body.spec), None),
+        spec=_with_draw_protocol(context, spec_covering_slots(context, body.spec), before=None),
         hash_key=body.hash_key,
         created_ms=context.now_ms,
         changed_ms=context.now_ms,
@@ -81,7 +82,7 @@ def create_event(context: Context, body: CreateEvent) -> StepResult:
 def change_event(context: Context, body: ChangeEvent) -> StepResult:
     """Replace the specification. A finished event can only be archived, or rescheduled soon after its end.
 
-    A new offer of full refunds applies to everybody who has registered by now.
+    The fact's reason is a comma-separated list of what changed, such as "title,venue".
     """
     event = context.event
     spec = body.spec
@@ -91,6 +92,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
         detail = f"the event has version {event.version}, not {body.if_version}"
         return refused(Refusal.VERSION_CONFLICT, detail)
     if spec.full_refund is not None and not spec.full_refund.before_ms:
+        # A new offer of full refunds has no cutoff yet. It covers everybody who has registered by now.
         spec = replace(spec, full_refund=replace(spec.full_refund, before_ms=context.now_ms))
     spec = _with_day_limits(context, _with_draw_protocol(context, spec, event.spec.draw))
     if context.has(Fix.WITHDRAWN_CATEGORIES):
@@ -106,15 +108,17 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
     if not revives_ended_event and (refusal := finished_refusal(event)):
         if changed_fields != "archived":
             return refusal
-        after = replace(
-            event, spec=spec, version=event.version + 1
-        )  # keep `changed_ms`, which is the time of cancellation
+        # Archiving keeps `changed_ms`, which is the time of cancellation.
+        after = replace(event, spec=spec, version=event.version + 1)
     elif faults := change_faults(context, spec):
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
     else:
         after = _with_announced_spec(context, spec, body.note, silent=bool(body.silent))
         if context.has(Fix.RESCHEDULING) and after.spec == event.spec != spec:
-            changed_fields = ""  # the only change was an earlier end, which the time slots prevent
+            # The request differs from the stored settings, but the result does not: it asked only for an
+            # earlier end, and the event was extended to its last time slot again.
+            changed_fields = ""
+        # `Event.changes` lists the changes of time and venue that are announced to attendees.
         if not changed_fields and after.changes == event.changes:
             return accepted()
         if body.rescheduling:
@@ -128,6 +132,7 @@ def change_event(context: Context, body: ChangeEvent) -> StepResult:
 
 def _has_only_automatic_change(event: Event, version: int) -> bool:
     """Return whether the only change since `version` was automatic: a reminder or the event's end."""
+    # The last change was a reminder if it set `reminded_ms`, unless it was a rescheduling, which can too.
     was_reminded = event.changed_ms == event.reminded_ms != event.moves.rescheduled_ms
     return event.version == version + 1 and (was_reminded or event.status is EventStatus.ENDED)
 

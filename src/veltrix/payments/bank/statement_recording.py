@@ -73,7 +73,7 @@ class BankTransferRecorder:
 
         Returns the updated registration. Raises `Problem`, including when the payment is refused.
         """
-        key = request.organizer_key
+        api_key = request.organizer_key
         cached_event = await self._event_cache.find(registration.event)
         command = replace(command, day=bank_day(self._clock, cached_event, registration, transfer.day))
         account = transfer.account
@@ -81,17 +81,16 @@ class BankTransferRecorder:
             owner = await self._refund_accounts.owner_of(registration, account)
             command = replace(command, payer=owner or UNSET)
         # The allocator records the payment only if it must be split among the dates of a booking.
-        if await self._allocator.record(key, registration, command, identity):
+        if await self._allocator.record(api_key, registration, command, identity):
             updated = await self._queries.registration(registration.id)
         else:
             # Schedule the command's follow-up checks, such as for refunds, before it is submitted.
-            await self._submitter.announcer.announce(key.organizer, registration, command)
+            await self._submitter.announcer.announce(api_key.organizer, registration, command)
             outcome = await submit_and_wait(
                 self._clock, self._submitter.gateway, request, cached_event, identity, command
             )
             if outcome.decision.outcome is not Outcome.ACCEPTED:
                 raise self._submitter.refusal_problem(request, outcome)
-            # `outcome.own` is the change that this command caused.
             updated = None if outcome.result_fact is None else outcome.result_fact.fact.registration
         await self._refund_accounts.save_incoming_transfer(
             updated or registration, command.reference, transfer
@@ -101,8 +100,8 @@ class BankTransferRecorder:
     async def save_missing_transfers(self, organizer: str, recorded_plans: Iterable[Plan]) -> None:
         """Store the bank details of payments that an interrupted import recorded without them.
 
-        The details are stored only under the payer's encryption key, so that erasing the payer erases them
-        too.
+        Each plan pairs a payment of the bank statement with the registrations that it matches. The details
+        are stored only under the payer's encryption key, so that erasing the payer erases them too.
         """
         plans = {imported_reference(plan.payment.key): plan for plan in recorded_plans if plan.matches}
         for reference in await self._refund_accounts.references_without_transfer(organizer, plans):
@@ -127,8 +126,9 @@ class BankTransferRecorder:
     async def mark_under_review(
         self, request: HttpRequest, parts: Iterable[Part], question: str, *, answered: bool
     ) -> None:
-        """Hold the suggested registrations' seats while a payment is reviewed, or end the hold if
-        `answered`.
+        """Hold seats while the unmatched payment `question` is reviewed, or end the hold if `answered`.
+
+        `parts` is the suggested split of the payment among registrations, whose seats are held.
         """
         state = "answered" if answered else "open"
         for part in parts:

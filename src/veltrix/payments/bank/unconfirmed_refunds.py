@@ -1,8 +1,11 @@
-"""Finds unconfirmed refunds: bank transfers that may have been sent between a backup and its restore.
+"""Prevents refunds by bank transfer from being sent twice after a backup is restored.
 
-Every refund of money that arrived before the restore is unconfirmed, even if it becomes owed later, because
-its ticket may already have been cancelled in the lost period. So is every refund file that was still open in
-the backup.
+The organizer may have sent a refund between the backup and the restore, and the record of that is lost. Such
+a refund is "unconfirmed" until the organizer says whether it was sent.
+
+This applies to every refund of money that arrived before the restore, even if it becomes owed later, because
+its ticket may already have been cancelled in the lost period. It also applies to every refund file (a batch
+of transfers for the bank) that was still open in the backup.
 """
 
 from __future__ import annotations
@@ -71,6 +74,7 @@ class UnconfirmedRefunds:
             registrations.update(registration for registration, _ in await self.payments(page))
         async for file in self._files.pending_files(event.organizer, event.id):
             if await self.is_file_unconfirmed(file):
+                # A transfer that refunds several registrations is shown under one of them, `listed`.
                 registrations.update(entry.listed or entry.registration for entry in file.value.entries)
         return registrations
 
@@ -98,6 +102,7 @@ def _arrived_before(line: PaymentLine, occurrence: BookedOccurrence, restore: Re
     day = local_day(restore.restored_ms, event.spec.time_zone)
     return (
         min(line.payment.at_ms, registration.decided_ms) < restore.restored_ms
+        # The payment's day is an ISO date, or empty if it is unknown.
         or "" < line.payment.day <= day.isoformat()
     )
 

@@ -1,5 +1,8 @@
-"""Refunds or assigns an online payment that has no registration, as the organizer decided, and checks its
-state at the provider daily.
+"""Background work on unaccounted payments, which the payment provider knows but which match no order.
+
+Restoring a backup can lose an order that was already paid online. `PaymentTakeover` finds such payments at
+the provider, and the organizer chooses to refund each one or to assign it to a registration. This module
+carries out that choice, and polls the provider daily for refunds and chargebacks.
 """
 
 from __future__ import annotations
@@ -48,92 +51,117 @@ class UnaccountedWork:
         await self.work.run(poll_s=limits.TAKEOVER_POLL_S)
 
     async def advance(self, record: Record[Unaccounted]) -> Record[Unaccounted]:
-        """Run the item's next step and return the updated record.
+        """Run the payment's next step and return the updated record.
 
         Raises `PortError` or `Problem` if a retry is needed.
         """
         organizer = record.document.organizer
-        value = deepcopy(record.value)
+        unaccounted = deepcopy(record.value)
         # Only payments without a registration have `listed`, the provider's description of them.
-        if value.listed is None or value.state in (UnaccountedState.HANDLED, UnaccountedState.ASSIGNED):
-            return await self._save(record, value, archive=not await self._store.is_unsettled(value))
+        if unaccounted.listed is None or unaccounted.state in (
+            UnaccountedState.HANDLED,
+            UnaccountedState.ASSIGNED,
+        ):
+            return await self._save(
+                record, unaccounted, archive=not await self._store.is_unsettled(unaccounted)
+            )
         account = await self._payments.accounts.current_account(organizer)
         if account is None:
-            if value.state in (UnaccountedState.REFUNDING, UnaccountedState.ASSIGNING):
+            if unaccounted.state in (UnaccountedState.REFUNDING, UnaccountedState.ASSIGNING):
                 raise Problem("no_payment_account")
-            return await self._save(record, value, archive=value.state is UnaccountedState.REFUNDED)
-        account = account.resolve(value.account or value.provider)
-        if value.state is UnaccountedState.ASSIGNING:
-            return await self._assign(record, value, account)
+            return await self._save(
+                record, unaccounted, archive=unaccounted.state is UnaccountedState.REFUNDED
+            )
+        account = account.resolve(unaccounted.account or unaccounted.provider)
+        if unaccounted.state is UnaccountedState.ASSIGNING:
+            return await self._assign(record, unaccounted, account)
         try:
-            await self._sync(organizer, account, value)
+            await self._sync(organizer, account, unaccounted)
         except OutcomeUnknown:
-            value.attempt += 1
-            await self._store.current.change(record, value, due_ms=self._clock.now_ms())
+            # The provider's response was lost. The retry keeps the refund's id, with a new attempt number.
+            unaccounted.attempt += 1
+            await self._store.current.change(record, unaccounted, due_ms=self._clock.now_ms())
             raise
-        is_old = self._clock.now_ms() > value.entries[-1].at_ms + _POLL_AFTER_REFUND_MS
-        return await self._save(record, value, archive=value.state is UnaccountedState.REFUNDED and is_old)
+        is_old = self._clock.now_ms() > unaccounted.entries[-1].at_ms + _POLL_AFTER_REFUND_MS
+        return await self._save(
+            record, unaccounted, archive=unaccounted.state is UnaccountedState.REFUNDED and is_old
+        )
 
-    async def excess_minor(self, value: Unaccounted, target: Registration) -> int:
+    async def excess_minor(self, unaccounted: Unaccounted, target: Registration) -> int:
         """Return the overpayment that would be refunded if the payment were assigned to this registration."""
-        return max(0, value.left_minor - await self._takeover.booking_due_minor(target))
+        return max(0, unaccounted.left_minor - await self._takeover.booking_due_minor(target))
 
     async def _assign(
-        self, record: Record[Unaccounted], value: Unaccounted, account: StoredProviderAccount
+        self, record: Record[Unaccounted], unaccounted: Unaccounted, account: StoredProviderAccount
     ) -> Record[Unaccounted]:
-        target = await self._queries.registration(value.target)
-        assert target is not None and value.listed is not None, "the operation has checked both"
+        target = await self._queries.registration(unaccounted.target)
+        assert target is not None and unaccounted.listed is not None, "the operation has checked both"
         origin = CheckoutOrigin(target.id, target.holder)
-        await self._takeover.assign_to_registration(record.document.organizer, account, value.listed, origin)
-        value.state = UnaccountedState.ASSIGNED
-        value.book("assigned", -value.left_minor, self._clock.now_ms())
-        return await self._save(record, value, archive=True)
+        await self._takeover.assign_to_registration(
+            record.document.organizer, account, unaccounted.listed, origin
+        )
+        unaccounted.state = UnaccountedState.ASSIGNED
+        unaccounted.book("assigned", -unaccounted.left_minor, self._clock.now_ms())
+        return await self._save(record, unaccounted, archive=True)
 
-    async def _sync(self, organizer: str, account: StoredProviderAccount, value: Unaccounted) -> None:
+    async def _sync(self, organizer: str, account: StoredProviderAccount, unaccounted: Unaccounted) -> None:
         """Read what has become of the payment, and refund the rest if the organizer has asked for that."""
-        provider = self._payments.accounts.providers[value.provider]
+        provider = self._payments.accounts.providers[unaccounted.provider]
         now_ms = self._clock.now_ms()
         await self._payments.wait_for_throttle(organizer)
-        status = await provider.look(account.credentials, value.provider_id)
+        status = await provider.look(account.credentials, unaccounted.provider_id)
         await self._payments.wait_for_throttle(organizer)
-        refunds = await provider.refunds(account.credentials, status.reference, value.currency)
-        # `book` takes the total of each kind, so repeating it adds nothing.
-        value.book("refund", -_sent_minor(refunds), now_ms)
-        value.book("dispute", -status.withdrawn_minor, now_ms)
-        own_refund = next(
-            (refund for refund in refunds if value.refund and refund.order == value.refund), None
+        refunds = await provider.refunds(account.credentials, status.reference, unaccounted.currency)
+        # `book` sets the total of each kind, so repeating it adds nothing. `left_minor` is what then remains
+        # of the payment.
+        unaccounted.book("refund", -_sent_minor(refunds), now_ms)
+        unaccounted.book("dispute", -status.withdrawn_minor, now_ms)
+        # Look for the refund that the organizer requested. `refund.order` is the id of our `RefundOrder`.
+        requested_refund = next(
+            (refund for refund in refunds if unaccounted.refund and refund.order == unaccounted.refund), None
         )
-        rest_minor = value.left_minor - sum(
+        # A refund "awaits balance" while the organizer's account at the provider has too little money.
+        refundable_minor = unaccounted.left_minor - sum(
             refund.amount_minor for refund in refunds if refund.awaits_balance
         )
-        if value.state is UnaccountedState.REFUNDING and own_refund is None and rest_minor > 0:
-            amount = rest_minor, value.currency
+        if (
+            unaccounted.state is UnaccountedState.REFUNDING
+            and requested_refund is None
+            and refundable_minor > 0
+        ):
+            amount = refundable_minor, unaccounted.currency
             await self._payments.wait_for_throttle(organizer)
             try:
-                order = RefundOrder(value.refund, value.attempt, value.payment, status.reference, *amount)
-                own_refund = await provider.refund(account.credentials, order)
+                order = RefundOrder(
+                    unaccounted.refund, unaccounted.attempt, unaccounted.payment, status.reference, *amount
+                )
+                requested_refund = await provider.refund(account.credentials, order)
             except Rejected as error:
-                own_refund = ProviderRefund("", RefundState.FAILED, str(error))
-            refunds = [*refunds, replace(own_refund, amount_minor=rest_minor)]
-            value.book("refund", -_sent_minor(refunds), now_ms)
-        value.detail = value.detail if own_refund is None else own_refund.detail
+                requested_refund = ProviderRefund("", RefundState.FAILED, str(error))
+            refunds = [*refunds, replace(requested_refund, amount_minor=refundable_minor)]
+            unaccounted.book("refund", -_sent_minor(refunds), now_ms)
+        unaccounted.detail = unaccounted.detail if requested_refund is None else requested_refund.detail
         waiting_minor = sum(refund.amount_minor for refund in refunds if refund.awaits_balance)
-        if 0 < value.left_minor <= waiting_minor:
-            value.state = UnaccountedState.REFUNDING
+        if 0 < unaccounted.left_minor <= waiting_minor:
+            unaccounted.state = UnaccountedState.REFUNDING
         else:
             waiting_minor = 0  # the organizer may still assign the payment, which then lists its own refunds
-            value.state = UnaccountedState.OPEN if value.left_minor > 0 else UnaccountedState.REFUNDED
+            unaccounted.state = (
+                UnaccountedState.OPEN if unaccounted.left_minor > 0 else UnaccountedState.REFUNDED
+            )
         # Update the index of refunds that wait for balance at the provider.
         await self._payments.problems.waiting.update(
             organizer,
-            value.provider_id,
-            WaitingSum(value.provider, value.currency, waiting_minor, payments=1),
+            unaccounted.provider_id,
+            WaitingSum(unaccounted.provider, unaccounted.currency, waiting_minor, payments=1),
         )
 
     async def _save(
-        self, record: Record[Unaccounted], value: Unaccounted, *, archive: bool
+        self, record: Record[Unaccounted], unaccounted: Unaccounted, *, archive: bool
     ) -> Record[Unaccounted]:
-        saved = await self._store.current.change(record, value, due_ms=self._clock.now_ms() + limits.DAY_MS)
+        saved = await self._store.current.change(
+            record, unaccounted, due_ms=self._clock.now_ms() + limits.DAY_MS
+        )
         if saved is None:
             return await self._store.get(record.document.organizer, record.id) or record
         if archive:

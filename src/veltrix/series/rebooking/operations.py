@@ -24,12 +24,14 @@ from veltrix.web.operations import PUBLIC, REGISTRATION_READ_ERRORS, Operation
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
+_EXAMPLE_EVENT_ID = EVENT + "1" * 32
+
 
 class OtherDateIn(msgspec.Struct, forbid_unknown_fields=True):
     """The date to rebook to."""
 
-    event: Annotated[str, Meta(max_length=64, examples=[EVENT + "1" * 32])]
-    slot: Annotated[str, Meta(min_length=1, max_length=64)] | UnsetType = UNSET
+    event: Annotated[str, Meta(max_length=64, examples=[_EXAMPLE_EVENT_ID])]
+    slot: Annotated[str, Meta(min_length=1, max_length=64)] | UnsetType = UNSET  # the time slot on that date
 
 
 class OtherDateOut(msgspec.Struct):
@@ -37,7 +39,7 @@ class OtherDateOut(msgspec.Struct):
 
     event: str
     starts_at: str
-    free: int
+    free: int  # the number of free seats
 
 
 class NewDateOut(msgspec.Struct):
@@ -53,7 +55,7 @@ class OtherDatesOut(msgspec.Struct):
     """The next dates available for rebooking; empty if the registration cannot be rebooked now."""
 
     items: list[OtherDateOut]
-    instead: NewDateOut | None
+    instead: NewDateOut | None  # the registration that replaced this one, if it was already rebooked
     next_cursor: str | None = None
 
 
@@ -105,7 +107,7 @@ class RebookingOperations:
         scope=Scope.WRITE,
         replay="rebook",
         open_to=Audience.CONTACT,
-        example={"event": EVENT + "1" * 32},
+        example={"event": _EXAMPLE_EVENT_ID},
         returns="The new registration",
         problems=(
             *REGISTRATION_READ_ERRORS,
@@ -121,6 +123,7 @@ class RebookingOperations:
         registration = access.registration
         event = access.cached_event.event
         if not _caller_sees(request, body.event):
+            # An event that the caller may not see is reported as unavailable.
             raise Problem("date_taken")
         replacement = await self._rebookings.rebook(
             registration,

@@ -21,13 +21,7 @@ from veltrix.texts import texts
 class SlotSelection:
     """The result of checking the chosen slots against the current availability.
 
-    `entry_fault` is the error message about the entry time, or "". `waits` is true if the entry time is full
-    and the order would be waitlisted. `fields` maps form field names to the chosen entry slots.
-
-    `faults` lists the error messages about add-ons. `granted` lists, for each ticket, the ticket type keys of
-    the add-ons whose slot has room.
-
-    `lines` is the order summary: a count for each pair of slot label and waitlisted flag.
+    `values` are the submitted form fields, and `tickets` has the ticket type key of each ordered ticket.
     """
 
     def __init__(
@@ -40,16 +34,23 @@ class SlotSelection:
         self._text = texts(fmt.language, "pages")["slots"]
         self._taken = Counter[str]()
         self.entry_fault = ""
+        """The error message about the entry time, if any."""
         self.waits = False
+        """Whether the entry time is full, so that the order would be waitlisted."""
         self.fields: dict[str, str] = {}
+        """The keys of the chosen entry slots, by form field name."""
         self.faults: list[str] = []
+        """The error messages about add-ons."""
         self.granted: list[list[str]] = [[] for _ in tickets]
+        """For each ticket, the ticket type keys of the add-ons whose slot has room."""
         self.lines = Counter[tuple[str, bool]]()
-        timed = self._spec.timed_ticket_types
-        for index, type_key in enumerate(tickets if timed else ()):
-            if type_key in timed:
+        """The order summary: a count for each (slot label, whether waitlisted)."""
+        types_with_slots = self._spec.timed_ticket_types
+        # An event without time slots has nothing to check.
+        for index, type_key in enumerate(tickets if types_with_slots else ()):
+            if type_key in types_with_slots:
                 self._add_entry(type_key)
-            self._add_addons(index, type_key, needs_addon_slot=type_key not in timed)
+            self._add_addons(index, type_key, needs_addon_slot=type_key not in types_with_slots)
 
     def _take(self, slot: Slot) -> bool:
         """Count one more use of the slot by this order, and return whether the slot has room for it."""
@@ -87,7 +88,8 @@ class SlotSelection:
                 self.faults.append(text["clash"].format(slot=label, other=slot_label(spec, other, self._fmt)))
             has_room = is_on_sale and self._take(slot)
             may_wait = is_on_sale and spec.waitlist is not None
-            # If the slot has room for only part of the group, the summary shows who is waitlisted.
+            # Nobody is waitlisted without a warning. Either the form showed the slot as full, so that its
+            # value has the suffix, or part of the group fits, and the summary shows who has to wait.
             was_warned = slot.key + WAITLIST_SUFFIX in self._values.values() or self._view.free_in(slot) > 0
             if has_room:
                 self.granted[index].append(slot.row.categories[0])

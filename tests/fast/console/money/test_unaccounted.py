@@ -12,7 +12,7 @@ from veltrix.ports.payment_provider import ProviderPaymentState
 
 
 async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled():
-    """Three copies of a real payment are planted at the provider, and the takeover job discovers them.
+    """The provider has three payments whose orders do not exist, as after restoring an old backup.
 
     Bo paid €40, so assigning his payment to a new order of €25 refunds €15.
     """
@@ -23,9 +23,11 @@ async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled()
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         event = await platform.open_event(**ONLINE_PAYMENT)
-        payment_request = provider.page_of((await buy_online(platform, provider, event))[2]).opening
+        _, _, payment_id = await buy_online(platform, provider, event)
+        # The request that opened a real checkout page is the template for the three orphaned payments.
+        payment_request = provider.page_of(payment_id).opening
         for number, name in enumerate(("bo", "cleo", "dan")):
-            link = platform.signer.link(f"reg_{number:032}", 1)
+            link = platform.signer.link(f"reg_{number:032}", holder=1)
             orphan = replace(
                 payment_request,
                 id=f"pay_{number:032}",
@@ -34,6 +36,7 @@ async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled()
             )
             orphan = replace(orphan, amount_minor=4000) if name == "bo" else orphan
             provider.pages[name] = Page(orphan, ProviderPaymentState.PAID)
+        # Run the job that compares the provider's payments with the stored ones.
         takeover = platform.service.features.payment_takeover
         await takeover.request()
         await takeover.work.run_round()

@@ -69,7 +69,7 @@ def notice_state(
         key_id="key_1",
         created_ms=0,
     )
-    return NoticeState(notice, status, attempts, "because")
+    return NoticeState(notice, status, attempts, detail="because")
 
 
 def test_missing_duplicate_and_unexpected_notices_are_reported():
@@ -88,7 +88,9 @@ def test_missing_notice_to_the_previous_holder_is_reported():
     """The new holder cancels a ticket that the previous one has an invoice for."""
     recorder = FactRecorder(NEWEST_RULES)
     ada = recorder.register("std")
-    recorder.decide(commands.IssueInvoice(ada.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
+    recorder.decide(
+        commands.IssueInvoice(ada.id, prefix="A", language="en", box=dummy_payload("cmd_" + "7" * 32))
+    )
     recorder.decide(commands.Transfer(ada.id, "bob", dummy_payload("cmd_1")))
     recorder.decide(commands.Cancel(ada.id))
     *_, last = wrong_notice_counts(
@@ -135,6 +137,7 @@ def test_claim_before_the_previous_lease_expires_is_reported():
     reclaimed = ClaimedNotice(notice_state().notice, attempt=2, fence=4)
     assert list(early_claims([reclaimed], leases={}, now_s=10.0)) == []
     assert list(early_claims([reclaimed], leases={"ntc_1": (3, 70.0)}, now_s=70.0)) == []
+    # The token rose by two, so the previous worker recorded a result, which ended its lease.
     assert list(early_claims([reclaimed], leases={"ntc_1": (2, 70.0)}, now_s=10.0)) == []
     violations = "\n".join(early_claims([reclaimed], leases={"ntc_1": (3, 70.0)}, now_s=10.0))
     assert "notice ntc_1 was taken as lost 60.0 s before its lease was over" in violations

@@ -1,8 +1,8 @@
 """Tests paying for a course (a series whose dates are sold only together) with one bank transfer.
 
-The sample course has six dates at €25 each, with one registration per date. `payments.send("text;60,00")`
-imports a bank statement line, and `balances` returns the cents paid for each date. The API calls an unmatched
-transfer a payment question.
+The sample course has six dates at €25 each, with one registration per date. A bank statement line such as
+"pottery;60,00" has the transfer's text and its amount in euros. `balances` returns the cents paid for each
+date. The API calls an unmatched transfer a payment question.
 """
 
 import re
@@ -39,7 +39,7 @@ async def test_page_mail_and_invoice_ask_for_the_same_transfer():
         assert "Scan with your banking app" in page
         assert re.findall(r"Please transfer (\S+)", page) == ["€150"]
         last_date_url = platform.service.foundation.links.page(
-            platform.service.foundation.signer.link(ids[-1], 1)
+            platform.service.foundation.signer.link(ids[-1], holder=1)
         )
         assert (
             reference_on((await platform.public.get(last_date_url[last_date_url.index("/r/") :])).text)

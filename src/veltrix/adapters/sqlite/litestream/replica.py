@@ -1,12 +1,13 @@
 """The layout of a replica (the continuous backup of a data directory), and the check of its owner.
 
 A session is one run of Litestream. A server that was restored from the replica is the successor of the
-server that wrote it. The local `Claim` records the last session of this data directory.
+server that wrote it, and its sessions have a higher generation number. The local `Claim` records the last
+session of this data directory.
 
     generations/SESSION/NAME.db/   Litestream's files. No two runs of Litestream share a folder.
-    generations/SESSION.complete   Written once the session can be restored.
+    generations/SESSION.complete   A marker, written once the session can be restored.
     files/                         Uploaded files, which all sessions share.
-    NAME.db/                       Written by release 0.9.0.
+    NAME.db/                       Written by Veltrix 0.9.0, which had no sessions.
 
 A restore reads the newest complete session. A server writes only to its own session, and deletes only
 older ones, so a server that has not yet noticed its successor cannot damage the successor's data.
@@ -53,6 +54,8 @@ class Replica:
         # All distinct storages, with the command log's storage last.
         self.storages = [*{file.storage for file in files.values()} - {self.storage}, self.storage]
         version = installed_version()
+        # Accept the tested Litestream `VERSION`, later 0.5 releases, and one older release whose defects the
+        # module `legacy` works around.
         if version != legacy.VERSION and not VERSION <= version < (0, 6):
             raise Unavailable(
                 f"replica.url needs Litestream {'.'.join(map(str, VERSION))} or a later 0.5 release on the "
@@ -93,7 +96,9 @@ class Replica:
             int(self.storage.read(f"{GENERATIONS}/{session}{COMPLETE_SUFFIX}"))
             for session in successors.values()
         ]
-        if sessions[0] > claim.session:  # our session expired, and so may its direct successor's
+        if sessions[0] > claim.session:
+            # Our session has expired, so our direct successor's marker may be gone too. That successor cannot
+            # have more than we last uploaded.
             times_ms.append((Status.load(self.directory) or Status()).synced_ms)
         raise Superseded(min(times_ms))
 

@@ -36,6 +36,7 @@ class Replicator:
     def __init__(self, replica: Replica, on_superseded: Callable[[], object] = lambda: None) -> None:
         urls = [storage.url for storage in replica.storages]
         status = Status.load(replica.directory)
+        # Discard a saved status that names other destinations.
         self.status = status if status and status.urls in (urls, []) else Status()
         self.status.urls = urls
         self.superseded: Superseded | None = None
@@ -76,7 +77,8 @@ class Replicator:
                 status.restored_ms = _now_ms()
             try:
                 expire(self._replica, uploader.session)
-                status.expiry_error, pause_s = "", limits.REPLICA_EXPIRY_S
+                status.expiry_error = ""
+                pause_s = limits.REPLICA_EXPIRY_S
             except (PortError, OSError) as error:
                 status.expiry_error = str(error)
 
@@ -88,7 +90,8 @@ class Replicator:
             try:
                 session = self._next_session()
                 # Failing sessions back off, because each of them uploads a full copy.
-                pause_s, backoff_s = backoff_s, min(2 * backoff_s, limits.REPLICA_RETRY_MAX_S)
+                pause_s = backoff_s
+                backoff_s = min(2 * backoff_s, limits.REPLICA_RETRY_MAX_S)
                 with ExitStack() as stack:
                     self._replicate(_Uploader(self._replica, session, stack))
             except Superseded as superseded:
@@ -114,13 +117,14 @@ class Replicator:
         for storage in replica.storages:
             storage.prepare(GENERATIONS, is_new=read_manifest(replica.files[LOG].path) is None)
         replica.storage.prepare(FILES, is_new=False)
-        # An earlier session was uploaded, but a storage has no marker: somebody has deleted the replica.
+        # If a session was uploaded but a storage now has no complete one, somebody has deleted the replica.
         if (
             last_session.started_ms
             and self.status.synced_ms
             and not all(map(complete_sessions, replica.storages))
         ):
-            self.status.emptied_ms, self.status.synced_ms, self.status.restored_ms = _now_ms(), 0, 0
+            self.status.emptied_ms = _now_ms()
+            self.status.synced_ms = self.status.restored_ms = 0
         return Session(last_session.generation, max(_now_ms(), last_session.started_ms + 1), replica.log_id())
 
     def _replicate(self, uploader: _Uploader) -> None:
@@ -134,7 +138,9 @@ class Replicator:
                     return
                 uploader.shorten_wals()
             try:
-                self.status.synced_ms, self.status.error, self._uploader = uploading.result(), "", uploader
+                self.status.synced_ms = uploading.result()
+                self.status.error = ""
+                self._uploader = uploader
             except Unavailable as error:
                 self.status.error = str(error)
             self.first_round_done.set()

@@ -1,4 +1,9 @@
-"""The rule that admits a registration to a draw (ticket lottery) once its e-mail address is confirmed."""
+"""The rule that admits a registration to a draw (ticket lottery) once its e-mail address is confirmed.
+
+Somebody who enters a draw is `UNVERIFIED` until they confirm a mail, which submits `VerifyEntry`. Addresses
+appear here only as hashes: `person` identifies the contact's address, and `mailbox` the inbox that it leads
+to. Each mailbox may have one entry on the draw's list.
+"""
 
 from __future__ import annotations
 
@@ -43,22 +48,27 @@ def verify_entry(context: Context, body: VerifyEntry) -> StepResult:
         return refusal
     if body.person != registration.person:
         return refused(Refusal.VERSION_CONFLICT, "the contact's address has changed")
-    decided = _enter(context, body, registration)
-    if decided.refusal is None:
-        return decided
+    result = _enter(context, body, registration)
+    if result.refusal is None:
+        return result
     cancelled = next_version(context, registration, status=RegistrationStatus.CANCELLED)
-    cancelled.entry = cancelled.entry and replace(cancelled.entry, refusal=decided.refusal.value)
+    # If the registration has an entry, store the refusal there, so that a retry gets the same refusal.
+    cancelled.entry = cancelled.entry and replace(cancelled.entry, refusal=result.refusal.value)
     fact = context.fact(FactKind.REGISTRATION_CANCELLED, cancelled, reason=ENTRY_REFUSED)
-    return replace(decided, facts=[fact])
+    return replace(result, facts=[fact])
 
 
 def _enter(context: Context, body: VerifyEntry, registration: Registration) -> StepResult:
+    """Admit the registration as the draw's current phase allows, or return a refusal."""
     phase = context.event.draw_phase(context.now_ms)
     after = next_version(context, registration, status=RegistrationStatus.ENTERED)
     after.entry = Entry(body.mailbox, context.arrival, listed=phase is DrawPhase.OPEN)
     if phase is DrawPhase.OPEN:
-        after.origin = UNSET  # one entry for each mailbox replaces the limit of unpaid seats
+        # An order's `origin` (mailbox and IP network) makes it count towards the limits on unpaid tickets.
+        # Listed entries are exempt, because each mailbox has only one.
+        after.origin = UNSET
     else:
+        # A late entry takes its place in line from this confirmation, not from the original order.
         after.arrival = context.arrival
         after.origin = after.origin and replace(after.origin, mailbox=body.mailbox, verified=True)
     if refusal := _verification_refusal(context, body, registration, after):
@@ -94,10 +104,10 @@ def _verification_refusal(
     duplicate = None
     if after.is_listed() and _has_other_entry(context, body.mailbox, before):
         duplicate = refused(Refusal.ALREADY_ENTERED, "this mailbox has an entry")
-    # Check the tickets, access codes, invitation and per-person limits again.
+    # Check the tickets, access codes, invitation and per-person limits again, by the policy for orders
+    # that have waited, which draws share with the waitlist.
     if refusal := readmit(context, after, SalesChannel.WAITLIST, duplicate):
         return refusal
-    # Only an order with an `origin` (mailbox and network) counts towards the limit on unpaid tickets.
     priced_ticket_count = 0 if after.origin is UNSET else priced_tickets(after)
     return entries_refusal(context) or mailbox_refusal(context, body.mailbox, priced_ticket_count)
 
